@@ -64,7 +64,10 @@ use std::{
 use clap::{Args, Parser};
 use gateway_console::client::{Client, Target};
 pub use gateway_console::pairing::pairing_line;
-use gateway_model::{control::Login, request::Request};
+use gateway_model::{
+    control::Login,
+    request::{Operation, Request},
+};
 use host::{
     exit::{Exit, Stop, written},
     plain,
@@ -180,6 +183,10 @@ impl Common {
 
     async fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Stop> {
         self.connect().await?.ask(request).await
+    }
+
+    async fn call<O: Operation>(&self, operation: O) -> Result<O::Response, Stop> {
+        self.ask(&operation.into()).await
     }
 
     async fn print<T: DeserializeOwned + Serialize>(

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use gateway_model::{
     person::Details,
-    request::Request,
+    request::{Request, operations as op},
     view::{
-        AlarmView, AlertReport, ClinicView, EntryView, LegacyDeviceView, News2View, ObservedView, OfferView,
-        PersonView, RefusalView, ShiftsView, TrendView,
+        AlarmView, AlertReport, EntryView, LegacyDeviceView, News2View, ObservedView, OfferView, PersonView,
+        RefusalView, ShiftsView, TrendView,
     },
 };
 use host::exit::Stop;
@@ -258,23 +258,21 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             asked,
             messages: match u32::try_from(messages).unwrap_or(u32::MAX) {
                 0 => Vec::new(),
-                limit => client.request(&Request::Alerts { limit }).await?,
+                limit => client.call(op::Alerts { limit }).await?,
             },
-            offers: client.request(&Request::Offers { patient: None }).await?,
+            offers: client.call(op::Offers { patient: None }).await?,
             refusals: match refusals {
-                true => Some(client.request(&Request::Refusals { limit: REFUSALS }).await?),
+                true => Some(client.call(op::Refusals { limit: REFUSALS }).await?),
                 false => None,
             },
         }),
-        Ask::People => Answer::People(client.request(&Request::People { all: false }).await?),
-        Ask::Past => Answer::Past(match client.request(&Request::RecentEvents {}).await {
+        Ask::People => Answer::People(client.call(op::People { all: false }).await?),
+        Ask::Past => Answer::Past(match client.call(op::RecentEvents {}).await {
             Ok(events) => events,
             // An older gateway cannot filter.
-            Err(_) => {
-                client.request(&Request::Journal { last: gateway_model::arguments::RECENT_EVENTS }).await?
-            }
+            Err(_) => client.call(op::Journal { last: gateway_model::arguments::RECENT_EVENTS }).await?,
         }),
-        Ask::Shifts => Answer::Shifts(client.request(&Request::Shifts {}).await?),
+        Ask::Shifts => Answer::Shifts(client.call(op::Shifts {}).await?),
         Ask::Trend { patient, span, until, overview } => {
             let step_ms = ms(span.step());
             // Whole steps, or every point would change with each answer.
@@ -299,7 +297,7 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             let request = Request::Alert { text, to: None, wait_ms: 0, expires_ms, cancels, message: false };
             Answer::Sent(Box::new(client.request(&request).await?))
         }
-        Ask::DisconnectAll => Answer::Disconnected(client.request(&Request::DisconnectAll {}).await?),
+        Ask::DisconnectAll => Answer::Disconnected(client.call(op::DisconnectAll {}).await?),
         Ask::Pair { kind, patient, replace, code } => {
             let is_shown_here = code.is_none();
             let request =
@@ -307,7 +305,7 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             Answer::Offered { offer: client.request(&request).await?, is_shown_here }
         }
         Ask::CancelOffer { code } => {
-            let _was_open: bool = client.request(&Request::CancelOffer { code: code.clone() }).await?;
+            let _was_open = client.call(op::CancelOffer { code: code.clone() }).await?;
             Answer::OfferCancelled { code }
         }
         Ask::Give { device, patient } => {
@@ -315,16 +313,12 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             Answer::Given { device: client.request::<LegacyDeviceView>(&request).await?.name, patient }
         }
         Ask::TakeOff { device } => {
-            client
-                .request::<String>(&Request::Revoke { kind: "wearable".into(), name: device, lost: false })
-                .await?;
+            client.call(op::Revoke { kind: "wearable".into(), name: device, lost: false }).await?;
             Answer::TakenOff
         }
-        Ask::Admit(person) => {
-            Answer::Admitted(client.request(&Request::Admit { patient: None, person }).await?)
-        }
+        Ask::Admit(person) => Answer::Admitted(client.call(op::Admit { patient: None, person }).await?),
         Ask::Edit { patient, person } => {
-            Answer::Changed(client.request(&Request::EditPatient { patient, person }).await?)
+            Answer::Changed(client.call(op::EditPatient { patient, person }).await?)
         }
         Ask::Standby { patient, until } => {
             let request = Request::Standby { patient, until_ms: until.map(|until| until.0) };
@@ -338,36 +332,35 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             Err(why) => Answer::Refused(why),
         },
         Ask::LastObserved { patient } => {
-            let scores: Vec<News2View> =
-                client.request(&Request::News2 { patient: Some(patient.clone()) }).await?;
+            let scores = client.call(op::News2 { patient: Some(patient.clone()) }).await?;
             match scores.into_iter().flat_map(|score| score.observed).find(|one| one.withdrawn_by.is_none()) {
                 Some(last) => Answer::LastObserved { patient, last },
                 None => Answer::Refused("there is no observation to withdraw".into()),
             }
         }
         Ask::WithdrawObservation { patient, number } => {
-            client.request::<News2View>(&Request::WithdrawObservation { patient, number }).await?;
+            client.call(op::WithdrawObservation { patient, number }).await?;
             Answer::Withdrawn
         }
         Ask::Stop => {
-            client.request::<()>(&Request::Stop {}).await?;
+            client.call(op::Stop {}).await?;
             Answer::Stopping
         }
-        Ask::Discharge { patient } => Answer::Changed(client.request(&Request::Discharge { patient }).await?),
+        Ask::Discharge { patient } => Answer::Changed(client.call(op::Discharge { patient }).await?),
         Ask::Take { alarm, name } => {
-            Answer::Taken(Box::new(client.request(&Request::TakeAlarm { alarm, name }).await?))
+            Answer::Taken(Box::new(client.call(op::TakeAlarm { alarm, name }).await?))
         }
         Ask::Pass { alarm, name } => {
-            Answer::Passed(Box::new(client.request(&Request::PassAlarm { alarm, name }).await?))
+            Answer::Passed(Box::new(client.call(op::PassAlarm { alarm, name }).await?))
         }
         Ask::Silence(time) => {
-            let silent_ms = client.request(&Request::Silence { time_ms: ms(time) }).await?;
+            let silent_ms = client.call(op::Silence { time_ms: ms(time) }).await?;
             Answer::Silent(Duration::from_millis(silent_ms))
         }
         Ask::Talk { patient, deed } => talk::carry_out(client, patient, deed).await?,
         Ask::SignIn => {
             // Anything will do: the gateway looks at the PIN first.
-            client.request::<ClinicView>(&Request::Clinic { name: None, phone: None }).await?;
+            client.call(op::Clinic { name: None, phone: None }).await?;
             Answer::SignedIn
         }
     })

@@ -14,7 +14,7 @@ use std::{
 use gateway_model::{
     control::{Asked, Login},
     event::{Parts, WardEvent},
-    request::Request,
+    request::{Operation, Request},
     time,
 };
 use host::{
@@ -238,6 +238,14 @@ impl Client {
                 answer => return answer,
             }
         }
+    }
+
+    /// Runs an operation, with its declared response type.
+    ///
+    /// # Errors
+    /// The gateway's.
+    pub async fn call<O: Operation>(&mut self, operation: O) -> Result<O::Response, Stop> {
+        self.request(&operation.into()).await
     }
 
     /// As [`Self::request`], this once for somebody else.

@@ -27,6 +27,12 @@ macro_rules! operations {
             #[allow(missing_debug_implementations, reason = "arguments can be secret")]
             pub struct $name { $(pub $field: $type),* }
 
+            impl From<$name> for Request {
+                fn from($name { $($field),* }: $name) -> Self {
+                    Self::$name { $($field),* }
+                }
+            }
+
             impl super::Operation for $name {
                 type Response = $response;
             }
@@ -83,8 +89,8 @@ pub use self::{
 use crate::actor::By;
 
 /// The arguments of one operation.
-pub trait Operation {
-    type Response: Serialize;
+pub trait Operation: Into<Request> {
+    type Response: Serialize + serde::de::DeserializeOwned;
 }
 
 /// Executes one operation for an authorised caller.

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use gateway_api::MOST_ROWS;
 use gateway_console::table::table;
 use gateway_model::{
-    request::Request,
+    request::{Request, operations as op},
     text::several,
     time,
     view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView, ShiftsView},
@@ -227,7 +227,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
             told(&common, &passed, &format!("{with}: {}", of(&passed)))
         }
         AlarmVerb::Show { common, alarm, csv } => {
-            let episode: EpisodeView = common.ask(&Request::Alarm { alarm }).await?;
+            let episode = common.call(op::Alarm { alarm }).await?;
             if common.json {
                 return json(&episode);
             }
@@ -235,7 +235,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
         }
         AlarmVerb::Times { common, next, all, nobody, no_data, question } => {
             let Added { remind_high, remind_medium, .. } = common.added;
-            let mut times: Times = common.ask(&Request::AlarmTimes { times: None }).await?;
+            let mut times = common.call(op::AlarmTimes { times: None }).await?;
             let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             let mut is_new = false;
             for (kept, typed) in [
@@ -250,17 +250,17 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
                 }
             }
             let mut reminders: Result<Reminders, _> =
-                common.ask(&Request::AlarmReminders { reminders: None }).await;
+                common.call(op::AlarmReminders { reminders: None }).await;
             if remind_high.or(remind_medium).is_some() {
                 let old = reminders?;
                 let new = Reminders {
                     remind_high_ms: remind_high.map_or(old.remind_high_ms, ms),
                     remind_medium_ms: remind_medium.map_or(old.remind_medium_ms, ms),
                 };
-                reminders = Ok(common.ask(&Request::AlarmReminders { reminders: Some(new) }).await?);
+                reminders = Ok(common.call(op::AlarmReminders { reminders: Some(new) }).await?);
             }
             if is_new {
-                times = common.ask(&Request::AlarmTimes { times: Some(times) }).await?;
+                times = common.call(op::AlarmTimes { times: Some(times) }).await?;
             }
             let times = AllTimes { times, reminders: reminders.ok() };
             if common.json { json(&times) } else { line(&said_times(&times)) }

@@ -4,7 +4,7 @@
 use std::{fs::OpenOptions, io::Write, os::unix::fs::OpenOptionsExt, path::Path, sync::Arc, time::Duration};
 
 use clap::ValueEnum;
-use gateway_model::{request::Request, view::Status};
+use gateway_model::{request::operations as op, view::Status};
 use host::{
     Clock,
     control::{Caller, ControlSocket, Desk},
@@ -124,7 +124,7 @@ async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
             "this is for the owner of the machine; ask without --as and without a token",
         ));
     }
-    let status: Status = common.ask(&Request::Status {}).await?;
+    let status = common.call(op::Status {}).await?;
     let folder = Folder::within(Path::new(&status.data_dir));
     Ok((status, folder))
 }

@@ -9,8 +9,8 @@ use std::{
 
 use gateway_model::{
     bed::alarm_warnings,
-    request::Request,
-    view::{AlarmView, AlertReport, PatientView, PersonView, WearableView},
+    request::{Request, operations as op},
+    view::{AlarmView, AlertReport, PatientView, PersonView},
 };
 use host::exit::{Exit, Stop};
 use serde::de::DeserializeOwned;
@@ -56,8 +56,7 @@ pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<
 
 /// A patient's open alarms. A caller who may not see alarms gets none.
 pub(super) async fn alarms_of(common: &Common, patient: &str) -> Vec<AlarmView> {
-    let mut alarms: Vec<AlarmView> =
-        common.ask(&Request::Alarms { past: None, patient: None }).await.unwrap_or_default();
+    let mut alarms = common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default();
     alarms.retain(|alarm| alarm.patient.as_deref() == Some(patient));
     alarms
 }
@@ -69,7 +68,7 @@ pub(super) async fn open_alarms(common: &Common, patient: &str) -> Vec<String> {
 
 /// Names the open alarms of the patients who wear these devices.
 pub(super) async fn warn_of_wearers(common: &Common, devices: &[String]) {
-    let worn: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
+    let worn = common.call(op::Wearables {}).await.unwrap_or_default();
     let wearers: BTreeSet<_> = devices.iter().filter_map(|name| Some(&named(&worn, name)?.patient)).collect();
     for patient in wearers {
         open_alarms(common, patient).await.iter().for_each(|warning| warn(&format!("{patient}: {warning}")));
@@ -102,7 +101,7 @@ pub(super) async fn people(common: &Common) -> Option<Vec<PersonView>> {
 /// A further line that names some patients, if there are any. No alarm says that somebody has no device.
 pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> bool) -> String {
     // A gateway of the first release knows no such patients, nor the request.
-    let people: Vec<PersonView> = common.ask(&Request::People { all: false }).await.unwrap_or_default();
+    let people = common.call(op::People { all: false }).await.unwrap_or_default();
     let mut ids: Vec<&str> = people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect();
     ids.sort_by_cached_key(|id| gateway_model::bed::pieces(id));
     if ids.is_empty() { String::new() } else { format!("\n{}", super::print::behind(label, &ids.join(", "))) }

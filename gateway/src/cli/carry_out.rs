@@ -1,7 +1,7 @@
 //! What each verb asks of the gateway, and how the answer is told.
 
 use gateway_model::{
-    request::Request,
+    request::{Request, operations as op},
     text, time,
     view::{AlertReport, HoursKind, PatientView, PersonView, RefusalView, Status},
 };
@@ -54,7 +54,7 @@ impl Verb {
                 }
                 Self::Web { common, network } => web::web(&common, network).await.map(done),
                 Self::Status { common } => {
-                    let stands: Status = common.ask(&Request::Status {}).await?;
+                    let stands = common.call(op::Status {}).await?;
                     if common.json {
                         return super::json(&stands).map(done);
                     }

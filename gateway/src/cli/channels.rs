@@ -3,10 +3,10 @@
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
-    request::Request,
+    request::{Request, operations as op},
     text::short,
     time,
-    view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView, Status},
+    view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
 use gateway_store::staff::key;
 use host::exit::{Exit, Stop};
@@ -105,7 +105,7 @@ pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result
 pub(super) async fn hours(HoursArgs { common, name, hours }: HoursArgs, kind: HoursKind) -> Result<(), Stop> {
     list_or_set(&common, name, hours, kind).await?;
     if !common.json
-        && let Ok(status) = common.ask::<Status>(&Request::Status {}).await
+        && let Ok(status) = common.call(op::Status {}).await
     {
         status.coverage.warnings().try_for_each(|warning| line(&behind("WARNING  ", &warning)))?;
     }

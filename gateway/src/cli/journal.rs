@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, io, io::Write, time::Duration};
 
 use gateway_model::{
     arguments::Stream,
-    request::Request,
+    request::{Request, operations as op},
     text, time,
-    view::{EntryView, JournalProof, PersonView, Row},
+    view::{EntryView, JournalProof, Row},
 };
 use gateway_reports::audit::HeadView;
 use host::{
@@ -40,8 +40,8 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
         common.print(&request, |_: &Vec<EntryView>| String::new()).await?;
         return Ok(());
     }
-    let name = names(common.ask(&Request::DeviceNames {}).await.unwrap_or_default());
-    let people: Vec<PersonView> = common.ask(&Request::People { all: true }).await?;
+    let name = names(common.call(op::DeviceNames {}).await.unwrap_or_default());
+    let people = common.call(op::People { all: true }).await?;
     let called = Called::of_people(&people);
     let now = Clock::start().now().wall;
     let said = |entry: &EntryView| {

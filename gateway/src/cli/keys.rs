@@ -9,7 +9,7 @@ use std::{
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
-    request::Request,
+    request::{Request, operations as op},
     text::several,
     time,
     view::{KeyImportView, KeyView},
@@ -229,7 +229,7 @@ fn keys_in(path: &Path) -> Result<Keys, Stop> {
 async fn list_all(common: &Common, name: Option<&str>) -> Result<(), Stop> {
     let own = own_keys::ask(common, name).await?;
     let devices: Vec<KeyView> =
-        if name.is_none() { common.ask(&Request::Keys { device: None }).await? } else { Vec::new() };
+        if name.is_none() { common.call(op::Keys { device: None }).await? } else { Vec::new() };
     if common.json {
         let devices = devices.iter().map(|key| json!(key));
         return json(&devices.chain(own.iter().map(|key| json!(key))).collect::<Vec<_>>());

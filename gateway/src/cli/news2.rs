@@ -15,7 +15,7 @@ use gateway_console::{
 };
 use gateway_model::{
     news2::{Consciousness, Part, Risk, Scale, Score, Signs},
-    request::Request,
+    request::{Request, operations as op},
     time,
     view::{News2View, PartView},
 };
@@ -77,7 +77,7 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
             Err(Stop::new(Exit::Usage, "say for whom, for example: gateway news2 P001 --scale 2"))
         }
         (patient @ Some(_), None) => {
-            let scores: Vec<News2View> = common.ask(&Request::News2 { patient }).await?;
+            let scores = common.call(op::News2 { patient }).await?;
             let Some(score) = scores.first() else { return Ok(()) };
             if common.json { json(score) } else { line(whole(score).trim_end()) }
         }

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use gateway_console::table::table;
 use gateway_model::{
     arguments::KeyName,
-    request::Request,
+    request::operations as op,
     time,
-    view::{Holder, KeyState, OwnKeyView, RotationView},
+    view::{Holder, KeyState, OwnKeyView},
 };
 use host::{
     Clock,
@@ -30,7 +30,7 @@ pub(super) fn is_own(name: &str) -> bool {
 
 /// All, or those of one name.
 pub(super) async fn ask(common: &Common, name: Option<&str>) -> Result<Vec<OwnKeyView>, Stop> {
-    let mut all: Vec<OwnKeyView> = common.ask(&Request::OwnKeys {}).await?;
+    let mut all = common.call(op::OwnKeys {}).await?;
     all.retain(|key| name.is_none_or(|name| key.name.eq_ignore_ascii_case(name)));
     Ok(all)
 }
@@ -68,8 +68,7 @@ pub(super) async fn rotate(
         typed.iter().map(key).collect::<Result<_, _>>().map_err(|said| Stop::new(Exit::Usage, said))?;
     let noticed: Vec<&str> = keys.iter().filter_map(|key| noticed(*key)).collect();
     agreed(yes || noticed.is_empty(), || format!("{} Go on?", noticed.join(" ")))?;
-    let done: RotationView =
-        common.ask(&Request::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
+    let done = common.call(op::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
     let changed = when_back(common, &keys).await?;
     if common.json {
         json(&changed)?;

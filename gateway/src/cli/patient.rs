@@ -1,17 +1,16 @@
 //! Verbs about patients as people: who is here, under which name, in which room; and what the clinic itself is called.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use alarms::Sign;
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
-    bed::Bed,
     discharge,
     person::Details,
-    request::Request,
+    request::{Request, operations as op},
     time,
-    view::{ClinicView, PatientView, PersonView, WearableView},
+    view::{ClinicView, PersonView},
 };
 use gateway_ward::is_child;
 use host::exit::{Exit, Stop};
@@ -175,8 +174,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
             (common, request)
         }
         PatientVerb::Unmonitor { common, patient, sign } => {
-            if let Ok(person) = common.ask::<PersonView>(&Request::Person { patient: patient.clone() }).await
-            {
+            if let Ok(person) = common.call(op::Person { patient: patient.clone() }).await {
                 open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
             }
             let text = |signs: &Vec<Sign>| {
@@ -186,8 +184,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
             return common.print(&Request::Unmonitor { patient, sign }, text).await.map(drop);
         }
         PatientVerb::Discharge { common, patient, yes } => {
-            let person: Result<PersonView, _> =
-                common.ask(&Request::Person { patient: patient.clone() }).await;
+            let person: Result<PersonView, _> = common.call(op::Person { patient: patient.clone() }).await;
             if let Ok(person) = &person {
                 open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
             }
@@ -226,8 +223,8 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
 
 /// What a discharge means, as a question.
 async fn consequences(common: &Common, person: &PersonView) -> Result<String, Stop> {
-    let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
+    let wearables = common.call(op::Wearables {}).await?;
+    let beds = common.call(op::Patients {}).await?;
     let (bed, now) = (beds.iter().find(|bed| bed.id == person.id), host::Clock::start().now().wall);
     let all = discharge::consequences(&person.id, bed, &wearables, &last_alerts(common).await, now);
     let lines: String = all.iter().map(|message| message.in_english(now) + "\n").collect();
@@ -235,7 +232,7 @@ async fn consequences(common: &Common, person: &PersonView) -> Result<String, St
 }
 
 async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
-    let person: PersonView = common.ask(&Request::Person { patient: patient.into() }).await?;
+    let person = common.call(op::Person { patient: patient.into() }).await?;
     if common.json {
         return super::json(&person);
     }

@@ -9,7 +9,7 @@ use std::{
 
 use clap::Subcommand;
 use gateway_model::{
-    request::Request,
+    request::operations as op,
     text::short,
     time,
     view::{AlertKind, DrillView, Missing},
@@ -53,7 +53,7 @@ pub enum AlertsVerb {
 pub(super) async fn alerts(verb: AlertsVerb) -> Result<Exit, Stop> {
     match verb {
         AlertsVerb::Export { common, alert, out } => {
-            let proof: String = common.ask(&Request::Proof { alert }).await?;
+            let proof = common.call(op::Proof { alert }).await?;
             match out {
                 Some(out) => keep(&proof, &out, common.json)?,
                 None => written(io::stdout().write_all(proof.as_bytes()))?,
@@ -150,7 +150,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
 
 pub(super) async fn drill(common: &Common, wait: Duration) -> Result<Exit, Stop> {
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-    let view: DrillView = common.ask(&Request::Drill { wait_ms }).await?;
+    let view = common.call(op::Drill { wait_ms }).await?;
     if common.json {
         super::json(&view)?;
     } else {

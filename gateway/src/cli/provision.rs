@@ -6,10 +6,10 @@ use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
     arguments::Assignment,
-    request::Request,
+    request::{Request, operations as op},
     text::{bytes, several},
     time,
-    view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView, WearableView},
+    view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView},
 };
 use host::{
     exit::{Exit, Stop},
@@ -264,7 +264,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
     })?;
     if let Some(name) = view.device.filter(|_| view.took_ms.is_some() && !common.json) {
         // It is provisioned, whatever comes of this.
-        let all: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
+        let all = common.call(op::Wearables {}).await.unwrap_or_default();
         let set = all.iter().find(|one| one.name.as_ref() == Some(&name)).and_then(|one| one.set);
         if let Some([sample, upload]) = set.map(|both| <[u32; 2]>::from(both).map(interval)) {
             line(&format!(

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use gateway_console::client::is_unknown;
-use gateway_model::{request::Request, view::WearableView};
+use gateway_model::request::{Request, operations as op};
 use host::exit::{Exit, Stop};
 use protocol::{credential::ClientKind, id::PatientId};
 
@@ -45,7 +45,7 @@ impl Typed {
             (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
         };
         // Afterwards it is nobody's.
-        let worn: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
+        let worn = common.call(op::Wearables {}).await.unwrap_or_default();
         let people = if !yes && can_ask() { Called::ask(&common).await } else { Called::default() };
         if kind == ClientKind::Wearable {
             warn_of_wearers(&common, std::slice::from_ref(&name)).await;

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, path::Path, time::Duration};
 use clap::Subcommand;
 use gateway_console::client::{Client, Target};
 use gateway_model::{
-    request::Request,
+    request::{Request, operations as op},
     settings::parse_listen,
     time,
     view::{SecondState, SecondView, Status},
@@ -79,7 +79,7 @@ fn say(text: &str) -> Result<(), Stop> {
 
 pub(super) async fn second(verb: Option<SecondVerb>, common: Common) -> Result<Exit, Stop> {
     match verb {
-        None => how_it_stands(&common, common.ask(&Request::Second {}).await?).await,
+        None => how_it_stands(&common, common.call(op::Second {}).await?).await,
         Some(SecondVerb::Follow { common, on, no_start, settings }) => {
             follow(&common, on, no_start, *settings).await.map(|()| Exit::Done)
         }
@@ -93,7 +93,7 @@ async fn how_it_stands(common: &Common, view: Option<SecondView>) -> Result<Exit
         Some(view) => return show(common.json, &view),
         None if common.json => json(&view)?,
         None => {
-            let id = common.ask::<Status>(&Request::Status {}).await?.doctor;
+            let id = common.call(op::Status {}).await?.doctor;
             line(&format!(
                 "This gateway has no second machine. To set one up, type on that machine: gateway second follow --id {id}"
             ))?;

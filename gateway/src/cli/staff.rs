@@ -8,7 +8,7 @@ use gateway_model::{
     actor::Role,
     event::rfc3339,
     pin::Pin,
-    request::Request,
+    request::{Request, operations as op},
     time,
     view::{DutyView, MemberView, TokenView},
 };
@@ -124,7 +124,7 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
             let request = Request::AddStaff { name, role: role.to_string(), pin, again };
-            let before: Vec<MemberView> = common.ask(&Request::Staff {}).await?;
+            let before = common.call(op::Staff {}).await?;
             let reopened = if before.iter().any(|member| member.role.is_clinical()) {
                 ""
             } else {

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use gateway_model::{request::Request, time, view::PersonView};
+use gateway_model::{
+    request::{Request, operations as op},
+    time,
+};
 use host::{Clock, exit::Stop};
 use protocol::time::UnixMillis;
 
@@ -34,7 +37,7 @@ pub(super) async fn request(
         ));
         return Ok(Request::Person { patient });
     }
-    let person: PersonView = common.ask(&Request::Person { patient: patient.clone() }).await?;
+    let person = common.call(op::Person { patient: patient.clone() }).await?;
     let mut warnings = open_alarms(common, &person.id).await;
     warnings.extend(exceeds(LONG).then(|| format!("That time of day is many hours away: {end}.")));
     confirm(yes, &warnings, &format!("No alarms for {} until {end}?", who(&person)))?;

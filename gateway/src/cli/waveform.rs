@@ -5,9 +5,9 @@ use std::{fmt::Write as _, io, io::Write, time::Duration};
 use gateway_model::{
     event::WardEvent,
     journal::Happening,
-    request::Request,
+    request::{Request, operations as op},
     time,
-    view::{WaveformAsked, WearableView},
+    view::WaveformAsked,
 };
 use host::{
     exit::{Exit, Stop},
@@ -82,7 +82,7 @@ impl Received {
 
 /// The ECG, or the only signal that an old device has.
 async fn usual_signal(common: &Common, typed: &str) -> Result<Signal, Stop> {
-    let all: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+    let all = common.call(op::Wearables {}).await?;
     let found = named(&all, typed);
     Ok(if found.is_some_and(|found| found.origin.is_some()) { Signal::PULSE } else { Signal::ECG })
 }

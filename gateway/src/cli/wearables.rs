@@ -9,10 +9,10 @@ use std::{
 use clap::{Subcommand, builder::NonEmptyStringValueParser};
 use gateway_model::{
     bed::pieces,
-    request::Request,
+    request::{Request, operations as op},
     text::several,
     time,
-    view::{ClockSet, ImageView, PatientView, SettingsView, WearableView},
+    view::{ClockSet, ImageView, SettingsView, WearableView},
 };
 use host::{
     Clock,
@@ -74,12 +74,12 @@ pub enum FirmwareVerb {
 }
 
 pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
-    let mut all: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+    let mut all = common.call(op::Wearables {}).await?;
     if common.json {
         return super::json(&all);
     }
     // Whose they are and when they last sent something, the beds know.
-    let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
+    let beds = common.call(op::Patients {}).await?;
     for told in all.iter_mut().filter(|one| one.update_withdrawn).filter_map(|one| one.status.as_mut()) {
         told.update = None;
     }
@@ -234,8 +234,8 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let image = read(&image, MAX_IMAGE)?;
             let key = key.as_deref().map(read_public_key).transpose()?;
             // Asked first: an error would not tell whether the image is published.
-            let mut wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-            let tried: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
+            let mut wearables = common.call(op::Wearables {}).await?;
+            let tried = common.call(op::Firmware {}).await?;
             let is_for_all = only.is_empty();
             if !is_for_all {
                 let ids: Vec<String> =
@@ -300,7 +300,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 .map(drop)
         }
         FirmwareVerb::Withdraw { common, image } => {
-            let all: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
+            let all = common.call(op::Firmware {}).await?;
             let known = all.iter().find(|known| known.image == image);
             let meant = all.iter().filter(|other| known.is_none() && other.version == image);
             let meant: Vec<String> = meant
@@ -317,7 +317,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let next = next.map(|ImageView { image, version, .. }| {
                 format!("\nimage {image} (version {version}) waited behind it: only devices below version {version} take that now, and restart")
             });
-            let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+            let wearables = common.call(op::Wearables {}).await?;
             let kept = known.and_then(|known| kept_by(known, &wearables));
             let kept = kept.map(|kept| format!("{kept}\n{NO_WAY_BACK}"));
             let [what, next, kept] = [what, next, kept].map(Option::unwrap_or_default);

@@ -9,13 +9,13 @@ use std::{
     process::{Command, Stdio},
 };
 
-use gateway_model::{request::Request, view::PagesView};
+use gateway_model::{request::operations as op, view::PagesView};
 use host::exit::{Exit, Stop};
 
 use super::{Common, answered, json, line};
 
 pub(super) async fn web(common: &Common, network: Option<bool>) -> Result<(), Stop> {
-    let pages: PagesView = common.ask(&Request::Web { link: true, network }).await?;
+    let pages = common.call(op::Web { link: true, network }).await?;
     if common.json {
         return json(&pages);
     }
@@ -47,7 +47,7 @@ fn on_network(pages: &PagesView) -> String {
 
 /// Writes what the next shift has to know into a file.
 pub(super) async fn handover(common: &Common, since_ms: u64, file: &Path, german: bool) -> Result<(), Stop> {
-    let page: String = common.ask(&Request::Handover { since_ms, german }).await?;
+    let page = common.call(op::Handover { since_ms, german }).await?;
     if file == Path::new("-") {
         return answered(&page);
     }

@@ -2,10 +2,7 @@
 //! is changed.
 
 use clap::Args;
-use gateway_model::{
-    request::Request,
-    view::{PersonView, WearableView},
-};
+use gateway_model::{request::operations as op, view::WearableView};
 use host::exit::{Exit, Stop};
 use protocol::{credential::ClientKind, id::PatientId};
 
@@ -53,7 +50,7 @@ pub(super) async fn meant(
     flagged: Option<String>,
 ) -> Result<Option<String>, Stop> {
     let Some(typed) = which else { return Ok(flagged) };
-    let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+    let wearables = common.call(op::Wearables {}).await?;
     let is_known = |name: &str| wearables.iter().any(|wearable| is_called(wearable, name));
     let Some(unknown) =
         typed.split(',').map(str::trim).find(|name| !is_known(name)).filter(|_| !is_known(&typed))
@@ -74,8 +71,8 @@ pub(super) fn worn_by(wearables: &[WearableView], typed: &str) -> Option<String>
 
 /// What is to be revoked: a patient's computer or a device.
 pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind, String), Stop> {
-    let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    let patients: Vec<PersonView> = common.ask(&Request::People { all: false }).await?;
+    let wearables = common.call(op::Wearables {}).await?;
+    let patients = common.call(op::People { all: false }).await?;
     let is_wearable = wearables.iter().any(|wearable| is_called(wearable, &typed));
     let mut ids = patients.into_iter().map(|patient| patient.id).chain(common.others_patients().await?);
     let is_patient = ids.any(|id| id.eq_ignore_ascii_case(&typed));
