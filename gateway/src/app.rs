@@ -117,21 +117,8 @@ impl Gateway {
             let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
             let legacy_places = config.legacy.places(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
-            let data_dir = DataDir::open(&config.data_dir).map_err(Stop::from)?;
-            refuse_long_path(data_dir.path())?;
-            let key = keyfile::unlock(&data_dir, config.secret.as_ref())?;
-            let (path, doctor) = (data_dir.path().join(DATABASE), config.id.clone());
-            if !path.exists() {
-                // Empty it is a new database, and the files beside it get its mode.
-                data_dir.write(DATABASE, b"").map_err(Stop::from)?;
-            }
-            let (secret, protection) = (key.key, key.protection);
             let tables = tokio::task::spawn_blocking(crypto::elgamal::prepare);
-            let opened = tokio::task::spawn_blocking(move || Store::open(&path, &secret, &doctor)).await?;
-            let store = opened.map_err(|error| {
-                Stop::new(Exit::Configuration, format!("{error}{}", advice(data_dir.path())))
-            })?;
-            let store = store.keeping(config.keep);
+            let (data_dir, store, protection) = open_store(config).await?;
 
             let (left, note) = Note::open(&data_dir)?;
             let left_unrecorded = left.unrecorded;
@@ -210,9 +197,6 @@ impl Gateway {
             let patients = Port { listener: patients, kind: ClientKind::Patient, tls: Some(tls) };
             let wearables = Port { listener: wearables, kind: ClientKind::Wearable, tls: None };
             let (closing, closed) = watch::channel(false);
-            let (ticking, threads) = (Arc::clone(&ward), store.clone());
-            let (unrecorded, noting) = (Arc::clone(&ward), note.clone());
-            let copying = Arc::clone(&backup);
             let first_events = (!config.mqtt.is_empty()
                 || config.central.is_some()
                 || !config.channels.is_empty()
@@ -227,11 +211,11 @@ impl Gateway {
                 dead,
                 closing,
                 note,
-                pending: pending.clone(),
+                pending,
                 stopping: api.stopping(),
                 web: api.served().borrow().url(),
                 legacy: legacy.as_ref().map(|port| port.address),
-                bridges: bridges.clone(),
+                bridges,
                 first_events,
                 data_dir,
             };
@@ -251,9 +235,7 @@ impl Gateway {
             if let Some(metrics) = metrics {
                 gateway.keep("the port for metrics", metrics.serve());
             }
-            for bridge in bridges {
-                gateway.keep("an MQTT bridge", bridge.run());
-            }
+            gateway.spawn_mqtt(subscribers);
             #[cfg(feature = "central")]
             if let Some(centre) = centre {
                 gateway.keep("the bridge to the centre", centre.bridge(&gateway.ward));
@@ -262,28 +244,12 @@ impl Gateway {
             if !config.channels.is_empty() {
                 gateway.keep("the channels to phones", channels.run(Arc::clone(&api)));
             }
-            if !subscribers.is_empty() {
-                let ward = Arc::clone(&gateway.ward);
-                gateway.keep("the care of the hospital's devices", async move {
-                    ward.mqtt().keep_hospital().await
-                });
-            }
-            for subscriber in subscribers {
-                gateway.keep("an MQTT subscriber", subscriber.run());
-            }
+
             gateway.keep("the control socket", control.serve());
             if let Some(pages) = pages {
                 gateway.keep("the web server", pages.serve());
             }
-            gateway.keep("the picture for screens", async move { api.keep_pictures().await });
-            gateway.keep("the ward's timekeeping", async move { ticking.run().await });
-            gateway.keep(
-                "the note of what is not recorded",
-                async move { keep_note(&unrecorded, noting).await },
-            );
-            gateway.keep("the copy of pending alarms", pending.run(Arc::clone(&gateway.ward)));
-            gateway.keep("the backup", async move { copying.run().await });
-            gateway.keep("a thread of the store", async move { threads.ended().await });
+            gateway.spawn_maintenance(api);
             Ok(gateway)
         })
     }
@@ -393,6 +359,31 @@ impl Gateway {
             }
             self.store.close().await;
         })
+    }
+
+    /// Starts the tasks that serve no port.
+    fn spawn_maintenance(&mut self, api: Arc<Api>) {
+        let (ticking, threads, copying) =
+            (Arc::clone(&self.ward), self.store.clone(), Arc::clone(&self.backup));
+        let (unrecorded, noting) = (Arc::clone(&self.ward), self.note.clone());
+        self.keep("the picture for screens", async move { api.keep_pictures().await });
+        self.keep("the ward's timekeeping", async move { ticking.run().await });
+        self.keep("the note of what is not recorded", async move { keep_note(&unrecorded, noting).await });
+        self.keep("the copy of pending alarms", self.pending.clone().run(Arc::clone(&self.ward)));
+        self.keep("the backup", async move { copying.run().await });
+        self.keep("a thread of the store", async move { threads.ended().await });
+    }
+    fn spawn_mqtt(&mut self, subscribers: Vec<Subscriber>) {
+        for bridge in self.bridges.clone() {
+            self.keep("an MQTT bridge", bridge.run());
+        }
+        if !subscribers.is_empty() {
+            let ward = Arc::clone(&self.ward);
+            self.keep("the care of the hospital's devices", async move { ward.mqtt().keep_hospital().await });
+        }
+        for subscriber in subscribers {
+            self.keep("an MQTT subscriber", subscriber.run());
+        }
     }
 }
 
@@ -536,6 +527,24 @@ async fn bind(address: SocketAddr) -> anyhow::Result<(TcpListener, SocketAddr)> 
     let listener = TcpListener::bind(address).await.map_err(refused)?;
     let actual = listener.local_addr()?;
     Ok((listener, actual))
+}
+
+/// Locks the data directory and opens its database. Also returns how the key is protected.
+async fn open_store(config: &Config) -> anyhow::Result<(DataDir, Store, &'static str)> {
+    let data_dir = DataDir::open(&config.data_dir).map_err(Stop::from)?;
+    refuse_long_path(data_dir.path())?;
+    let key = keyfile::unlock(&data_dir, config.secret.as_ref())?;
+    let (path, doctor) = (data_dir.path().join(DATABASE), config.id.clone());
+    if !path.exists() {
+        // Empty it is a new database, and the files beside it get its mode.
+        data_dir.write(DATABASE, b"").map_err(Stop::from)?;
+    }
+    let (secret, protection) = (key.key, key.protection);
+
+    let opened = tokio::task::spawn_blocking(move || Store::open(&path, &secret, &doctor)).await?;
+    let store = opened
+        .map_err(|error| Stop::new(Exit::Configuration, format!("{error}{}", advice(data_dir.path()))))?;
+    Ok((data_dir, store.keeping(config.keep), protection))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use gateway_model::{
     request::{Request, operations as op},
     text, time,
-    view::{AlertReport, HoursKind, PatientView, PersonView, RefusalView, Status},
+    view::{AlertReport, HoursKind, PatientView, PersonView, RefusalView},
 };
 use host::{
     BoxedHere, Clock,
@@ -26,7 +26,7 @@ use super::{
     waveform::waveform,
     wearables, web, whom,
 };
-use crate::selftest;
+use crate::{cli::Common, selftest};
 
 impl Verb {
     /// Carries out every verb but `console`, which has a screen.
@@ -53,19 +53,7 @@ impl Verb {
                     web::handover(&common, since.at.0, &html, german).await.map(done)
                 }
                 Self::Web { common, network } => web::web(&common, network).await.map(done),
-                Self::Status { common } => {
-                    let stands = common.call(op::Status {}).await?;
-                    if common.json {
-                        return super::json(&stands).map(done);
-                    }
-                    // Only who is turned away needs a name, and a gateway in trouble no second question.
-                    let said = if stands.not_paired.is_empty() {
-                        status(&stands, &str::to_owned)
-                    } else {
-                        status(&stands, &device_names(&common).await)
-                    };
-                    super::line(said.trim_end()).map(done)
-                }
+                Self::Status { common } => show_status(&common).await.map(done),
                 Self::Patients { common, wide } => {
                     let has_nothing = |one: &PersonView| !one.has_computer && one.wearables.is_empty();
                     let others = match common.json {
@@ -206,4 +194,18 @@ impl Verb {
             }
         })
     }
+}
+
+async fn show_status(common: &Common) -> Result<(), Stop> {
+    let stands = common.call(op::Status {}).await?;
+    if common.json {
+        return super::json(&stands);
+    }
+    // Only who is turned away needs a name, and a gateway in trouble no second question.
+    let said = if stands.not_paired.is_empty() {
+        status(&stands, &str::to_owned)
+    } else {
+        status(&stands, &device_names(common).await)
+    };
+    super::line(said.trim_end())
 }
