@@ -1,9 +1,12 @@
 //! A FHIR search. The request names its patient, so rights and the matrix have been looked at when it comes here.
 
 use gateway_model::{actor::By, arguments::Kind, errors::usage, journal::Shown};
-use gateway_reports::fhir::{
-    id::Place,
-    query::{Found, Query},
+use gateway_reports::{
+    fhir::{
+        id::Place,
+        query::{Found, Query},
+    },
+    search,
 };
 use gateway_store::StoreError;
 use gateway_ward::pairing::PeopleError;

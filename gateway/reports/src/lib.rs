@@ -2,9 +2,11 @@
 
 pub mod audit;
 pub mod chart;
+pub mod ecg;
 pub mod fhir;
 pub mod handover;
 pub mod invitation;
 pub mod proof;
 pub mod record;
+pub mod search;
 pub mod signs;

@@ -10,11 +10,12 @@ use gateway_model::{
     journal::Happening,
     view::{AlarmList, AlarmView, EpisodeView, StepView},
 };
+use gateway_reports::ecg;
 use gateway_store::{Ledger, StoreError, View, alarms::Episode, staff::key};
 use protocol::id::PatientId;
 use thiserror::Error;
 
-use crate::{ecg, pairing::PeopleError, services::MonitoringService, state::monitor::Monitor};
+use crate::{pairing::PeopleError, services::MonitoringService, state::monitor::Monitor};
 
 /// Why an alarm was not answered, or limits were not changed.
 #[derive(Debug, Error)]

@@ -6,15 +6,17 @@ use gateway_model::{
     event::rfc3339,
     journal::Happening,
     time,
-    view::{AlertKind, Computer, LimitsView},
+    view::{Computer, LimitsView},
 };
-use gateway_reports::record::{Entry, Head, Part};
+use gateway_reports::{
+    record::{Entry, Head, Part},
+    search::alert_entry,
+};
 use gateway_store::{
     Store, StoreError, View,
-    record::{Had, Sent, Span, Walk},
+    record::{Had, Span, Walk},
 };
 use protocol::{
-    alert::Audience,
     consult::CHUNK,
     id::{AlertId, ClientId, MessageId, PatientId},
     time::UnixMillis,
@@ -172,19 +174,6 @@ impl RecordService<'_> {
             None => damaged(format!("alarm {number}"), "it cannot be read"),
         });
         Ok((Part::new(entries.collect(), &[]), next))
-    }
-}
-
-pub(crate) fn alert_entry((alert, delivered, read): &Sent) -> Entry {
-    Entry::Alert {
-        alert: alert.id().to_string(),
-        time: rfc3339(alert.created()),
-        emergency: AlertKind::of(alert.priority()) == AlertKind::Emergency,
-        to_all: alert.audience() == Audience::Ward,
-        text: alert.text().to_owned(),
-        cancels: alert.cancels().map(|id| id.to_string()),
-        delivered: delivered.map(rfc3339),
-        read: read.map(rfc3339),
     }
 }
 

@@ -144,7 +144,7 @@ impl PatientService<'_> {
         });
         let (person, equipment, unread) = read.await?;
         let person = person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        let view = person_view(&person, equipment, self.ward.now().wall);
+        let view = PersonView::new(&person, equipment, self.ward.now().wall);
         let mut state = self.ward.state();
         if person.discharged.is_none() {
             // They may have been here before the gateway's start.
@@ -167,7 +167,7 @@ impl PatientService<'_> {
         let equipment = self.ward.overview().equipment(&paired);
         let view = |person: &Person| {
             let equipment = equipment.get(&person.patient).cloned().unwrap_or_default();
-            person_view(person, equipment, now)
+            PersonView::new(person, equipment, now)
         };
         if !all {
             return Ok(self.ward.state().directory.people().values().map(view).collect());
@@ -412,27 +412,6 @@ impl PatientService<'_> {
             self.ward.publish(happening);
         }
         Ok(())
-    }
-}
-
-pub(crate) fn person_view(
-    person: &Person,
-    (has_computer, wearables): (bool, Vec<String>),
-    now: UnixMillis,
-) -> PersonView {
-    let Details { name, room, phone, born, notes } = person.details.clone();
-    PersonView {
-        id: person.patient.to_string(),
-        name,
-        room,
-        phone,
-        born,
-        notes,
-        admitted: rfc3339(person.admitted),
-        standby_until: person.on_standby(now).map(rfc3339),
-        discharged: person.discharged.map(rfc3339),
-        has_computer,
-        wearables,
     }
 }
 

@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use alarms::{LimitRisk, Range, Sign};
-use protocol::time::Readable;
+use protocol::time::{Readable, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 use super::{AlarmView, News2View, RhythmView};
-use crate::event::{QuantityView, SampleView};
+use crate::{
+    event::{QuantityView, SampleView, rfc3339},
+    person::{Details, Person},
+};
 
 /// A patient's bed: there until the patient is discharged.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -275,4 +278,23 @@ pub struct SignTrend {
     pub origin: Option<String>,
     /// The least and the greatest value of each point; null: nothing was measured then.
     pub points: Vec<Option<(f32, f32)>>,
+}
+
+impl PersonView {
+    pub fn new(person: &Person, (has_computer, wearables): (bool, Vec<String>), now: UnixMillis) -> Self {
+        let Details { name, room, phone, born, notes } = person.details.clone();
+        Self {
+            id: person.patient.to_string(),
+            name,
+            room,
+            phone,
+            born,
+            notes,
+            admitted: rfc3339(person.admitted),
+            standby_until: person.on_standby(now).map(rfc3339),
+            discharged: person.discharged.map(rfc3339),
+            has_computer,
+            wearables,
+        }
+    }
 }

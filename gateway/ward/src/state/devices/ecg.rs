@@ -125,6 +125,7 @@ impl Devices {
 #[cfg(test)]
 mod tests {
     use gateway_model::view::EcgView;
+    use gateway_reports::ecg::read;
     use protocol::{
         id::BootId,
         time::UnixMillis,
@@ -133,7 +134,6 @@ mod tests {
     };
 
     use super::*;
-    use crate::ecg::read;
 
     const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
 

@@ -12,7 +12,7 @@ const APART_MS: u64 = 30_000;
 const MOST_SAMPLES: usize = 600_000;
 
 /// Reads the stored ECG of an alarm that began at `began`.
-pub(crate) fn read(stored: &[u8], began: UnixMillis) -> Option<EcgView> {
+pub fn read(stored: &[u8], began: UnixMillis) -> Option<EcgView> {
     let mut batches: Vec<Waveform> = postcard::from_bytes(stored).ok()?;
     batches.retain(|batch| !batch.samples.is_empty());
     batches.sort_by_key(|batch| (batch.boot.0, batch.taken.since_boot_ms, batch.first));

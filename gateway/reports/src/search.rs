@@ -3,22 +3,31 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use gateway_model::{arguments::Filter, person::Person};
-use gateway_reports::fhir::{
-    LAST, id,
-    id::Place,
-    observation,
-    query::{Found, Query},
-    resources,
+use gateway_model::{
+    arguments::Filter,
+    event::rfc3339,
+    person::Person,
+    view::{AlertKind, PersonView},
 };
-use gateway_store::{StoreError, View, clients::Standing};
+use gateway_store::{StoreError, View, clients::Standing, record::Sent};
 use protocol::{
+    alert::Audience,
     id::{ClientId, PatientId},
     time::UnixMillis,
 };
 use serde_json::Value;
 
-use crate::{ecg, export::alert_entry, people::person_view};
+use crate::{
+    ecg,
+    fhir::{
+        LAST, id,
+        id::Place,
+        observation,
+        query::{Found, Query},
+        resources,
+    },
+    record::Entry,
+};
 
 /// Rows that are looked at for a page: of samples and the journal, of alerts, and of ECGs, which are some 30 kB each.
 const ROWS: u32 = 3_600;
@@ -185,7 +194,7 @@ pub fn patients(view: &View<'_>, patient: Option<&PatientId>, query: &Query) -> 
     };
     let end = people.get(enough(query) as usize - 1).map(|last| last.patient.to_string());
     let listed = |person: &Person| {
-        let resource = resources::patient(&person_view(person, (false, Vec::new()), UnixMillis(0)));
+        let resource = resources::patient(&PersonView::new(person, (false, Vec::new()), UnixMillis(0)));
         (person.patient.to_string(), Some(person.patient.clone()), resource)
     };
     Ok(Listed { all: people.iter().map(listed).collect(), end })
@@ -227,5 +236,18 @@ impl Listed {
             is_shown.then_some((after, one))
         });
         Found::of(all, query, self.end)
+    }
+}
+
+pub fn alert_entry((alert, delivered, read): &Sent) -> Entry {
+    Entry::Alert {
+        alert: alert.id().to_string(),
+        time: rfc3339(alert.created()),
+        emergency: AlertKind::of(alert.priority()) == AlertKind::Emergency,
+        to_all: alert.audience() == Audience::Ward,
+        text: alert.text().to_owned(),
+        cancels: alert.cancels().map(|id| id.to_string()),
+        delivered: delivered.map(rfc3339),
+        read: read.map(rfc3339),
     }
 }
