@@ -136,7 +136,7 @@ impl Gateway {
                 // A disk that does not take it is no reason to watch over nobody: the next start tries again.
                 ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
             }
-            ward.provisioning().learn_authority().await?;
+            ward.provisioning().load_authority().await?;
             let tls = tls::server_config(Arc::clone(&ward), config.require_post_quantum)?;
             let context = Arc::new(Context {
                 ward: Arc::clone(&ward),
@@ -341,7 +341,8 @@ impl Gateway {
                 tracing::warn!("some sessions did not end in time");
             }
             // Late or refused, what is left says so.
-            let late = async { tokio::join!(self.ward.broadcasts().write_late(), self.ward.write_journal()) };
+            let late =
+                async { tokio::join!(self.ward.broadcasts().write_pending(), self.ward.write_journal()) };
             tokio::time::timeout(FAREWELL_LIMIT, late).await.ok();
             let bridges = self.bridges.drain(..).map(|bridge| async move { bridge.stop().await });
             bridges.collect::<JoinSet<()>>().join_all().await;
@@ -379,7 +380,7 @@ impl Gateway {
         }
         if !subscribers.is_empty() {
             let ward = Arc::clone(&self.ward);
-            self.keep("the care of the hospital's devices", async move { ward.mqtt().keep_hospital().await });
+            self.keep("the care of the hospital's devices", async move { ward.mqtt().run_upkeep().await });
         }
         for subscriber in subscribers {
             self.keep("an MQTT subscriber", subscriber.run());
@@ -402,7 +403,7 @@ impl Shown {
     pub async fn start(data_dir: DataDir, store: Store) -> anyhow::Result<Self> {
         let identity = store.read(|view| view.identity()).await?.context("the backup has no identity")?;
         let ward = Ward::new(Arc::new(identity.keys), store.clone(), Clock::start());
-        ward.monitoring().only_show();
+        ward.monitoring().become_viewer();
         ward.take_over(&Left::default()).await?;
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         let facts = Facts {

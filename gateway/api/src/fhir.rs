@@ -54,7 +54,7 @@ pub(crate) async fn search(
             listed.map(|listed| listed.seen(&query, |whose| api.may_copy(by, whose)))
         }
         (Kind::AuditEvent, patient) => {
-            api.ward.written_soon().await;
+            api.ward.await_journal().await;
             store.list(move |view| search::audit_events(view, patient.as_ref(), &asked, &doctor)).await
         }
         (Kind::Observation, Some(patient)) => {

@@ -145,7 +145,7 @@ async fn admit(
     arrival: Arrival,
     frame: Vec<u8>,
 ) -> Result<Done, Fault> {
-    let notice = context.ward.sessions().judge_clock(&established, context.clock_tolerance)?;
+    let notice = context.ward.sessions().check_clock_of(&established, context.clock_tolerance)?;
     let (client, shown) = (established.client.clone(), arrival.certificate.as_deref().cloned());
     let is_provisioned =
         context.ward.provisioning().require_certificate(&client, established.key, shown.as_ref()).await?;
@@ -154,7 +154,7 @@ async fn admit(
         // The login does not wait for the disk because of this.
         let ward = Arc::clone(&context.ward);
         tokio::spawn(async move {
-            if let Err(error) = ward.provisioning().look_at_certificate(&client, shown).await {
+            if let Err(error) = ward.provisioning().check_certificate(&client, shown).await {
                 tracing::warn!(%client, %error, "its certificate is not renewed");
             }
         });

@@ -26,7 +26,7 @@ use crate::{
     pairing::PeopleError,
     services::AccessService,
     staff::{StaffError, known},
-    state::directory::{Taken, Tie},
+    state::directory::{EmergencyAccess, Tie},
 };
 
 /// For how long an access lasts that is taken in an emergency.
@@ -148,7 +148,7 @@ impl AccessService<'_> {
         };
         let step = AccessStep::Emergency { reason, until: rfc3339(until) };
         let told = Happening::Access { patient: patient.clone(), step, by: by.clone() };
-        let taken = Taken { grant, entry, by: by.clone() };
+        let taken = EmergencyAccess { grant, entry, by: by.clone() };
         match self.keep_emergency(taken.clone(), Some(told.clone())).await {
             Err(error) if error.is_of_the_disk() => {
                 self.ward.state().directory.add_emergency(taken);
@@ -161,7 +161,7 @@ impl AccessService<'_> {
 
     async fn keep_emergency(
         self,
-        Taken { grant, entry, by }: Taken,
+        EmergencyAccess { grant, entry, by }: EmergencyAccess,
         told: Option<Happening>,
     ) -> Result<(), StoreError> {
         let patient = grant.patient.clone();
@@ -173,7 +173,7 @@ impl AccessService<'_> {
             Ok(((), told.into_iter().chain([written]).collect()))
         });
         kept.await?;
-        self.ward.personnel().learn_staff().await
+        self.ward.personnel().load_staff().await
     }
 
     /// Keeps, and tells the patient of, what was taken while the disk took nothing.

@@ -96,19 +96,19 @@ pub struct Admitted {
     pub session_id: SessionId,
     pub queue: mpsc::Receiver<Box<Outbound>>,
     pub end: Arc<SetOnce<End>>,
-    _seat: Seat,
+    _seat: SessionGuard,
 }
 
 /// A session's place in the roster: whatever becomes of its connection, none is left there without one.
 #[derive(Debug)]
-pub(crate) struct Seat {
+pub(crate) struct SessionGuard {
     pub(crate) ward: Arc<Ward>,
     pub(crate) client: ClientId,
     pub(crate) patient: PatientId,
     pub(crate) session: SessionId,
 }
 
-impl Drop for Seat {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
         let now = self.ward.now().mono;
         let was_left_behind = self.ward.state().sessions.release(&self.client, self.session, now);
@@ -329,7 +329,7 @@ impl SessionService<'_> {
                     now.mono,
                 );
             }
-            Seat {
+            SessionGuard {
                 ward: self.ward.shared(),
                 client: client.clone(),
                 patient: patient.clone(),
@@ -338,11 +338,11 @@ impl SessionService<'_> {
         };
         self.refuse_if_ended_meanwhile(&client, key).await?;
         if first_login {
-            self.ward.provisioning().learn_revoked(&client).await;
+            self.ward.provisioning().load_revoked(&client).await;
             // Whoever is paired is a patient here; the store has entered them.
             self.ward.admissions().refresh(&patient).await.map_err(|_| Fault::LocalStorage)?;
             if let ClientId::Wearable(device) = client {
-                self.ward.with_alarms(|state, now| state.put_on(&patient, device, name, now));
+                self.ward.with_alarms(|state, now| state.assign_source(&patient, device, name, now));
             }
         }
         self.ward.publish(came(patient.clone()));
@@ -353,8 +353,8 @@ impl SessionService<'_> {
             self.ward.broadcasts().catch_up(patient).await?;
             self.ward.messaging().send_notice(patient).await;
             let state = self.ward.state();
-            state.tell_names(patient);
-            state.tell_caller(patient);
+            state.send_names(patient);
+            state.send_help_state(patient);
         }
         let admitted = Admitted {
             client,
@@ -501,7 +501,7 @@ impl SessionService<'_> {
             state.sessions.link_mut(&admitted.client).errors += u64::from(!deliberate && !restarts);
             (current, state.sessions.get(&admitted.client).is_some())
         };
-        self.ward.monitoring().look_after(std::slice::from_ref(&admitted.patient));
+        self.ward.monitoring().check_patients(std::slice::from_ref(&admitted.patient));
         // Who was displaced is in session.
         let is_told = was_current || !matches!(reason, SessionEnd::ByWard(Farewell::Displaced));
         let end = is_told.then(|| disconnected(&admitted.client, &admitted.patient, reason));

@@ -234,14 +234,14 @@ impl BroadcastService<'_> {
     }
 
     /// Learns who is paired, for the case that the disk does not say so when it matters.
-    pub(crate) async fn learn_paired(self) {
+    pub(crate) async fn load_paired(self) {
         if let Ok(paired) = self.ward.store.read(|view| view.paired_patients()).await {
             self.ward.state().directory.load_paired(paired);
         }
     }
 
     /// Writes what the disk did not take at its time, as far as it does now.
-    pub async fn write_late(self) {
+    pub async fn write_pending(self) {
         let revocations = self.ward.state().sessions.revocations();
         for revoked in revocations {
             match self.ward.pairing().write_revocation(revoked.clone()).await {
@@ -331,7 +331,7 @@ impl BroadcastService<'_> {
         let now = self.ward.now();
         let (after, is_unwritten) = {
             let State { broadcasts, sessions, .. } = &mut *self.ward.state();
-            if broadcasts.hear_probe(sessions.roster_mut(), &patient, &receipt, now.mono) {
+            if broadcasts.receive_probe_receipt(sessions.roster_mut(), &patient, &receipt, now.mono) {
                 return Ok(());
             }
             let unwritten = broadcasts.pending().alert(alert);

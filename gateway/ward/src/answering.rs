@@ -115,7 +115,7 @@ impl MonitoringService<'_> {
         patient: Option<PatientId>,
         limit: u32,
     ) -> Result<Vec<AlarmView>, StoreError> {
-        self.ward.written_soon().await;
+        self.ward.await_journal().await;
         let past = self.ward.store.list(move |view| {
             let past = view.past_alarms(patient.as_ref(), limit)?.into_iter();
             past.map(|episode| Ok((view.follows_mistake(&episode.alarm)?, episode)))
@@ -137,7 +137,7 @@ impl MonitoringService<'_> {
     /// # Errors
     /// [`AlarmError::NotTaken`] if there never was one with this number; [`AlarmError::People`].
     pub async fn alarm(self, number: u64) -> Result<EpisodeView, AlarmError> {
-        self.ward.written_soon().await;
+        self.ward.await_journal().await;
         let read = self
             .ward
             .store
@@ -194,7 +194,7 @@ impl MonitoringService<'_> {
     pub async fn take_alarm(self, number: u64, by: &By, name: Option<&str>) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
         let view = self.ward.with_monitor(|monitor, cx, now| monitor.accept(cx, number, &name, now))?;
-        self.ward.written_soon().await;
+        self.ward.await_journal().await;
         Ok(view)
     }
 
@@ -205,7 +205,7 @@ impl MonitoringService<'_> {
     pub async fn pass_alarm(self, number: u64, by: &By, name: Option<&str>) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
         self.ward.with_alarms(|state, now| state.monitor.pass(number, &name, now))?;
-        self.ward.written_soon().await;
+        self.ward.await_journal().await;
         let now = self.ward.now();
         let state = self.ward.state();
         let alarm = state.monitor.alarms().iter().find(|alarm| alarm.number == number);

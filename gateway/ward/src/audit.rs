@@ -171,7 +171,7 @@ impl AuditService<'_> {
     }
 
     /// Takes the past into the tree, and ends a removal that was cut off; never returns.
-    pub(crate) async fn keep_tree(self) {
+    pub(crate) async fn run_tree_upkeep(self) {
         let mut tick = tokio::time::interval(LOOKED);
         loop {
             tick.tick().await;

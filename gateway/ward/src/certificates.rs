@@ -39,12 +39,12 @@ impl ProvisioningService<'_> {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn learn_authority(self) -> Result<(), ProvisionError> {
+    pub async fn load_authority(self) -> Result<(), ProvisionError> {
         self.ward
             .store
             .write(|ledger| ledger.found_authority(&SigningKey::generate(&mut system_rng())))
             .await?;
-        self.ward.keys().learn_keys().await?;
+        self.ward.keys().load_keys().await?;
         Ok(self.tend_certificates().await?)
     }
 
@@ -114,7 +114,7 @@ impl ProvisioningService<'_> {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn look_at_certificate(
+    pub async fn check_certificate(
         self,
         client: &ClientId,
         shown: Option<Certificate>,
@@ -148,7 +148,7 @@ impl ProvisioningService<'_> {
     }
 
     /// Puts on the list at once what was revoked of a client.
-    pub(crate) async fn learn_revoked(self, client: &ClientId) {
+    pub(crate) async fn load_revoked(self, client: &ClientId) {
         // What cannot be read now is there within a minute.
         let own = self.certificates_of(client).await.unwrap_or_default();
         let revoked = own.iter().filter(|issued| issued.stage == Stage::Revoked);
@@ -228,7 +228,7 @@ impl ProvisioningService<'_> {
             ledger.note(&renewed, now).map(|()| Some(renewed))
         });
         if let Some(renewed) = installed.await? {
-            self.learn_revoked(client).await;
+            self.load_revoked(client).await;
             self.ward.publish(renewed);
         }
         Ok(())
@@ -240,7 +240,7 @@ impl ProvisioningService<'_> {
     /// [`ProvisionError`] names the cause.
     pub async fn take_answer(self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
         match decode(body) {
-            Some(Answer::Erasing) => self.hear_erasing(client),
+            Some(Answer::Erasing) => self.confirm_erasing(client),
             Some(Answer::Installed(serial)) => self.install(client, serial).await?,
             Some(Answer::SigningRequest(request)) => {
                 let is_asked = self

@@ -81,7 +81,7 @@ impl NotificationService<'_> {
     }
 
     /// A channel has confirmed an alarm, or `why` not.
-    pub fn note_told(self, alarm: u64, who: &str, channel: ChannelKind, why: Option<String>) {
+    pub fn record_notification(self, alarm: u64, who: &str, channel: ChannelKind, why: Option<String>) {
         let (who, channel) = (who.to_owned(), channel.to_string());
         let step = match why {
             None => Step::Told { who, channel },
@@ -91,7 +91,7 @@ impl NotificationService<'_> {
     }
 
     /// A channel has confirmed something, or has this trouble.
-    pub fn channel_stands(self, channel: &str, trouble: Option<String>) {
+    pub fn report_channel(self, channel: &str, trouble: Option<String>) {
         self.ward.report_health(|health| health.set_channel(channel, trouble, self.ward.now()));
     }
 }

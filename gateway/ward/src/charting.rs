@@ -16,7 +16,7 @@ use crate::{pairing::PeopleError, services::ObservationService};
 
 impl ObservationService<'_> {
     /// Reads what was observed last of those who are here.
-    pub(crate) async fn learn_observed(self) -> Result<(), StoreError> {
+    pub(crate) async fn load_observations(self) -> Result<(), StoreError> {
         let now = self.ward.now();
         let here: Vec<(PatientId, UnixMillis)> = self
             .ward
@@ -97,7 +97,7 @@ impl ObservationService<'_> {
             })
         });
         self.ward.publish(happening);
-        self.ward.monitoring().look_after(std::slice::from_ref(patient));
+        self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }
 }

@@ -132,7 +132,7 @@ impl ProvisioningService<'_> {
         Ok(ResetView { name: name_of(&device), erased_samples: Some(unsent) })
     }
 
-    pub(crate) fn hear_erasing(self, client: &ClientId) {
+    pub(crate) fn confirm_erasing(self, client: &ClientId) {
         if let Some(waiting) = self.ward.state().sessions.link_mut(client).erasing.take() {
             // They may have given up.
             waiting.send(()).ok();

@@ -97,7 +97,7 @@ impl RecordService<'_> {
     /// [`EraseError`], and nothing was erased.
     pub async fn erase(self, patient: &PatientId, by: &By) -> Result<Amounts, EraseError> {
         // What waits for the disk must not bring anything back. An alarm may end while it is looked at.
-        self.ward.broadcasts().write_late().await;
+        self.ward.broadcasts().write_pending().await;
         self.ward.grants().write_emergencies().await;
         self.ward.write_journal().await?;
         let ErasureView { amounts, erased, .. } = self.erasure(patient).await?;
@@ -128,7 +128,7 @@ impl RecordService<'_> {
             state.messaging.forget(patient);
             state.sessions.forget(patient);
         }
-        if let Err(error) = self.ward.personnel().learn_staff().await {
+        if let Err(error) = self.ward.personnel().load_staff().await {
             tracing::warn!(%error, "who was given an erased patient is known until the next start");
         }
     }

@@ -78,7 +78,7 @@ impl RecordService<'_> {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`]: nothing leaves that the journal cannot tell of.
     pub async fn export(self, wanted: Wanted, by: &By) -> Result<(Export, Part), PeopleError> {
-        self.ward.written_soon().await;
+        self.ward.await_journal().await;
         let Wanted { patient, span, conversation, .. } = wanted.clone();
         let (id, of) = (patient.clone(), span.clone());
         let read = self.ward.store.list(move |view| {

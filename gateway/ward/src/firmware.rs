@@ -60,7 +60,7 @@ impl UpdateService<'_> {
     }
 
     /// Tells of updates what is due; how one ended is written down first.
-    pub(crate) async fn tell_updates(self, now: Monotonic) {
+    pub(crate) async fn publish_updates(self, now: Monotonic) {
         let mut news: Vec<(DeviceId, Vec<FirmwareStatus>)> = {
             let mut state = self.ward.state();
             let news = |(id, device): (&DeviceId, &mut Device)| (*id, device.update.poll_news(now));

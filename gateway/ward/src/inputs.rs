@@ -23,7 +23,7 @@ use rand_core::Rng;
 use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
-    admission::Seat,
+    admission::SessionGuard,
     local,
     pairing::PeopleError,
     people::StayError,
@@ -51,7 +51,7 @@ pub struct Report {
 /// A source's session for one patient. A gateway that stops waits until all clones are dropped.
 #[derive(Debug, Clone)]
 pub struct Feed {
-    seat: Arc<Seat>,
+    seat: Arc<SessionGuard>,
     device: DeviceId,
     boot: BootId,
     assigned: UnixMillis,
@@ -188,7 +188,8 @@ impl InputService<'_> {
             })
         });
         if let Some(event) = assigned.await?? {
-            self.ward.with_alarms(|state, now| state.put_on(patient, device, Some(name.to_string()), now));
+            self.ward
+                .with_alarms(|state, now| state.assign_source(patient, device, Some(name.to_string()), now));
             self.ward.publish(event);
         }
         Ok(())
@@ -239,7 +240,7 @@ impl InputService<'_> {
             let known = state.devices.entry(device, now.mono);
             known.enter(false, wearers, now.mono);
             known.expected = cadence;
-            let seat = Seat {
+            let seat = SessionGuard {
                 ward: self.ward.shared(),
                 client: client.clone(),
                 patient: enrolled.patient.clone(),

@@ -44,7 +44,7 @@ impl Ward {
     }
 
     /// Writes what waits, now and whenever something does; never returns.
-    pub(crate) async fn keep_journal(&self) {
+    pub(crate) async fn run_journal(&self) {
         loop {
             if self.write_journal().await.is_err() {
                 tokio::time::sleep(AGAIN).await;
@@ -91,7 +91,7 @@ impl Ward {
         }
     }
 
-    pub async fn written_soon(&self) {
+    pub async fn await_journal(&self) {
         // What the disk does not take in time, it takes later.
         timeout(DISK_LIMIT, self.journal_is_written()).await.ok();
     }

@@ -44,7 +44,7 @@ fn pinning(view: &View<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
 
 impl KeyService<'_> {
     /// Reads the keys, and which of them clients still have; during a rotation it leaves that to its end.
-    pub(crate) async fn learn_keys(self) -> Result<(), StoreError> {
+    pub(crate) async fn load_keys(self) -> Result<(), StoreError> {
         match self.ward.rotating.try_lock() {
             Ok(_alone) => self.read_keys().await,
             Err(_) => Ok(()),
@@ -147,7 +147,7 @@ impl KeyService<'_> {
     /// # Errors
     /// If the store fails.
     pub async fn own_keys(self) -> Result<Vec<OwnKeyView>, StoreError> {
-        self.learn_keys().await?;
+        self.load_keys().await?;
         let read = self.ward.store.list(|view| Ok((pinning(view)?, view.issued_certificates()?)));
         let (clients, mut certificates) = read.await?;
         certificates.retain(|issued| issued.stage == Stage::Installed);

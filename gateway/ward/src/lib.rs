@@ -245,7 +245,7 @@ impl Ward {
     }
 
     /// Lets go of the ward, and tells what is new of alarms, if anything is.
-    pub(crate) fn tell_alarms(&self, mut state: MutexGuard<'_, State>) {
+    pub(crate) fn publish_alarms(&self, mut state: MutexGuard<'_, State>) {
         if state.monitor.alarms().has_news() {
             state.settle(None, self.now());
         }

@@ -27,19 +27,19 @@ impl Ward {
         let clients =
             if left.revoked.is_empty() { Vec::new() } else { self.store.read(|view| view.clients()).await? };
         let lives = self.store.read(|view| view.lives()).await?;
-        self.keys().learn_keys().await?;
-        self.admissions().learn_people().await?;
-        self.personnel().learn_staff().await?;
-        self.messaging().learn_what_waits().await?;
-        self.legacy().learn_legacy().await?;
-        self.mqtt().learn_hospital().await?;
-        self.broadcasts().learn_paired().await;
+        self.keys().load_keys().await?;
+        self.admissions().load_people().await?;
+        self.personnel().load_staff().await?;
+        self.messaging().load_conversations().await?;
+        self.legacy().load_legacy().await?;
+        self.mqtt().load_monitors().await?;
+        self.broadcasts().load_paired().await;
         // What still counts of an observation depends on what the patient wears.
         self.overview().paired().await?;
-        self.observations().learn_observed().await?;
+        self.observations().load_observations().await?;
         self.state().sessions.set_lives(lives);
         // With whom they are depends on who is here.
-        self.monitoring().learn_alarms().await?;
+        self.monitoring().load_alarms().await?;
         if let Some(since) = lives.replaced_since() {
             tracing::error!("{}", replaced(&rfc3339(since)));
         }
@@ -63,17 +63,17 @@ impl Ward {
     /// Keeps grace periods, resends and rekeys going, and writes down what is due, until dropped; never returns.
     pub async fn run(&self) {
         tokio::join!(
-            self.keep_time(),
-            self.keep_books(),
-            self.keep_journal(),
-            self.audit().keep_tree(),
-            self.maintenance().keep_store(),
-            self.maintenance().keep_drawn()
+            self.run_timers(),
+            self.run_writes(),
+            self.run_journal(),
+            self.audit().run_tree_upkeep(),
+            self.maintenance().run_store_upkeep(),
+            self.maintenance().run_trend_cache()
         );
     }
 
     /// Waits for nothing but the clock: a disk that is slow must not keep anybody in the group.
-    async fn keep_time(&self) {
+    async fn run_timers(&self) {
         let mut tick = tokio::time::interval(TICK);
         let mut second = tokio::time::interval(Duration::from_secs(1));
         second.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -84,15 +84,15 @@ impl Ward {
                 _ = tick.tick() => self.tick(),
                 _ = second.tick() => {
                     self.state().change_shifts(self.now());
-                    self.monitoring().watch_over_in_slices().await;
+                    self.monitoring().check_all_in_slices().await;
                     self.keys().hand_over_keys();
                 }
-                _ = own.tick() => self.monitoring().tell_own_vitals(),
+                _ = own.tick() => self.monitoring().send_own_vitals(),
             }
         }
     }
 
-    async fn keep_books(&self) {
+    async fn run_writes(&self) {
         let mut tick = tokio::time::interval(TICK);
         let mut second = tokio::time::interval(Duration::from_secs(1));
         // The first at once.
@@ -100,9 +100,9 @@ impl Ward {
         let (mut health, mut integrity) = (self.store.health(), self.store.integrity());
         loop {
             tokio::select! {
-                _ = tick.tick() => self.updates().tell_updates(self.now().mono).await,
+                _ = tick.tick() => self.updates().publish_updates(self.now().mono).await,
                 _ = second.tick() => {
-                    self.broadcasts().write_late().await;
+                    self.broadcasts().write_pending().await;
                     self.grants().write_emergencies().await;
                     self.personnel().follow_rotas().await;
                     self.devices().follow_limits().await;
@@ -112,25 +112,25 @@ impl Ward {
                 Ok(()) = health.changed() => {
                     let health = *health.borrow_and_update();
                     tracing::warn!(?health, "storage");
-                    self.tell_storage();
+                    self.publish_storage();
                 }
                 Ok(()) = integrity.changed() => {
                     if integrity.borrow_and_update().is_damaged() {
-                        self.tell_storage();
+                        self.publish_storage();
                     }
                 }
             }
         }
     }
 
-    fn tell_storage(&self) {
+    fn publish_storage(&self) {
         let (health, damaged) = self.storage();
         self.happened(Happening::Storage { health, damaged });
     }
 
     pub(crate) async fn each_minute(&self) {
         let now = self.now();
-        self.broadcasts().learn_paired().await;
+        self.broadcasts().load_paired().await;
         if let Err(error) = self.overview().paired().await {
             tracing::warn!(%error, "who wears what could not be read");
         }
@@ -139,7 +139,7 @@ impl Ward {
             self.happened(Happening::MoreRefused { count });
         }
         self.updates().offer_again(now.mono).await;
-        if let Err(error) = self.keys().learn_keys().await {
+        if let Err(error) = self.keys().load_keys().await {
             tracing::warn!(%error, "which keys clients still have could not be read");
         }
         if let Err(error) = self.provisioning().tend_certificates().await {
@@ -170,7 +170,7 @@ impl Ward {
     pub fn shut_down(&self, by: Option<By>) -> usize {
         self.happened(Happening::Stopping { by });
         self.state().sessions.stop();
-        self.mqtt().tell_drops();
+        self.mqtt().publish_drops();
         self.state().sessions.roster_mut().end_all(Farewell::Shutdown, |_| true)
     }
 }

@@ -30,20 +30,20 @@ const RECENT_OF_PATIENT: u32 = 50;
 
 impl MonitoringService<'_> {
     /// Looks at every patient, and at the gateway itself.
-    pub fn watch_over(self) {
+    pub fn check_all(self) {
         let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
-        patients.chunks(AT_ONCE).for_each(|some| self.look_after(some));
+        patients.chunks(AT_ONCE).for_each(|some| self.check_patients(some));
         self.check_ward();
     }
 
     /// The same in slices, so that arriving samples do not wait for the whole round.
-    pub(crate) async fn watch_over_in_slices(self) {
+    pub(crate) async fn check_all_in_slices(self) {
         let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
         for (index, slice) in patients.chunks(AT_ONCE.max(patients.len() / SLICES)).enumerate() {
             if index > 0 {
                 tokio::task::yield_now().await;
             }
-            slice.chunks(AT_ONCE).for_each(|some| self.look_after(some));
+            slice.chunks(AT_ONCE).for_each(|some| self.check_patients(some));
         }
         self.check_ward();
     }
@@ -62,12 +62,12 @@ impl MonitoringService<'_> {
     }
 
     /// This is a backup that is only looked at.
-    pub fn only_show(self) {
+    pub fn become_viewer(self) {
         self.ward.state().sessions.become_viewer();
     }
 
     /// Looks at some patients. A copy that is not the gateway watches over nobody.
-    pub(crate) fn look_after(self, patients: &[PatientId]) {
+    pub(crate) fn check_patients(self, patients: &[PatientId]) {
         let now = self.ward.now();
         let mut state = self.ward.state();
         if state.sessions.is_off() {
@@ -75,18 +75,18 @@ impl MonitoringService<'_> {
         }
         let (monitor, cx) = state.split();
         for patient in patients.iter().filter(|patient| cx.directory.contains(patient)) {
-            monitor.look_at(cx, patient, now);
+            monitor.check_patient(cx, patient, now);
         }
-        self.ward.tell_alarms(state);
+        self.ward.publish_alarms(state);
     }
 
     /// Takes note of who wears what. Of somebody who wears nothing any more, nobody can say how they are.
-    pub(crate) fn learn_worn(self, paired: &Paired) {
+    pub(crate) fn load_assignments(self, paired: &Paired) {
         self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
     }
 
     /// Reads what stood when the gateway ended.
-    pub(crate) async fn learn_alarms(self) -> Result<(), StoreError> {
+    pub(crate) async fn load_alarms(self) -> Result<(), StoreError> {
         let read = self.ward.store.read(|view| Ok((view.active_alarms()?, view.alarm_times()?)));
         let ((alarms, last), times) = read.await?;
         let patients: BTreeSet<PatientId> = alarms.iter().filter_map(|alarm| alarm.patient.clone()).collect();
@@ -112,7 +112,7 @@ impl MonitoringService<'_> {
     }
 
     /// Whether a patient has called for help, and nobody has taken that.
-    pub fn calls_in_vain(self, patient: &PatientId) -> bool {
+    pub fn has_unanswered_call(self, patient: &PatientId) -> bool {
         self.ward
             .state()
             .monitor
@@ -126,7 +126,7 @@ impl MonitoringService<'_> {
         self.ward.with_alarms(|state, now| {
             state.monitor.receive_help(patient, help, now);
             // Also if nothing has changed: the client waits for this.
-            state.tell_caller(patient);
+            state.send_help_state(patient);
         });
     }
 
@@ -174,7 +174,7 @@ impl MonitoringService<'_> {
         written.await.inspect_err(|_| self.ward.state().monitor.mark_unsaved(patients))
     }
 
-    pub(crate) fn tell_own_vitals(self) {
+    pub(crate) fn send_own_vitals(self) {
         let now = self.ward.now();
         let state = self.ward.state();
         let present = state.sessions.roster().sessions().filter_map(|(client, _)| match client {

@@ -76,7 +76,7 @@ impl ObservationService<'_> {
         kept.await?;
         self.ward.change_monitor(|monitor, cx| monitor.observe(cx, patient, &observation, &who, now));
         self.ward.publish(happening);
-        self.ward.monitoring().look_after(std::slice::from_ref(patient));
+        self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }
 

@@ -194,7 +194,7 @@ impl PairingService<'_> {
     pub async fn invite(self, invitation: Invitation) -> Result<OfferView, PeopleError> {
         let Invitation { kind, patient, replaces, code, network, lifetime, by } = invitation;
         // Who was revoked just now holds no old key back from who pairs next.
-        self.ward.keys().learn_keys().await?;
+        self.ward.keys().load_keys().await?;
         let now = self.ward.now().wall;
         for _ in 0..8 {
             let offer = Offer {
@@ -302,7 +302,7 @@ impl PairingService<'_> {
             Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: now.wall, is_lost };
         self.ward.state().revoke(&revoked, now);
         self.ward.publish(revoked.happening());
-        self.ward.tell_alarms(self.ward.state());
+        self.ward.publish_alarms(self.ward.state());
         match tokio::time::timeout(DISK_LIMIT, self.write_revocation(revoked.clone())).await {
             Ok(Ok(())) => self.ward.state().sessions.revocation_is_written(&revoked),
             Ok(Err(error)) if !error.is_of_the_disk() => {
@@ -311,7 +311,7 @@ impl PairingService<'_> {
             }
             Ok(Err(_)) | Err(_) => return Err(PeopleError::NotRecorded(id)),
         }
-        self.ward.provisioning().learn_revoked(&id).await;
+        self.ward.provisioning().load_revoked(&id).await;
         Ok(id)
     }
 

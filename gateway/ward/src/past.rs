@@ -63,7 +63,7 @@ impl RecordService<'_> {
         limit: u32,
         is_visible: impl Fn(&PatientId) -> bool,
     ) -> Result<Vec<AlarmView>, StoreError> {
-        self.ward.written_soon().await;
+        self.ward.await_journal().await;
         let (mut found, mut before, limit) = (Vec::new(), u64::MAX, limit as usize);
         while found.len() < limit {
             let mut page = self.ward.store.list(move |view| view.alarms_before(before, PAGE)).await?;

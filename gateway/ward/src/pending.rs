@@ -171,7 +171,7 @@ impl Ward {
         for raised in replayed.await? {
             self.state().broadcasts.queue(raised);
         }
-        self.broadcasts().write_late().await;
+        self.broadcasts().write_pending().await;
         Ok(())
     }
 }

@@ -113,7 +113,7 @@ impl PatientService<'_> {
     }
 
     /// Reads who is here and what the clinic is called.
-    pub(crate) async fn learn_people(self) -> Result<(), StoreError> {
+    pub(crate) async fn load_people(self) -> Result<(), StoreError> {
         let (people, (name, phone)) =
             self.ward.store.read(|view| Ok((view.present_people()?, view.clinic()?))).await?;
         let directory = &mut self.ward.state().directory;
@@ -148,13 +148,13 @@ impl PatientService<'_> {
         let mut state = self.ward.state();
         if person.discharged.is_none() {
             // They may have been here before the gateway's start.
-            state.messaging.learn_unread(patient, unread);
+            state.messaging.set_unread(patient, unread);
             state.update_person(&person, by, self.ward.now());
-            state.tell_names(patient);
+            state.send_names(patient);
         } else {
             state.directory.remove(patient);
         }
-        self.ward.tell_alarms(state);
+        self.ward.publish_alarms(state);
         Ok(view)
     }
 
@@ -308,7 +308,7 @@ impl PatientService<'_> {
             discharged.await.map_err(|error| PeopleError::of_patient(error, patient))??;
         self.ward.state().discharge(patient, &gone, by, self.ward.now());
         let view = self.refresh(patient).await?;
-        self.ward.personnel().learn_staff().await?;
+        self.ward.personnel().load_staff().await?;
         happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(view)
     }
@@ -382,7 +382,7 @@ impl PatientService<'_> {
         {
             let mut state = self.ward.state();
             state.directory.set_clinic(clinic.clone());
-            state.directory.paired().iter().for_each(|patient| state.tell_names(patient));
+            state.directory.paired().iter().for_each(|patient| state.send_names(patient));
         }
         self.ward.publish(happening);
         Ok(clinic)

@@ -22,7 +22,7 @@ impl SessionService<'_> {
     /// # Errors
     /// [`Fault::DeniedClock`]: a patient's program that takes no notice is refused once, so that its person reads why, and let in
     /// when it tries again.
-    pub fn judge_clock(
+    pub fn check_clock_of(
         self,
         established: &Established,
         tolerance: Duration,

@@ -81,7 +81,7 @@ impl RecordService<'_> {
     /// # Errors
     /// The store's.
     pub async fn shifts(self) -> Result<ShiftsView, StoreError> {
-        self.ward.written_soon().await;
+        self.ward.await_journal().await;
         let now = self.ward.now().wall;
         let first = shift(UnixMillis(now.0.saturating_sub(BACK_MS)));
         let begin = |last: &UnixMillis| Some(shift(UnixMillis(last.0.checked_sub(1)?)));

@@ -58,7 +58,7 @@ impl OverviewService<'_> {
             Ok(Paired { clients, settings, last_drill: view.last_drill()?, images })
         });
         let paired = read.await?;
-        self.ward.monitoring().learn_worn(&paired);
+        self.ward.monitoring().load_assignments(&paired);
         Ok(paired)
     }
 
@@ -108,7 +108,7 @@ impl OverviewService<'_> {
     /// [`AT_ONCE`], so that no alarm has to wait for all of them.
     pub fn beds_of(self, paired: &Paired, patients: &[PatientId], with_samples: bool) -> Vec<PatientView> {
         // What is missing at this moment, and not a second ago.
-        self.ward.monitoring().look_after(patients);
+        self.ward.monitoring().check_patients(patients);
         let state = self.ward.state();
         let mut beds: BTreeMap<&PatientId, Vec<&EnrolledClient>> =
             patients.iter().map(|patient| (patient, Vec::new())).collect();

@@ -98,7 +98,7 @@ impl StaffError {
 
 impl StaffService<'_> {
     /// Reads who works here, after every change: of two at once the later one stays.
-    pub(crate) async fn learn_staff(self) -> Result<(), StoreError> {
+    pub(crate) async fn load_staff(self) -> Result<(), StoreError> {
         let _alone = self.ward.refreshing.lock().await;
         let read = self.ward.store.read(|view| {
             Ok(StaffRecords {
@@ -167,7 +167,7 @@ impl StaffService<'_> {
             }
         });
         let (done, happened) = changed.await??;
-        self.learn_staff().await?;
+        self.load_staff().await?;
         happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(done)
     }

@@ -12,7 +12,7 @@ use crate::{services::OverviewService, snapshot::AT_ONCE, state::monitor::Counte
 
 /// The gateway as a whole.
 #[derive(Debug)]
-pub struct Census {
+pub struct Statistics {
     pub brokers: Vec<MqttStatus>,
     pub central: Option<CentralStatus>,
     pub storage: StoreHealth,
@@ -26,10 +26,10 @@ pub struct Census {
 }
 
 impl OverviewService<'_> {
-    pub fn census(self) -> Census {
+    pub fn statistics(self) -> Statistics {
         let (storage, _) = self.ward.storage();
         let state = self.ward.state();
-        Census {
+        Statistics {
             brokers: state.health.brokers(),
             central: state.health.central(),
             storage,

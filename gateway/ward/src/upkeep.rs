@@ -28,7 +28,7 @@ const MORE_FOR_LEGACY: usize = 40;
 
 impl MaintenanceService<'_> {
     /// Never returns.
-    pub(crate) async fn keep_store(self) {
+    pub(crate) async fn run_store_upkeep(self) {
         let mut minute = tokio::time::interval(MINUTE);
         let mut prune_at = self.ward.now().mono + CLOCK_IS_SEEN;
         loop {
@@ -49,7 +49,7 @@ impl MaintenanceService<'_> {
     }
 
     /// Makes the past fit to be drawn; never returns.
-    pub(crate) async fn keep_drawn(self) {
+    pub(crate) async fn run_trend_cache(self) {
         let mut tick = tokio::time::interval(DRAWN);
         loop {
             tick.tick().await;

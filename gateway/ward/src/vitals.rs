@@ -142,13 +142,13 @@ impl Ward {
         if has_unsaved_spot && appended.is_err() {
             state.monitor.mark_unsaved_spot(device);
         }
-        self.tell_alarms(state);
+        self.publish_alarms(state);
         if is_refused {
             return Ok(None);
         }
         let appended = appended.map_err(|error| local(&error))?;
         for (batch, appended) in batches.iter().zip(&appended) {
-            self.tell_vitals(device, batch, appended, self.now());
+            self.publish_vitals(device, batch, appended, self.now());
         }
         Ok(Some(appended.iter().map(|appended| appended.acknowledged).max().unwrap_or(Seq(0))))
     }
@@ -166,7 +166,7 @@ impl Ward {
     }
 
     /// Samples that are stored are told.
-    fn tell_vitals(&self, device: DeviceId, batch: &VitalsBatch, appended: &Appended, now: Now) {
+    fn publish_vitals(&self, device: DeviceId, batch: &VitalsBatch, appended: &Appended, now: Now) {
         for remark in remarks(device, appended) {
             tracing::warn!(?remark, "samples");
             if let Some(mistake) = mistake(&remark) {

@@ -112,13 +112,13 @@ impl DeviceService<'_> {
     /// Those of `Waveforms::take`; then they are dropped.
     pub fn take_waveform(self, device: DeviceId, waveform: &Waveform) -> Result<(), Fault> {
         if self.ward.state().devices.receive_waveform(device, waveform, self.ward.now().mono)? {
-            self.tell_waveform(device, waveform, None);
+            self.publish_waveform(device, waveform, None);
         }
         Ok(())
     }
 
     /// `origin`: the insecure link that it came over, if it did.
-    pub fn tell_waveform(self, device: DeviceId, waveform: &Waveform, origin: Option<Method>) {
+    pub fn publish_waveform(self, device: DeviceId, waveform: &Waveform, origin: Option<Method>) {
         self.ward.publish(WardEvent::Waveform {
             device: device.to_string(),
             signal: waveform.signal.to_string(),

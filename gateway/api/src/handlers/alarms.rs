@@ -18,7 +18,7 @@ use crate::{Api, MOST_ROWS};
 impl Handle<op::Alarms> for Api {
     async fn handle(&self, op::Alarms { past, patient }: op::Alarms, by: &By) -> Reply<Vec<view::AlarmView>> {
         if past.is_none() && patient.is_none() {
-            self.ward.monitoring().watch_over();
+            self.ward.monitoring().check_all();
             return Ok(self.seen(by, self.ward.monitoring().alarms(), |alarm| alarm.patient.as_deref()));
         }
         let patient = self.named_if_any(patient).await?;

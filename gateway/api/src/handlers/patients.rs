@@ -82,7 +82,7 @@ impl Handle<op::Discharge> for Api {
     async fn handle(&self, op::Discharge { patient }: op::Discharge, by: &By) -> Reply<view::PersonView> {
         let patient = self.named(&patient).await?;
         // It would outlast their stay, with no name or telephone number beside it.
-        if self.ward.monitoring().calls_in_vain(&patient) {
+        if self.ward.monitoring().has_unanswered_call(&patient) {
             let said = format!(
                 "not discharged: {patient} has called for help, and nobody has taken that call; take it first"
             );

@@ -116,7 +116,7 @@ impl Device {
                 continue;
             };
             let end = self.read(connection).await;
-            self.ward.legacy().hear_legacy(self.id, &self.name, None, self.counts);
+            self.ward.legacy().update_legacy_counters(self.id, &self.name, None, self.counts);
             self.end_session(end);
         }
     }
@@ -127,7 +127,7 @@ impl Device {
         self.replays.connect();
         self.heard = self.ward.now().mono;
         self.take(&mut decoder, &first);
-        self.ward.legacy().hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
+        self.ward.legacy().update_legacy_counters(self.id, &self.name, Some(ends.0), self.counts);
         self.known.mark_changed();
         loop {
             if self.known.has_changed().unwrap_or_default() {
@@ -154,7 +154,7 @@ impl Device {
                 pending().await
             };
             let lost = timeout_at(turn, reading).await.ok();
-            self.ward.legacy().hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
+            self.ward.legacy().update_legacy_counters(self.id, &self.name, Some(ends.0), self.counts);
             if let Some(end) = self.tend_session() {
                 self.end_session(end);
                 self.known.mark_changed();
@@ -244,13 +244,13 @@ impl Device {
             if let Outbound::Instruction(Instruction::Waveform(request)) = order
                 && let Some(none) = session.wave.ask(request, now)
             {
-                self.ward.devices().tell_waveform(self.id, &none, Some(Method::INSECURE_LINK));
+                self.ward.devices().publish_waveform(self.id, &none, Some(Method::INSECURE_LINK));
             }
         }
         for new in session.unsaved.get(session.shown..).unwrap_or_default().chunks(MAX_SAMPLES) {
             if let Some(piece) = session.wave.hear(new, now) {
                 let origin = new.last().and_then(|last| last.sample(session.feed.boot()).insecure_origin());
-                self.ward.devices().tell_waveform(self.id, &piece, origin);
+                self.ward.devices().publish_waveform(self.id, &piece, origin);
             }
         }
         let is_due =

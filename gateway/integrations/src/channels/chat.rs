@@ -75,12 +75,12 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
             Err(Trouble { why, wait, is_shared }) => {
                 // A second poller shows only while a poll waits: one that comes back at once would hide it.
                 (failures, waits) = (failures.saturating_add(1), is_shared);
-                ward.notifications().channel_stands(&channel, Some(why));
+                ward.notifications().report_channel(&channel, Some(why));
                 sleep(wait.max(pause(failures, 4))).await;
                 continue;
             }
         };
-        ward.notifications().channel_stands(&channel, None);
+        ward.notifications().report_channel(&channel, None);
         let now = ward.now().mono;
         if now.since(heard) > STALE {
             chats.pagers.all().iter().for_each(|(pager, _)| pager.told().void_buttons());
@@ -150,7 +150,7 @@ impl Chats {
                 self.api
                     .ward
                     .notifications()
-                    .channel_stands(&called(&reader.name, ChannelKind::Telegram), trouble);
+                    .report_channel(&called(&reader.name, ChannelKind::Telegram), trouble);
             }
             ("message", member) if is_private && command == "/start" && !rest.is_empty() => {
                 self.sign_in(chat, rest, member.map(|(_, by)| by)).await;

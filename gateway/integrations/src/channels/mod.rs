@@ -104,7 +104,7 @@ impl Channel {
             Self::Ntfy(_) | Self::Mail(_) => loop {
                 let trouble = self.probe().await.err().map(|trouble| trouble.why);
                 let pause = if trouble.is_some() { PROBE_AGAIN } else { PROBE_EVERY };
-                api.ward.notifications().channel_stands(&self.called(), trouble);
+                api.ward.notifications().report_channel(&self.called(), trouble);
                 sleep(pause).await;
             },
         }
@@ -239,7 +239,7 @@ async fn try_out(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): Trial) 
     let answered = answered.map_err(|trouble| trouble.why);
     // That a bot has a name does not say that its buttons are heard: `chat` knows that.
     if view.channel != ChannelKind::Telegram.to_string() {
-        ward.notifications().channel_stands(&view.channel, answered.clone().err());
+        ward.notifications().report_channel(&view.channel, answered.clone().err());
     }
     answer.send(answered).ok();
 }

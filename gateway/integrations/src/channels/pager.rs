@@ -87,7 +87,7 @@ impl Pager {
             let excuse = |excuse, why: &str| {
                 let alarms = self.told().excuse(excuse, &calls, &reader, is_quiet);
                 alarms.into_iter().for_each(|alarm| {
-                    ward.notifications().note_told(alarm, &self.name, *kind, Some(why.into()))
+                    ward.notifications().record_notification(alarm, &self.name, *kind, Some(why.into()))
                 });
             };
             self.told().look(&calls, &reader);
@@ -111,14 +111,14 @@ impl Pager {
                 continue;
             };
             let sent = self.channel.send(address, &due.note).await;
-            ward.notifications().channel_stands(
+            ward.notifications().report_channel(
                 &called(&self.name, *kind),
                 sent.as_ref().err().map(|trouble| trouble.why.clone()),
             );
             match sent {
                 Ok(sent) => {
                     if let What::Ring { alarm, is_repeat: false, .. } = due.what {
-                        ward.notifications().note_told(alarm, &self.name, *kind, None);
+                        ward.notifications().record_notification(alarm, &self.name, *kind, None);
                     }
                     self.told().confirm(due, sent.message);
                     failed = None;

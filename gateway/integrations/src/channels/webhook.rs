@@ -150,10 +150,10 @@ impl Webhook {
         let mut failures = 0_u32;
         while let Err(Trouble { why, wait, .. }) = self.post(&id, &body).await {
             failures = failures.saturating_add(1);
-            ward.notifications().channel_stands(&self.called(), Some(why));
+            ward.notifications().report_channel(&self.called(), Some(why));
             sleep(wait.max(pause(failures, LONGEST_PAUSE))).await;
         }
-        ward.notifications().channel_stands(&self.called(), None);
+        ward.notifications().report_channel(&self.called(), None);
     }
 
     /// Beside the posting, which so never waits for a commit.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use gateway_model::storage::StoreHealth;
-use gateway_ward::{Ward, statistics::Census};
+use gateway_ward::{Ward, statistics::Statistics};
 use serde_json::json;
 use tokio::{
     sync::Mutex,
@@ -70,7 +70,7 @@ fn take(ward: &Ward, places: &mut Places) -> Scrape {
     let mut page = Vec::new();
     devices::collect(ward, places, &mut page);
     let active = beds::collect(ward, places, &mut page);
-    let census = ward.overview().census();
+    let census = ward.overview().statistics();
     collect(&census, &mut page);
     let latencies = ward.mqtt().hospital().latencies.clone();
     let metrics: String = page.into_iter().map(|family| family.lines).chain([latencies.text()]).collect();
@@ -88,7 +88,7 @@ fn take(ward: &Ward, places: &mut Places) -> Scrape {
 }
 
 /// What keeps a gateway from its work. Neither a patient's state nor a stranger's message is among it.
-fn faults(census: &Census) -> [(&'static str, bool); 4] {
+fn faults(census: &Statistics) -> [(&'static str, bool); 4] {
     [
         ("broker_disconnected", census.brokers.iter().any(|broker| !broker.connected)),
         ("storage_full", census.storage == StoreHealth::Full),
@@ -97,7 +97,7 @@ fn faults(census: &Census) -> [(&'static str, bool); 4] {
     ]
 }
 
-fn collect(census: &Census, page: &mut Vec<Family>) {
+fn collect(census: &Statistics, page: &mut Vec<Family>) {
     let mut fault = Family::new("vitalward_fault", "1: /health fails for this cause.");
     for (cause, is_so) in faults(census) {
         fault.add(&Labels::new("cause", cause), u8::from(is_so));

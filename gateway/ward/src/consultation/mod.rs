@@ -79,12 +79,12 @@ fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happeni
 
 impl MessagingService<'_> {
     /// At the start.
-    pub(crate) async fn learn_what_waits(self) -> Result<(), StoreError> {
-        self.learn_what_waits_of(None).await
+    pub(crate) async fn load_conversations(self) -> Result<(), StoreError> {
+        self.load_conversations_of(None).await
     }
 
     /// Of two at once the later one stays.
-    async fn learn_what_waits_of(self, patient: Option<&PatientId>) -> Result<(), StoreError> {
+    async fn load_conversations_of(self, patient: Option<&PatientId>) -> Result<(), StoreError> {
         let (_alone, of) = (self.ward.refreshing.lock().await, patient.cloned());
         let beds: Vec<PatientId> = patient.map_or_else(
             || self.ward.state().directory.people().keys().cloned().collect(),
@@ -98,7 +98,7 @@ impl MessagingService<'_> {
         let (open, last) = read.await?;
         let (now, mut state) = (self.ward.now(), self.ward.state());
         for (written, whose) in last {
-            state.messaging.learn_unread(&whose, written);
+            state.messaging.set_unread(&whose, written);
         }
         state.messaging.load_questions(patient, open, now);
         Ok(())
@@ -122,14 +122,14 @@ impl MessagingService<'_> {
         if happened.is_empty() {
             return Ok(done);
         }
-        if let Err(error) = self.learn_what_waits_of(Some(patient)).await {
+        if let Err(error) = self.load_conversations_of(Some(patient)).await {
             tracing::error!(%error, %patient, "what waits in a conversation could not be read");
         }
         // What the patient's program did itself is no news to it.
         let is_news =
             happened.iter().any(|happening| !matches!(happening, Happening::Consultation { by: None, .. }));
         happened.into_iter().for_each(|happening| self.ward.publish(happening));
-        self.ward.monitoring().look_after(std::slice::from_ref(patient));
+        self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         if is_news {
             self.ward.state().sessions.roster().send(&ClientId::Patient(patient.clone()), Outbound::News);
             self.send_notice(patient).await;

@@ -40,7 +40,8 @@ impl MessagingService<'_> {
             patients.into_iter().map(with_id).collect::<Result<Vec<_>, StoreError>>()
         });
         let begun = read.await?.into_iter().filter(|(heading, _)| heading.last.is_some());
-        let mut all: Vec<_> = begun.map(|(heading, patient)| self.as_it_stands(heading, &patient)).collect();
+        let mut all: Vec<_> =
+            begun.map(|(heading, patient)| self.with_live_state(heading, &patient)).collect();
         all.sort_by_key(|one| {
             (one.question_since.is_none(), one.question_since.clone(), std::cmp::Reverse(one.last.clone()))
         });
@@ -54,7 +55,7 @@ impl MessagingService<'_> {
         state.directory.people().keys().chain(left).cloned().collect()
     }
 
-    fn as_it_stands(self, heading: ConversationView, patient: &PatientId) -> ConversationView {
+    fn with_live_state(self, heading: ConversationView, patient: &PatientId) -> ConversationView {
         let state = self.ward.state();
         let question_since = state.messaging.waits_since(patient).map(rfc3339);
         ConversationView { computer: state.context().computer(patient), question_since, ..heading }
@@ -99,7 +100,7 @@ impl MessagingService<'_> {
             let messages = views.collect::<Result<_, _>>()?;
             Ok(ConversationView { messages, before: (first > 1).then_some(first), ..heading(view, &id)? })
         });
-        Ok(self.as_it_stands(read.await?, patient))
+        Ok(self.with_live_state(read.await?, patient))
     }
 
     pub(super) async fn message_view(

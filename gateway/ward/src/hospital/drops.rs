@@ -70,7 +70,7 @@ impl Hospital {
 }
 
 impl MqttService<'_> {
-    pub(crate) fn tell_drops(self) {
+    pub(crate) fn publish_drops(self) {
         let (now, is_last) = (self.ward.now().mono, self.ward.state().sessions.is_stopping());
         for (reason, dropped) in &mut self.hospital().drops.0 {
             if dropped.untold.0 > 0

@@ -56,7 +56,7 @@ impl MqttService<'_> {
             }
             sleep(RETRY).await;
         }
-        let damaged = self.seat_devices(&opened, source).await?;
+        let damaged = self.open_sessions(&opened, source).await?;
         let mut unsaved = ByDevice::new();
         let mut is_whole = true;
         for opened in opened {
@@ -91,7 +91,7 @@ impl MqttService<'_> {
             hospital.open(message, &bed, hospital.unwrap(message, &bed).ok()?, self.ward.profile()).ok()
         };
         let opened: Vec<Opened> = messages.iter().filter_map(open).collect();
-        self.seat_devices(&opened, source).await.ok();
+        self.open_sessions(&opened, source).await.ok();
         for opened in &opened {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };

@@ -154,7 +154,7 @@ impl MqttService<'_> {
             Ok(Ok(edit.happened))
         });
         let happened = changed.await??;
-        let devices = self.learn_devices(names).await?;
+        let devices = self.reload_devices(names).await?;
         happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect())
     }
@@ -187,7 +187,7 @@ impl MqttService<'_> {
             Ok(Ok((view, edit.happened)))
         });
         let (view, happened) = imported.await??;
-        self.learn_devices(names).await?;
+        self.reload_devices(names).await?;
         happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(view)
     }

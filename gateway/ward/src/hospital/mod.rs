@@ -117,7 +117,7 @@ impl<'a> MqttService<'a> {
     }
 
     /// At the start.
-    pub(crate) async fn learn_hospital(self) -> Result<(), StoreError> {
+    pub(crate) async fn load_monitors(self) -> Result<(), StoreError> {
         let (devices, windows) =
             self.ward.store.read(|view| Ok((view.hospital_devices()?, view.replay_windows()?))).await?;
         self.hospital().windows = windows;
@@ -126,7 +126,7 @@ impl<'a> MqttService<'a> {
     }
 
     /// After a change; of two at once the later one stays.
-    async fn learn_devices(self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
+    async fn reload_devices(self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
         let _alone = self.ward.seating.lock().await;
         let read = self.ward.store.read(move |view| {
             names.iter().filter_map(|name| view.hospital_device(name).transpose()).collect()
@@ -148,11 +148,11 @@ impl<'a> MqttService<'a> {
     }
 
     /// Ends sessions, tells what was dropped, and forgets what may be; never returns.
-    pub async fn keep_hospital(self) {
+    pub async fn run_upkeep(self) {
         let often = async {
             loop {
                 self.end_hospital_sessions();
-                self.tell_drops();
+                self.publish_drops();
                 tokio::time::sleep(crate::TICK).await;
             }
         };

@@ -157,12 +157,12 @@ impl MqttService<'_> {
             }
             self.ward.publish(happening);
         }
-        self.learn_devices(names).await.map(drop)
+        self.reload_devices(names).await.map(drop)
     }
 
     fn hand_over(self, name: &WearableName, patient: &PatientId) {
         let Some(id) = self.hospital().devices.get(name).map(|device| device.stored.id) else { return };
-        self.ward.with_alarms(|state, now| state.put_on(patient, id, Some(name.to_string()), now));
+        self.ward.with_alarms(|state, now| state.assign_source(patient, id, Some(name.to_string()), now));
     }
 
     /// Gives a device that is nobody's to a patient, whatever its topic says.
@@ -186,13 +186,13 @@ impl MqttService<'_> {
             })
         };
         self.ward.inputs().assign(id, &name, patient, assigned, mark_as_real).await?;
-        self.learn_devices(vec![name.clone()]).await?;
+        self.reload_devices(vec![name.clone()]).await?;
         self.keys(Some(name.as_str())).await
     }
 
     /// Begins the sessions of those that are a patient's, as many as can be. Nothing is written. Gives those whose rows are damaged:
     /// waiting for them would hold up all others.
-    pub(super) async fn seat_devices(
+    pub(super) async fn open_sessions(
         self,
         opened: &[Opened],
         source: &Source,

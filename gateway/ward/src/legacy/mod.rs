@@ -176,7 +176,7 @@ impl<'a> LegacyService<'a> {
         self.legacy_state().known.subscribe()
     }
 
-    pub(crate) async fn learn_legacy(self) -> Result<(), StoreError> {
+    pub(crate) async fn load_legacy(self) -> Result<(), StoreError> {
         let _alone = self.ward.refreshing.lock().await;
         let devices = self.ward.store.read(|view| view.legacy_devices()).await?;
         self.ward.inputs().register(devices.iter().map(|device| device.id), LEGACY);
@@ -262,7 +262,7 @@ impl<'a> LegacyService<'a> {
             Ok(Ok((view, happened)))
         });
         let (view, happened) = imported.await??;
-        self.learn_legacy().await?;
+        self.load_legacy().await?;
         for happening in happened {
             if let Happening::Patient { patient, .. } = &happening {
                 self.ward.admissions().refresh(patient).await?;
@@ -309,7 +309,7 @@ impl<'a> LegacyService<'a> {
             Ok(Ok(removed))
         });
         let removed = written.await??;
-        self.learn_legacy().await?;
+        self.load_legacy().await?;
         self.ward.publish(removed);
         Ok(name)
     }

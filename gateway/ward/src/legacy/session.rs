@@ -91,7 +91,7 @@ impl LegacyService<'_> {
     }
 
     /// How a device stands: from where it is connected, if it is, and what came.
-    pub fn hear_legacy(
+    pub fn update_legacy_counters(
         self,
         device: DeviceId,
         name: &WearableName,

@@ -77,7 +77,7 @@ impl Messaging {
         self.questions.get(patient).map(|since| since.wall)
     }
 
-    pub(crate) fn learn_unread(&mut self, patient: &PatientId, written: Option<UnixMillis>) {
+    pub(crate) fn set_unread(&mut self, patient: &PatientId, written: Option<UnixMillis>) {
         match written {
             Some(written) => self.unread.insert(patient.clone(), written),
             None => self.unread.remove(patient),

@@ -104,7 +104,7 @@ impl State {
         self.devices.entry(device, now.mono).upload(samples, is_live, now.mono);
         let (monitor, cx) = self.split();
         monitor.mark_fresh(patient);
-        monitor.hear_calls(cx, device, patient, worn, samples, now);
+        monitor.find_help_calls(cx, device, patient, worn, samples, now);
         let mut only = Some(patient);
         for sample in samples {
             let sender = self.devices.entry(device, now.mono);
@@ -113,7 +113,7 @@ impl State {
                 sender.wearers.confirm(sample.seq);
                 let (monitor, cx) = self.split();
                 let dated = monitor.show(cx, device, patient, sample, now);
-                monitor.judge(cx, device, patient, sample, dated, now);
+                monitor.evaluate(cx, device, patient, sample, dated, now);
             } else if let Some(wearer) = sender.wearers.of(sample.seq, taken, now.wall).cloned() {
                 let (monitor, cx) = self.split();
                 monitor.evaluate_late(cx, device, &wearer, wearer != *patient, sample, now);
@@ -132,7 +132,7 @@ impl State {
         for Change { alarm, step } in monitor.take_changes(cx, only, now) {
             self.devices.record_ecg(&self.sessions, &alarm, step.as_ref(), now);
             if let (Condition::Help, Some(patient)) = (alarm.condition, &alarm.patient) {
-                self.tell_caller(patient);
+                self.send_help_state(patient);
             }
             let ended = matches!(step, Some(Step::Ended {} | Step::Dismissed {})).then_some(now.wall);
             if let Some(step) = step {
@@ -186,7 +186,9 @@ impl State {
         self.expel(&revoked.client);
         match &revoked.client {
             ClientId::Patient(patient) => self.directory.set_paired(patient, false),
-            ClientId::Wearable(device) => self.take_off(&revoked.patient, *device, revoked.by.as_ref(), now),
+            ClientId::Wearable(device) => {
+                self.unassign_source(&revoked.patient, *device, revoked.by.as_ref(), now)
+            }
         }
     }
 
@@ -196,25 +198,37 @@ impl State {
     }
 
     /// Assigns a device to a patient, and removes it from any other.
-    pub(crate) fn put_on(&mut self, patient: &PatientId, device: DeviceId, name: Option<String>, now: Now) {
+    pub(crate) fn assign_source(
+        &mut self,
+        patient: &PatientId,
+        device: DeviceId,
+        name: Option<String>,
+        now: Now,
+    ) {
         if let Some(other) = self.devices.wearer(device).filter(|other| *other != patient).cloned() {
-            self.take_off(&other, device, None, now);
+            self.unassign_source(&other, device, None, now);
         }
         self.monitor.record_new_device(patient, now.mono);
         self.devices.assign(patient, device, name);
     }
 
-    pub(crate) fn take_off(&mut self, patient: &PatientId, device: DeviceId, by: Option<&By>, now: Now) {
+    pub(crate) fn unassign_source(
+        &mut self,
+        patient: &PatientId,
+        device: DeviceId,
+        by: Option<&By>,
+        now: Now,
+    ) {
         self.devices.unassign(patient, device);
         let (monitor, cx) = self.split();
-        monitor.take_off(cx, patient, device, by, now);
+        monitor.unassign_source(cx, patient, device, by, now);
     }
 
     pub(crate) fn load_assignments(&mut self, clients: &[EnrolledClient], now: Now) {
         let [added, removed] = self.devices.load(self.sessions.valid(clients), now.wall);
         // The store may list a new device before its first login is complete.
         added.iter().for_each(|(patient, _)| self.monitor.record_new_device(patient, now.mono));
-        removed.iter().for_each(|(patient, device)| self.take_off(patient, *device, None, now));
+        removed.iter().for_each(|(patient, device)| self.unassign_source(patient, *device, None, now));
     }
 
     /// Follows the rotas, and releases the alarms of members who go off duty.
@@ -238,13 +252,13 @@ impl State {
         }
     }
 
-    pub(crate) fn tell_names(&self, patient: &PatientId) {
+    pub(crate) fn send_names(&self, patient: &PatientId) {
         let names = Outbound::Names(self.directory.names(patient).into());
         self.sessions.roster().send_if_room(&ClientId::Patient(patient.clone()), names);
     }
 
     /// Sends a patient the state of their call for help.
-    pub(crate) fn tell_caller(&self, patient: &PatientId) {
+    pub(crate) fn send_help_state(&self, patient: &PatientId) {
         let state = Outbound::HelpState(self.monitor.help_state(self.context(), patient));
         self.sessions.roster().send(&ClientId::Patient(patient.clone()), state);
     }

@@ -28,7 +28,7 @@ fn desaturated() -> State {
     let mut state =
         State::new(Roster::new(GatewayId::from_bytes(Default::default()), 1, at(0).mono, &mut system_rng()));
     state.directory.insert(Person::new(id("P001"), at(0).wall));
-    state.put_on(&id("P001"), DEVICE, None, at(0));
+    state.assign_source(&id("P001"), DEVICE, None, at(0));
     for now in (1..=20).map(at) {
         let sample = Sample {
             seq: Seq(now.mono.0 / 1_000),
@@ -71,7 +71,7 @@ fn revocation_unassigns_the_device_and_latches_its_alarm() {
 #[test]
 fn device_has_one_wearer() {
     let mut state = desaturated();
-    state.put_on(&id("P002"), DEVICE, None, at(21));
+    state.assign_source(&id("P002"), DEVICE, None, at(21));
     assert!(state.devices.worn_devices().eq([(&id("P002"), DEVICE)]));
 }
 

@@ -286,7 +286,7 @@ async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     // No device is back yet.
-    bed.ward.monitoring().watch_over();
+    bed.ward.monitoring().check_all();
     assert_eq!(with(&bed.ward), Standing::Taken { by: "Bob".into() });
     assert_eq!(bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "taken");
     // Bob goes home, and it is Ann's turn again.
@@ -373,7 +373,7 @@ async fn a_restart_charges_no_battery() {
     assert!(is_low(&bed.ward).await);
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    bed.ward.monitoring().watch_over();
+    bed.ward.monitoring().check_all();
     assert!(is_low(&bed.ward).await);
     bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(90)));
     assert!(!is_low(&bed.ward).await);
@@ -458,7 +458,7 @@ async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_i
         bed.ward.write_journal().await.unwrap();
         bed.ward = restarted(&bed.ward).await;
         bed.wait(1);
-        bed.ward.monitoring().look_after(&[id("P001")]);
+        bed.ward.monitoring().check_patients(&[id("P001")]);
         assert_eq!(bed.hear(BODY, &after).await.needs.len(), alarms, "after a restart");
         // One that is not built in keeps no alarm going.
         let is_well = before.contains(&ecg) || alarms == 0;
@@ -536,7 +536,7 @@ async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
     let mut discharge = std::pin::pin!(ward.admissions().discharge(&patient, &by));
     let looked_at = std::future::poll_fn(|context| {
         let polled = discharge.as_mut().poll(context);
-        ward.monitoring().watch_over();
+        ward.monitoring().check_all();
         polled
     });
     looked_at.await.unwrap();

@@ -7,7 +7,7 @@ use super::*;
 use crate::{
     fixtures::{hold_disk, offer, open_offer, started},
     journal::{DISK_LIMIT, while_committing},
-    state::broadcasts::pending::Unwritten,
+    state::broadcasts::pending::PendingAlerts,
 };
 
 #[tokio::test]
@@ -32,9 +32,9 @@ async fn an_alert_does_not_wait_for_the_disk_and_is_recorded_once_when_that_work
     assert_ne!(ward.unrecorded(), Left::default());
 
     drop(held);
-    ward.broadcasts().write_late().await;
+    ward.broadcasts().write_pending().await;
     assert_eq!(ward.unrecorded(), Left::default());
-    ward.broadcasts().write_late().await;
+    ward.broadcasts().write_pending().await;
     let reports = ward.broadcasts().alerts(10).await.unwrap();
     let said: Vec<_> = reports.iter().map(|report| (report.text.as_str(), report.recorded)).collect();
     assert_eq!(said, [("It is out", true), ("Fire", true)]);
@@ -57,7 +57,7 @@ fn a_receipt_is_not_written_before_its_alert() {
     let (alert, patient): (_, PatientId) = (Arc::new(draft.sign(&key(1)).unwrap()), "P001".parse().unwrap());
     let receipt =
         Receipt::sign(&alert, Stage::Decrypted, UnixMillis(0), &patient, &key(1).verifying_key(), &key(2));
-    let mut unwritten = Unwritten::default();
+    let mut unwritten = PendingAlerts::default();
     unwritten.keep(Raised {
         alert: Arc::clone(&alert),
         recipients: [patient.clone()].into(),
@@ -94,7 +94,7 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
     let (text, expires_in, by) = ("Fire".into(), Duration::from_secs(60), By::program("a test"));
     let request = AlertRequest { kind: AlertKind::Emergency, text, to: None, expires_in, cancels: None, by };
     let id = ward.broadcasts().raise_alert(request).await.unwrap();
-    ward.broadcasts().write_late().await;
+    ward.broadcasts().write_pending().await;
     let alert = ward.store.read(move |view| view.alert(id)).await.unwrap().unwrap();
     let receipt =
         Receipt::sign(&alert, Stage::Decrypted, now, &patient, &ward.identity().alerts.verifying_key(), &key);
@@ -110,7 +110,7 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
     assert!((&mut busy).now_or_never().is_none() && (&mut report).now_or_never().is_none());
     drop(hold);
     ward.store.read(|_| Ok(())).await.unwrap();
-    ward.broadcasts().write_late().await;
+    ward.broadcasts().write_pending().await;
     assert_eq!(ward.unrecorded(), Left::default());
     assert_eq!(report.await.unwrap().decrypted, 1);
 }

@@ -75,7 +75,7 @@ async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_som
     bed.ward.messaging().messages(&patient, 9, None, &by()).await.unwrap();
     answers(&bed.ward).await;
     bed.ward.messaging().messages(&patient, 9, None, &nurse("Ann")).await.unwrap();
-    bed.ward.monitoring().watch_over();
+    bed.ward.monitoring().check_all();
     assert_eq!(waits(&bed.ward).await, [true, true], "reading is no answer, nor is writing without it");
     let answer = answers(&bed.ward).await;
     assert_eq!(waits(&bed.ward).await, [false, false]);

@@ -23,7 +23,7 @@ fn take_back(bed: &Bed) {
 
 /// The call that there is: its number, how urgent it is, and how it stands.
 fn found(bed: &Bed) -> Option<(u64, Priority, State)> {
-    bed.ward.monitoring().watch_over();
+    bed.ward.monitoring().check_all();
     let alarms = bed.ward.monitoring().alarms();
     let call = alarms.iter().find(|alarm| alarm.condition == Condition::Help)?;
     Some((call.alarm, call.priority, call.state))
@@ -60,7 +60,7 @@ async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
     assert_eq!(bed.ward.monitoring().alarms()[0].text, "CALLS FOR HELP");
     let until = bed.ward.now().wall + Duration::from_secs(7_200);
     bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
-    bed.ward.with_alarms(|state, now| state.take_off(&id("P001"), BODY, None, now));
+    bed.ward.with_alarms(|state, now| state.unassign_source(&id("P001"), BODY, None, now));
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
     bed.ward.write_journal().await.unwrap();

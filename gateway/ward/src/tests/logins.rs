@@ -90,7 +90,7 @@ async fn a_revocation_holds_before_the_disk_has_it() {
     assert_eq!(refused, Some(Fault::DeniedUnknown));
 
     drop(held);
-    ward.broadcasts().write_late().await;
+    ward.broadcasts().write_pending().await;
     assert!(
         ward.pairing().find(ClientKind::Wearable, &DEVICE.to_string()).await.is_err(),
         "it is on the disk"
@@ -110,7 +110,7 @@ async fn a_device_is_recorded_as_lost_by_the_next_start_if_the_disk_did_not_take
     let left = Left { revoked: vec![key], lost: vec![key], ..Left::default() };
     ward.take_over(&left).await.unwrap();
     assert_eq!(ward.unrecorded().lost, [key]);
-    ward.broadcasts().write_late().await;
+    ward.broadcasts().write_pending().await;
     let is_lost =
         |h: &Happening| matches!(h, Happening::Pairing { step: Step::Revoked { lost: true, .. }, .. });
     assert_eq!(noted(&ward, is_lost).await.len(), 1);
@@ -152,7 +152,7 @@ async fn a_client_that_may_have_taken_new_keys_is_not_resumed_with_the_old_ones(
     let (mut first, welcome) = ward.sessions().admit(proved(&ward, client).await, here(1)).await.unwrap();
     let login_key = [gateway_model::arguments::KeyName::Login];
     let while_backing_up = async {
-        ward.keys().learn_keys().await.unwrap();
+        ward.keys().load_keys().await.unwrap();
         ward.keys().hand_over_keys();
         first.queue.try_recv().is_ok()
     };

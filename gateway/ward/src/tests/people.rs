@@ -192,7 +192,7 @@ async fn who_is_admitted_while_an_emergency_waits_for_the_disk_gets_it() {
     // Asked for first, so it is done first when the disk goes on.
     let (comes, fire) = tokio::join!(enter(&ward, "B"), fire);
     assert_eq!(comes.id, "P002");
-    ward.broadcasts().write_late().await;
+    ward.broadcasts().write_pending().await;
     assert_eq!(ward.broadcasts().report(fire).await.unwrap().no_computer, ["P001", "P002"]);
 }
 

@@ -55,7 +55,7 @@ impl Computer {
         let stage = Stage::Decrypted;
         let receipt = Receipt::sign(probe, stage, UnixMillis(0), &self.patient, &gateway, &self.key);
         let State { broadcasts, sessions, .. } = &mut *ward.state();
-        broadcasts.hear_probe(sessions.roster_mut(), &self.patient, &receipt, now)
+        broadcasts.receive_probe_receipt(sessions.roster_mut(), &self.patient, &receipt, now)
     }
 }
 

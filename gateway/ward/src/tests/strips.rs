@@ -16,7 +16,7 @@ use crate::fixtures::{admitted, here, pair_for, proved, restarted};
 const ANALYSED: Said = (KnownQuantity::RHYTHM, Ok(0));
 
 fn is_asked(bed: &mut Bed) -> bool {
-    bed.ward.monitoring().watch_over();
+    bed.ward.monitoring().check_all();
     std::iter::from_fn(|| bed.session.queue.try_recv().ok()).any(|said| {
         matches!(*said, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG_STRIPS)
     })

@@ -66,7 +66,7 @@ async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_
         }
     };
     tokio::select! {
-        () = ward.maintenance().keep_store() => unreachable!("it never returns"),
+        () = ward.maintenance().run_store_upkeep() => unreachable!("it never returns"),
         () = measured => {}
     }
     assert_eq!(ward.state().health.storage().samples, 1);

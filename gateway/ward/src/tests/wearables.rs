@@ -20,12 +20,12 @@ async fn a_flood_of_updates_is_told_once_a_second_with_the_last_in_any_case() {
     let begin = ward.now().mono;
     for received in 1..=1_000 {
         ward.updates().take_firmware_status(device, update(received));
-        ward.updates().tell_updates(begin).await;
+        ward.updates().publish_updates(begin).await;
     }
     assert_eq!(told(&mut events, |_| true), 1);
-    ward.updates().tell_updates(begin + Duration::from_secs(1)).await;
+    ward.updates().publish_updates(begin + Duration::from_secs(1)).await;
     assert_eq!(told(&mut events, of(1_000)), 1);
-    ward.updates().tell_updates(begin + Duration::from_secs(9)).await;
+    ward.updates().publish_updates(begin + Duration::from_secs(9)).await;
     assert_eq!(told(&mut events, |_| true), 0);
 }
 
@@ -54,7 +54,7 @@ async fn how_an_update_ended_is_audited_once_however_often_the_device_says_so() 
         let update = FirmwareStatus { state, version: 2, received: 0, length: 9, refusal };
         ward.updates().take_firmware_status(device, update);
         now = now + Duration::from_secs(1);
-        ward.updates().tell_updates(now).await;
+        ward.updates().publish_updates(now).await;
     };
     for _ in 0..3 {
         tell(UpdateState::RECEIVING, None).await;
@@ -78,7 +78,7 @@ async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
     let update = |state, version| FirmwareStatus { state, version, received: 0, length: 9, refusal: None };
     ward.updates().take_firmware_status(device, update(UpdateState::ROLLED_BACK, 2));
     ward.updates().take_firmware_status(device, update(UpdateState::RECEIVING, 3));
-    ward.updates().tell_updates(ward.now().mono).await;
+    ward.updates().publish_updates(ward.now().mono).await;
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::Firmware { .. })).await,
         ["W1: firmware 2 rolled back"]
@@ -90,7 +90,7 @@ async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
     );
     ward.store.clone().close().await;
     ward.updates().take_firmware_status(device, update(UpdateState::CONFIRMED, 3));
-    ward.updates().tell_updates(ward.now().mono + Duration::from_secs(2)).await;
+    ward.updates().publish_updates(ward.now().mono + Duration::from_secs(2)).await;
     assert_eq!(told(&mut events, |_| true), 0);
     let again = ward.state().devices.entry(device, Monotonic(0)).update.poll_news(Monotonic(u64::MAX));
     assert_eq!(again, [update(UpdateState::CONFIRMED, 3)]);

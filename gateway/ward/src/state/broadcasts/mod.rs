@@ -22,7 +22,7 @@ use protocol::{
 
 use self::{
     delivery::Deliveries,
-    pending::{Raised, Unwritten},
+    pending::{PendingAlerts, Raised},
     reach::{Drill, Probe},
 };
 use super::sessions::roster::Roster;
@@ -30,7 +30,7 @@ use super::sessions::roster::Roster;
 #[derive(Debug, Default)]
 pub(crate) struct Broadcasts {
     deliveries: Deliveries,
-    pending: Unwritten,
+    pending: PendingAlerts,
     /// The newest last.
     probes: VecDeque<Probe>,
     drills: BTreeMap<AlertId, Drill>,
@@ -113,11 +113,11 @@ impl Broadcasts {
         self.pending.keep(raised);
     }
 
-    pub(crate) const fn pending(&self) -> &Unwritten {
+    pub(crate) const fn pending(&self) -> &PendingAlerts {
         &self.pending
     }
 
-    pub(crate) const fn pending_mut(&mut self) -> &mut Unwritten {
+    pub(crate) const fn pending_mut(&mut self) -> &mut PendingAlerts {
         &mut self.pending
     }
 }

@@ -34,13 +34,13 @@ pub(crate) struct Received {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Unwritten {
+pub(crate) struct PendingAlerts {
     alerts: BTreeMap<AlertId, Raised>,
     /// The receipt that goes furthest, of each patient.
     receipts: BTreeMap<(AlertId, PatientId), Received>,
 }
 
-impl Unwritten {
+impl PendingAlerts {
     pub(crate) fn counts(&self) -> Unrecorded {
         Unrecorded { alerts: self.alerts.len(), receipts: self.receipts.len(), events: 0 }
     }

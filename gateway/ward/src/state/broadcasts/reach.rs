@@ -84,7 +84,7 @@ impl Broadcasts {
     }
 
     /// A receipt came. False: it is of no probe.
-    pub(crate) fn hear_probe(
+    pub(crate) fn receive_probe_receipt(
         &mut self,
         roster: &mut Roster,
         patient: &PatientId,

@@ -36,7 +36,7 @@ pub enum Tie {
 
 /// An emergency access, and the word of it to the patient.
 #[derive(Debug, Clone)]
-pub(crate) struct Taken {
+pub(crate) struct EmergencyAccess {
     pub(crate) grant: Grant,
     pub(crate) entry: Entry,
     pub(crate) by: By,
@@ -103,11 +103,11 @@ impl Directory {
         }
     }
 
-    pub(crate) fn add_emergency(&mut self, taken: Taken) {
+    pub(crate) fn add_emergency(&mut self, taken: EmergencyAccess) {
         self.emergencies.push(taken);
     }
 
-    pub(crate) fn pending_emergencies(&self) -> Vec<Taken> {
+    pub(crate) fn pending_emergencies(&self) -> Vec<EmergencyAccess> {
         self.emergencies.clone()
     }
 

@@ -20,7 +20,7 @@ use protocol::{
 };
 
 pub use self::access::Tie;
-pub(crate) use self::{access::Taken, rota::began, staff::StaffRecords};
+pub(crate) use self::{access::EmergencyAccess, rota::began, staff::StaffRecords};
 
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
@@ -32,7 +32,7 @@ pub(crate) struct Directory {
     /// Shift changes that are applied but not stored yet, by member.
     shifts: BTreeMap<String, Option<String>>,
     /// Emergency accesses that are not stored yet.
-    emergencies: Vec<Taken>,
+    emergencies: Vec<EmergencyAccess>,
 }
 
 impl Directory {

@@ -42,7 +42,7 @@ impl Monitor {
                 }
             }
         }
-        self.look_at_score(cx, patient, now);
+        self.check_score(cx, patient, now);
         self.alarms.administer(None);
     }
 
@@ -60,7 +60,7 @@ impl Monitor {
         if before.standby != person.standby {
             self.change_monitoring(patient).set_standby(person.standby, now.wall);
             if person.standby.is_some() {
-                self.unwatch(cx, patient, by, now);
+                self.suspend(cx, patient, by, now);
                 // A high score calls again as soon as the standby is over.
                 self.alarms.expect(patient, Condition::Score, now);
             }
@@ -81,7 +81,7 @@ impl Monitor {
     }
 
     /// Stops monitoring a patient who is on standby or has been discharged.
-    pub(crate) fn unwatch(&mut self, cx: Context<'_>, patient: &PatientId, by: Option<&By>, now: Now) {
+    pub(crate) fn suspend(&mut self, cx: Context<'_>, patient: &PatientId, by: Option<&By>, now: Now) {
         let has_left = !cx.directory.contains(patient);
         self.administer(
             cx,
@@ -104,7 +104,7 @@ impl Monitor {
     }
 
     /// A device no longer belongs to a patient.
-    pub(crate) fn take_off(
+    pub(crate) fn unassign_source(
         &mut self,
         cx: Context<'_>,
         patient: &PatientId,
@@ -158,7 +158,7 @@ impl Monitor {
     ) {
         self.departed.extend(record.map(|record| (patient.clone(), record)));
         self.charts.remove(patient);
-        self.unwatch(cx, patient, Some(by), now);
+        self.suspend(cx, patient, Some(by), now);
     }
 
     /// Stops expecting a sign. Returns all signs that are stopped.

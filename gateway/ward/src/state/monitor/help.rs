@@ -73,7 +73,7 @@ impl Monitor {
     }
 
     /// Finds calls for help among samples, however late they come; `worn`: since when the patient wears the device.
-    pub(crate) fn hear_calls(
+    pub(crate) fn find_help_calls(
         &mut self,
         cx: Context<'_>,
         device: DeviceId,

@@ -189,13 +189,13 @@ impl Monitor {
 
     /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was;
     /// only what each sample says anew, such as an electrode that is off, ends with the samples.
-    pub(crate) fn look_at(&mut self, cx: Context<'_>, patient: &PatientId, time: Now) {
+    pub(crate) fn check_patient(&mut self, cx: Context<'_>, patient: &PatientId, time: Now) {
         let now = time.mono;
-        self.look_at_question(cx, patient, time);
+        self.check_question(cx, patient, time);
         let known = cx.directory.get(patient);
         if known.is_some_and(|person| person.on_standby(time.wall).is_some()) {
             self.last.rested.insert(patient.clone(), now);
-            return self.look_at_score(cx, patient, time);
+            return self.check_score(cx, patient, time);
         }
         if let Some(before) = self.monitoring.get_mut(patient).and_then(|known| known.rated_by.take()) {
             self.change_monitoring(patient);
@@ -300,8 +300,8 @@ impl Monitor {
             (Condition::Clock, no_time.or_else(|| low(is_wrong))),
         ]);
         let is_explained = without.is_some() || no_data.flatten().is_some() || has_stopped;
-        self.look_at_signs(patient, is_explained, time, &mut found);
-        self.look_at_score(cx, patient, time);
+        self.check_signs(patient, is_explained, time, &mut found);
+        self.check_score(cx, patient, time);
         // Of most there is nothing to tell.
         if found.iter().all(|(_, found)| found.is_none()) && !self.alarms.concern(patient) {
             return;
@@ -313,7 +313,7 @@ impl Monitor {
         alarms.judge_again(patient, watches.get(patient), felt.get(patient).copied(), time);
     }
 
-    pub(crate) fn look_at_question(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
+    pub(crate) fn check_question(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
         let waited = cx.messaging.has_waited(patient, now.mono);
         let waited = waited.filter(|waited| *waited >= Duration::from_millis(self.times.question_ms));
         if waited.is_some() || self.alarms.concern(patient) {

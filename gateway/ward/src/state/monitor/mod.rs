@@ -146,7 +146,7 @@ impl Monitor {
         };
         let left: BTreeSet<PatientId> =
             self.alarms.iter().filter(is_stranded).filter_map(|alarm| alarm.patient.clone()).collect();
-        left.iter().for_each(|patient| self.unwatch(cx, patient, None, now));
+        left.iter().for_each(|patient| self.suspend(cx, patient, None, now));
         self.end_calls(now);
         let Self { alarms, reminders, departed, former, .. } = self;
         former.retain(|_, (patient, _)| cx.directory.contains(patient));

@@ -185,7 +185,7 @@ impl Monitor {
     }
 
     /// Adds the findings about lost signs. `is_paused`: no data or a cardiac arrest explains why values are missing.
-    pub(super) fn look_at_signs(
+    pub(super) fn check_signs(
         &mut self,
         patient: &PatientId,
         is_paused: bool,

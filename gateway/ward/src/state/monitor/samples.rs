@@ -60,7 +60,7 @@ impl Monitor {
     }
 
     /// Judges what a device measured; `dated`: when, if the device had no time.
-    pub(crate) fn judge(
+    pub(crate) fn evaluate(
         &mut self,
         cx: Context<'_>,
         device: DeviceId,
@@ -119,7 +119,7 @@ impl Monitor {
     }
 
     /// Evaluates, as late data, a sample of a patient who no longer wears the device.
-    pub(crate) fn judge_former(
+    pub(crate) fn evaluate_former(
         &mut self,
         cx: Context<'_>,
         device: DeviceId,
@@ -128,7 +128,7 @@ impl Monitor {
         now: Now,
     ) {
         if cx.directory.contains(patient) {
-            self.hear_calls(cx, device, patient, UnixMillis(0), std::slice::from_ref(sample), now);
+            self.find_help_calls(cx, device, patient, UnixMillis(0), std::slice::from_ref(sample), now);
         }
         let taken = sample.taken.wall;
         let counts = !self.was_on_standby(cx, patient, taken.unwrap_or(now.wall), now.wall);
@@ -152,10 +152,10 @@ impl Monitor {
         now: Now,
     ) {
         if is_former {
-            self.judge_former(cx, device, patient, sample, now);
+            self.evaluate_former(cx, device, patient, sample, now);
         } else if sample.taken.wall.is_none() {
             let dated = cx.devices.date(device, sample, now);
-            self.judge(cx, device, patient, sample, dated, now);
+            self.evaluate(cx, device, patient, sample, dated, now);
         }
     }
 

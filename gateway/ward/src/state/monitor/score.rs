@@ -26,7 +26,7 @@ use crate::state::context::Context;
 const ENRICHED: f64 = 21.5;
 
 impl Monitor {
-    pub(super) fn look_at_score(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
+    pub(super) fn check_score(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
         if !self.charts.contains_key(patient) && !self.alarms.concern(patient)
             || !self.observations_count(cx, patient, now.wall)
         {

@@ -125,7 +125,7 @@ impl Scene {
                 Some(backlog) => backlog.push(sample),
                 None => self.upload(&[sample]),
             }
-            self.ward.monitoring().watch_over();
+            self.ward.monitoring().check_all();
         }
     }
 
@@ -146,7 +146,7 @@ impl Scene {
         let backlog = self.backlog.take().unwrap();
         self.upload(&backlog[backlog.len() - usize::from(newest_first)..]);
         self.upload(&backlog);
-        self.ward.monitoring().watch_over();
+        self.ward.monitoring().check_all();
         backlog
     }
 
