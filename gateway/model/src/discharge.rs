@@ -46,7 +46,7 @@ pub fn consequences<'a>(
         let upload_ms =
             wearable.set.map(|set| set.1).max(wearable.status.as_ref().map(|status| status.upload_ms));
         if !wearable.connected || wearable.overdue || upload_ms > Some(1_000) {
-            all.push(Message::new("discharge.unsent", &[("device", &wearable.name_or_id())]));
+            all.push(Message::new("discharge.unsent", &[("device", wearable.name_or_id())]));
         }
     }
     all.push(Message::new("discharge.hint", &[]));

@@ -93,8 +93,8 @@ impl ObservationService<'_> {
         let now = self.ward.now();
         self.ward.change_monitor(|monitor, cx| {
             monitor.administer(cx, patient, Latch::Correction, Some(by), now, |monitor| {
-                monitor.forget_observed(cx, &wrong, &left, now)
-            })
+                monitor.forget_observed(cx, &wrong, &left, now);
+            });
         });
         self.ward.publish(happening);
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));

@@ -188,7 +188,6 @@ fn words<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str
     lines.flat_map(|line| line.split([',', ';'])).map(str::trim)
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
 fn usage(error: impl ToString) -> Failure {
     Refusal(gateway_model::errors::usage(error)).into()
 }

@@ -162,7 +162,7 @@ impl Channels {
     pub async fn open(mut self, ward: &Ward) -> Result<Self, StoreError> {
         for server in &self.servers {
             ward.report_health(|health| {
-                health.add_channel_server(&server.called(), server.place().0, server.place().1)
+                health.add_channel_server(&server.called(), server.place().0, server.place().1);
             });
             if let Channel::Webhook(webhook) = server {
                 webhook.join(ward).await?;

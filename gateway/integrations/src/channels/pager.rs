@@ -87,7 +87,7 @@ impl Pager {
             let excuse = |excuse, why: &str| {
                 let alarms = self.told().excuse(excuse, &calls, &reader, is_quiet);
                 alarms.into_iter().for_each(|alarm| {
-                    ward.notifications().record_notification(alarm, &self.name, *kind, Some(why.into()))
+                    ward.notifications().record_notification(alarm, &self.name, *kind, Some(why.into()));
                 });
             };
             self.told().look(&calls, &reader);

@@ -163,7 +163,7 @@ impl Webhook {
             let (reader, cursor) = (self.reader(), *done.borrow());
             if let Ok(end) = ward.store().read(|view| view.end_of(Stream::Journal)).await {
                 ward.report_health(|health| {
-                    health.set_channel_lag(&self.called(), end.saturating_sub(cursor))
+                    health.set_channel_lag(&self.called(), end.saturating_sub(cursor));
                 });
             }
             if cursor != kept

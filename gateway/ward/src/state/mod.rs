@@ -155,10 +155,10 @@ impl State {
         for alarm in self.monitor.alarms().iter().filter(|alarm| alarm.is_ongoing()) {
             match (&alarm.patient, alarm.condition) {
                 (Some(patient), Condition::SignedOut) => {
-                    self.sessions.mark_absent(patient, Absence::SignedOut)
+                    self.sessions.mark_absent(patient, Absence::SignedOut);
                 }
                 (Some(patient), Condition::ComputerLost) => {
-                    self.sessions.mark_absent(patient, Absence::LinkLost)
+                    self.sessions.mark_absent(patient, Absence::LinkLost);
                 }
                 _ => {}
             }
@@ -187,7 +187,7 @@ impl State {
         match &revoked.client {
             ClientId::Patient(patient) => self.directory.set_paired(patient, false),
             ClientId::Wearable(device) => {
-                self.unassign_source(&revoked.patient, *device, revoked.by.as_ref(), now)
+                self.unassign_source(&revoked.patient, *device, revoked.by.as_ref(), now);
             }
         }
     }

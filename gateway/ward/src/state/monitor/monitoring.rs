@@ -96,7 +96,7 @@ impl Monitor {
                     self.last.answered.extend(taken.map(|taken| (patient.clone(), taken)));
                 }
                 Condition::Score => {
-                    self.charts.entry(patient.clone()).or_default().floor = Total::of_alarm(alarm.value)
+                    self.charts.entry(patient.clone()).or_default().floor = Total::of_alarm(alarm.value);
                 }
                 condition if condition.is_of_body() => {
                     let limits = cx.directory.limits(patient);

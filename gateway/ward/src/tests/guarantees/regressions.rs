@@ -427,9 +427,9 @@ async fn acknowledged_backlog_keeps_its_alarm_and_one_journal_row() {
         rolled_back.await.unwrap_err();
         scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
         if crashes {
-            scene.crash().await
+            scene.crash().await;
         } else {
-            scene.restart().await
+            scene.restart().await;
         }
         assert_eq!(scene.call()["condition"], "no_heartbeat");
         let rows = scene.ward.audit().journal(100).await.unwrap().into_iter().map(|row| json!(row));
