@@ -40,6 +40,8 @@ pub(crate) struct Patient {
     pub(crate) coupling: f64,
     /// Factors on successive beat intervals, repeated.
     pub(crate) rhythm: Vec<f64>,
+    /// Factors on the heights of the last two pulse waves, which swap with each beat.
+    pub(crate) alternans: [f64; 2],
     monitor: Monitor,
     random: u64,
     size: f64,
@@ -69,6 +71,7 @@ impl Patient {
             gap: None,
             coupling: 0.08,
             rhythm: vec![1.0],
+            alternans: [1.0; 2],
             monitor: Monitor::new(rates, Calibration::V1).unwrap(),
             random: seed,
             size: 0.0,
@@ -111,6 +114,7 @@ impl Patient {
             if self.beats[0] >= period {
                 self.beats = [(self.beats[0] - period).min(step), self.beats[0]];
                 self.rhythm.rotate_left(1);
+                self.alternans.reverse();
             }
         }
         self.artefact = match self.gap {
@@ -140,7 +144,7 @@ impl Patient {
             self.monitor.push_ecg((1000.0 * millivolt) as i32);
         }
         let wave = |since: f64| bell(since / scale, 0.25, 0.11) + 0.35 * bell(since / scale, 0.5, 0.15);
-        let pulse = wave(self.beats[0]) + wave(self.beats[1]);
+        let pulse = self.alternans[0] * wave(self.beats[0]) + self.alternans[1] * wave(self.beats[1]);
         let blood = 0.02 * self.size * ((1.0 + 0.1 * chest) * pulse + 0.15 * chest);
         let [red, infrared] =
             [(60_000.0, (111.3 - self.spo2) / 33.5), (90_000.0, 1.0)].map(|(counts, ratio): (f64, f64)| {

@@ -1,5 +1,7 @@
 //! Respiration from the pulse over the whole range of both rates. `--nocapture` prints the figures of `docs/signals.md`.
 
+use std::collections::BTreeMap;
+
 use super::patient::{Gap, Patient};
 use super::{Failures, RESPIRATION, near};
 
@@ -27,53 +29,134 @@ fn lasts(mut seconds: impl Iterator<Item = bool>, delay: u32) -> bool {
     })
 }
 
-#[test]
-fn dangerous_breathing_alarms_or_is_withheld_and_never_reads_as_normal() {
-    let mut failures = Failures::default();
-    let (mut right, mut opposite, mut withheld) = (0, 0, 0);
-    for seed in 0..PATIENTS {
-        let mut patient = patient(seed);
-        let is_slow = seed % 5 == 0;
-        let truth = if is_slow { patient.between(0.0, 8.0) } else { patient.between(35.0, 100.0) };
-        // Normal breathing comes first for every other patient, and needs as long to leave the window.
-        let healthy = if seed % 2 == 0 { 0 } else { 50 };
-        patient.run(healthy);
-        patient.respiration = truth;
-        let seen = rates(&mut patient, 180);
-        let case = format!("seed {seed}: {truth:.1} at a pulse of {:.1}", patient.heart_rate);
-        if seen.iter().skip(healthy).flatten().any(|rate| (10.0..=25.0).contains(rate)) {
-            failures.0.push(format!("{case} reads as normal"));
-        }
-        // At a limit, an error of up to 1 /min decides the side.
-        let alarms = |low: bool| {
-            let is_far = |rate: &f64| {
-                if low {
-                    *rate < (truth + 1.0).clamp(8.0, 9.0)
-                } else {
-                    *rate > (truth - 1.0).clamp(34.0, 35.0)
-                }
-            };
-            lasts(seen.iter().flatten().map(is_far), 15)
-        };
-        if alarms(is_slow) {
-            right += 1;
-        } else if alarms(!is_slow) {
-            opposite += 1;
-        } else if lasts(seen.iter().map(Option::is_none), 60) {
-            withheld += 1;
-        } else {
-            failures.0.push(format!("{case} raises no alarm"));
-        }
+/// Below 8 /min for every fifth patient, otherwise 35 to 100 /min.
+fn dangerous_rate(patient: &mut Patient, seed: u64) -> f64 {
+    if seed.is_multiple_of(5) { patient.between(0.0, 8.0) } else { patient.between(35.0, 100.0) }
+}
+
+/// The rates during 3 minutes of dangerous breathing, which follows normal breathing for odd seeds. A rate beyond the
+/// opposite limit is a failure, and so is a normal one once the earlier breathing has left the window.
+fn endanger(patient: &mut Patient, seed: u64, truth: f64, failures: &mut Failures) -> Vec<Option<f64>> {
+    let healthy = if seed.is_multiple_of(2) { 0 } else { 50 };
+    patient.run(healthy);
+    patient.respiration = truth;
+    let seen = rates(patient, 180);
+    let normal = seen.iter().skip(healthy).flatten().find(|rate| (10.0..=25.0).contains(*rate));
+    let opposite =
+        seen.iter().flatten().find(|rate| if truth < 10.0 { **rate > 25.0 } else { **rate < 10.0 });
+    if let Some(rate) = normal.or(opposite) {
+        failures.0.push(format!("{} reads {rate}", case(patient, seed)));
     }
-    println!("high alarm {right}, high alarm for the opposite limit {opposite}, withheld {withheld}");
-    failures.assert_none();
-    assert!(right * 5 >= PATIENTS * 4);
+    seen
+}
+
+fn case(patient: &Patient, seed: u64) -> String {
+    format!("seed {seed}: {:.1} at a pulse of {:.1}", patient.respiration, patient.heart_rate)
+}
+
+/// The documented limit that allows this patient's rate to be withheld.
+fn limit(patient: &Patient, seed: u64) -> Option<&'static str> {
+    let distance = |multiple: f64| (patient.respiration - multiple * patient.heart_rate).abs();
+    if distance(1.0).min(distance(2.0)) <= 6.0 {
+        Some("near a harmonic of the pulse")
+    } else if distance(0.5) <= 1.5 {
+        Some("near half the pulse rate")
+    } else {
+        (patient.respiration < 2.0 && seed.is_multiple_of(2)).then_some("no breathing ever seen")
+    }
 }
 
 #[test]
-fn any_measurable_rate_returns_after_a_gap_nearly_always_within_30_s() {
+fn dangerous_breathing_raises_the_right_alarm_unless_the_pulse_hides_it() {
+    let mut failures = Failures::default();
+    let (mut right, mut withheld) = (0, BTreeMap::new());
+    for seed in 0..PATIENTS {
+        let mut patient = patient(seed);
+        let truth = dangerous_rate(&mut patient, seed);
+        let seen = endanger(&mut patient, seed, truth, &mut failures);
+        // At a limit, an error of up to 1 /min decides the side.
+        let is_far = |rate: &f64| {
+            if truth < 10.0 {
+                *rate < (truth + 1.0).clamp(8.0, 9.0)
+            } else {
+                *rate > (truth - 1.0).clamp(34.0, 35.0)
+            }
+        };
+        if lasts(seen.iter().flatten().map(is_far), 15) {
+            right += 1;
+        } else if let Some(limit) = limit(&patient, seed)
+            && lasts(seen.iter().map(Option::is_none), 60)
+        {
+            *withheld.entry(limit).or_insert(0) += 1;
+        } else {
+            failures.0.push(format!("{} raises no alarm for its limit", case(&patient, seed)));
+        }
+    }
+    println!("high alarm {right}, withheld {withheld:?}");
+    failures.assert_none();
+    assert!(right * 10 >= PATIENTS * 9);
+}
+
+#[test]
+fn breathing_in_step_with_the_pulse_never_reads_as_slow() {
+    let mut failures = Failures::default();
+    for seed in 0..60 {
+        let mut patient = patient(seed);
+        patient.heart_rate = patient.between(40.0, 100.0);
+        let truth = patient.heart_rate + patient.between(-5.0, 5.0);
+        endanger(&mut patient, seed, truth, &mut failures);
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn dangerous_breathing_never_reads_as_normal_in_atrial_fibrillation() {
+    let mut failures = Failures::default();
+    for seed in 0..PATIENTS / 2 {
+        let mut patient = patient(seed);
+        let spread = patient.between(0.15, 0.4);
+        patient.rhythm = (0..400).map(|_| patient.between(1.0 - spread, 1.0 + spread)).collect();
+        let truth = dangerous_rate(&mut patient, seed);
+        endanger(&mut patient, seed, truth, &mut failures);
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn apnoea_reads_as_the_slowest_rate_while_the_pulse_rate_changes() {
+    let mut failures = Failures::default();
+    for seed in 0..40 {
+        let mut patient = patient(seed);
+        patient.heart_rate = patient.between(60.0, 110.0);
+        patient.run(60);
+        patient.respiration = 0.0;
+        let factor = patient.between(0.985, 1.01);
+        for _ in 0..25 {
+            patient.heart_rate *= factor;
+            patient.run(1);
+        }
+        patient.run(50);
+        failures.check(&case(&patient, seed), &patient.run(30), RESPIRATION, &(5.0..=5.0));
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn pulsus_alternans_does_not_read_as_fast_breathing() {
+    let mut failures = Failures::default();
+    for seed in 0..30 {
+        let mut patient = patient(seed);
+        let depth = patient.between(0.03, 0.3);
+        (patient.respiration, patient.alternans) = (0.0, [1.0 + depth, 1.0 - depth]);
+        failures.exclude(&case(&patient, seed), &patient.run(90), RESPIRATION, 26..=120);
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn any_measurable_rate_returns_within_30_s_after_a_gap() {
     let gaps = [Gap::Arrest, Gap::SensorsOff, Gap::Shaking, Gap::Rocking];
-    let mut delays = Vec::new();
+    let (mut failures, mut count) = (Failures::default(), 0);
     for (seed, gap) in (0..PATIENTS).zip(gaps.into_iter().cycle()) {
         let mut patient = patient(seed);
         patient.respiration = patient.between(5.0, if seed % 3 == 0 { 100.0 } else { 40.0 });
@@ -88,11 +171,13 @@ fn any_measurable_rate_returns_after_a_gap_nearly_always_within_30_s() {
         patient.run(seconds.try_into().unwrap());
         patient.gap = None;
         patient.run(29);
-        let delay = rates(&mut patient, 34).windows(4).position(|rates| rates.iter().all(is_right));
-        assert!(delay.is_some(), "seed {seed}: no rate within 60 s");
-        delays.extend(delay.map(|delay| delay + 30));
+        count += 1;
+        let seen = rates(&mut patient, 4);
+        if !seen.iter().all(is_right) {
+            failures.0.push(format!("{} reads {seen:?} after {gap:?}", case(&patient, seed)));
+        }
     }
-    let late: Vec<_> = delays.iter().filter(|delay| **delay > 30).collect();
-    println!("{} gaps, seconds where more than 30: {late:?}", delays.len());
-    assert!(delays.len() as u64 * 10 >= PATIENTS * 9 && late.len() * 50 <= delays.len());
+    println!("{count} gaps");
+    failures.assert_none();
+    assert!(count * 10 >= PATIENTS * 9);
 }

@@ -5,7 +5,7 @@
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
 use super::super::filter::Resampler;
-use super::rhythm::{RATE_HZ, SHORTEST, Trace, vertex};
+use super::rhythm::{RATE_HZ, SHORTEST, Trace, ratio, vertex};
 
 const LENGTH: usize = 24 * RATE_HZ;
 /// In an irregular rhythm, changes are averaged over 1.5 s to suppress the scatter of the beats.
@@ -79,13 +79,19 @@ impl Baseline {
         Trace::new(values.len(), &|at| values[at].wrapping_sub(values[0]).into())
     }
 
-    /// Rate and [`Line::lead`] of the strongest line apart from the pulse, whose `amplitude` is in Q20.
+    /// Rate and [`Line::lead`] of the strongest line below `ceiling`, apart from the pulse, whose `amplitude` is in Q20.
     #[expect(clippy::cast_possible_truncation, reason = "the values have 16 bits")]
-    pub(super) fn peak(&self, amplitude: i32, is_pulse: impl Fn(i32) -> bool) -> Option<(i32, i32)> {
+    pub(super) fn peak(
+        &self,
+        amplitude: i32,
+        ceiling: i32,
+        is_pulse: impl Fn(i32) -> bool,
+    ) -> Option<(i32, i32)> {
         let trace = self.trace(SHORTEST)?;
         let power = trace.power();
         // The power of an ordinary sideband, 5 % of the amplitude, on the scale of the trace.
-        let mut rival = (amplitude / (3 * trace.deviation() as i32 + 1)).min(30_000).pow(2);
+        let sideband = ratio(amplitude, 3 * trace.deviation() as i32 + 1).min(30_000);
+        let mut rival = sideband * sideband;
         let (mut powers, mut best, mut best_rate) = ([0; 3], 0, 0);
         for line in LINES {
             powers = [powers[1], powers[2], equalised(&power, (line + 1) * LINE_SPACING) / 64];
@@ -94,7 +100,7 @@ impl Baseline {
                 continue;
             }
             let rate = (line - 1) * LINE_SPACING + vertex(1, &powers) * LINE_SPACING / 256;
-            if !is_pulse(rate) && !is_pulse(2 * FASTEST - rate) {
+            if rate < ceiling && !is_pulse(rate) && !is_pulse(2 * FASTEST - rate) {
                 let sum = before + top + after;
                 rival = rival.max(sum.min(best));
                 if sum > best {
@@ -102,7 +108,7 @@ impl Baseline {
                 }
             }
         }
-        Some((best_rate, best * 10 / (rival + 1)))
+        Some((best_rate, ratio(best * 10, rival + 1)))
     }
 
     /// The likeliest origin of `seen`, over at most the newest `len` values. Rates are in tenths per minute.
@@ -125,7 +131,7 @@ impl Baseline {
                 best = at;
             }
         }
-        let over = |other: i32| powers[best] / (other.max(powers[CANDIDATES] / SIDEBAND_PART) / 10 + 1);
+        let over = |other: i32| ratio(powers[best], other.max(powers[CANDIDATES] / SIDEBAND_PART) / 10 + 1);
         // A sensor that removes the baseline leaves only sidebands, and the second harmonic has the same one.
         let is_sideband = best == 1
             && powers[0] < powers[1] / 256
@@ -143,6 +149,7 @@ impl Baseline {
 #[expect(clippy::cast_possible_truncation, reason = "a power is below 2^38")]
 fn equalised(power: &impl Fn(usize) -> i64, tenths: i32) -> i32 {
     let rate = (tenths + 5) / 10;
-    let gain = (32 + rate.clamp(0, 140).pow(3) / 17_500).pow(2) / 128;
-    (power(rate.unsigned_abs() as usize) >> 16) as i32 * gain
+    let capped = rate.clamp(0, 140);
+    let gain = 32 + capped * capped * capped / 17_500;
+    (power(rate.unsigned_abs() as usize) >> 16) as i32 * (gain * gain / 128)
 }

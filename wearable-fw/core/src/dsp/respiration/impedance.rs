@@ -125,7 +125,7 @@ impl ImpedanceRespiration {
                 // It rises slowly, or breathing would look like apnoea after an artefact.
                 let most = self.usual + 2 * self.usual / FORGETTING + 1;
                 self.usual =
-                    if stopped || self.usual == 0 { deviation } else { deviation.clamp(self.usual, most) };
+                    if stopped || self.usual == 0 { deviation } else { deviation.min(most).max(self.usual) };
                 found
             }
             _ if stopped => (0, UNCONFIRMED),
@@ -158,7 +158,7 @@ impl ImpedanceRespiration {
         let cut = STEP * course.windows(2).map(|pair| change(pair).abs()).sum::<i64>() / self.len as i64;
         let (mut before, mut level) = (course[0], 0);
         for value in &mut *course {
-            level += (*value - before).clamp(-cut, cut);
+            level += (*value - before).min(cut).max(-cut);
             before = core::mem::replace(value, level);
         }
         core::array::from_fn(|at| {

@@ -10,18 +10,21 @@
 //!
 //! The continuous `baseline` measures fast breathing and resolves its aliases. In an irregular rhythm it also replaces
 //! the interval, and must confirm the rate.
+//!
+//! Breathing close to a harmonic of the pulse looks like slow breathing or apnoea in the beats, but it changes their
+//! height or shape without moving their baseline. No slow rate is published then.
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
 use super::super::filter::{Ring, eighths, sort};
 use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
 use super::baseline::{Baseline, Line, SPAN};
-use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED};
+use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, ratio};
 
-/// A beat's rise is the steepest within 0.28 s either side, or 0.24 s at a [`RAPID`] pulse.
+/// A beat's rise is the steepest within 0.28 s either side, or 0.2 s at a [`RAPID`] pulse.
 const REACH: usize = 7;
-/// The interval of a pulse of 150 /min, 25 Hz samples in Q8.
-const RAPID: i32 = 10 * 256;
+/// The interval of a pulse of 160 /min, 25 Hz samples in Q8.
+const RAPID: i32 = 2400;
 /// Without a beat for 3 s there is no pulse and no rate.
 const NO_BEAT: i32 = 75;
 /// A gap of a quarter of the window is bridged; after a longer one the window starts anew.
@@ -30,6 +33,8 @@ const BRIDGED: i32 = 300;
 const PRESENT: i32 = 5;
 const CLEAR: i32 = 10;
 const DOMINANT: i32 = 60;
+/// The lead from which the strongest line of the whole baseline counts for or against a rate.
+const PROMINENT: i32 = 30;
 /// [`Line::over_seen`] that always rules out the seen rate.
 const STRONG: i32 = 75;
 /// The baseline alone measures breathing above this rate (tenths per minute), or above 3/8 of the pulse rate.
@@ -46,6 +51,13 @@ const TIMING_ONLY: i32 = 18;
 const BEYOND_TIMING: i32 = 30;
 /// Mean change between successive intervals, percent, above which a rhythm is irregular whatever the excess.
 const ARRHYTHMIC: i32 = 30;
+/// The same change from which beats can agree on a rate by chance.
+const UNEVEN: i32 = 8;
+/// [`Window::support`] of an established rate: five renewals, or two that the baseline confirms.
+const ESTABLISHED: i32 = 6;
+const MOST_SUPPORT: i32 = 16;
+/// Below this quality, a window with a gap is worth less than the signal after the gap.
+const DOUBTFUL: Quality = Quality(40);
 /// Breathing at rest, tenths per minute. Vasomotion and ectopic patterns imitate the rates on either side.
 const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
 /// Percent of the pulse rate from which a rate may be trigeminy.
@@ -74,14 +86,33 @@ const AGREEMENT: i32 = 25;
 /// Rates that agree: one modulation has three.
 const VOTES: usize = 4;
 /// Spectra that the evidence is a mean of: three every 2 s, 32 s of windows of 48 s.
-const MEMORY: i16 = 48;
-/// Share of the power near the rate beyond what an even spectrum has there, 1/10 000. A resting rate with a
-/// majority of the votes needs no margin.
+const MEMORY: i32 = 48;
+/// Share of the power near the rate beyond what an even spectrum has there, 1/10 000. A resting rate that is
+/// [`ESTABLISHED`] or has a majority of the votes needs no margin.
 const ABOVE_CHANCE: i32 = 500;
 /// The same in an irregular rhythm, for each percent by which successive intervals differ.
 const ABOVE_CHANCE_IRREGULAR: i32 = 130;
 /// The same for fewer than five breaths in a window that is not [`SETTLED`].
 const ABOVE_CHANCE_EARLY: i32 = 4000;
+/// Rate in tenths per minute up to which [`LEAST_PART`] is enough. Faster breaths of the same depth change more.
+const LEAST_RATE: i32 = 120;
+/// Half the pulse rate, per minute, up to which the noise of sampling stays below [`LEAST_PART`].
+const QUIET: i32 = 25;
+/// Lines up to this rate, in tenths per minute, are often vasomotion.
+const VASOMOTION: i32 = 70;
+/// A gap of 2 s between beats is a pause. The beat detector needs [`LEARNING`] beats to recover from one.
+const PAUSE: i32 = 50 * 256;
+const LEARNING: i32 = 4;
+/// The baseline has moved if it differs from the last beat's by this part of the amplitude.
+const MOVED_PART: i32 = 42;
+/// Beats over which shape and distortion are averaged.
+const SHAPES: i32 = 32;
+/// [`Window::distortion`] beyond the noise that shows breathing in step with the pulse: 1.7 % of the rise per beat.
+const DISTORTED: i32 = 550;
+/// A relative change of the interval, times this and squared, is the distortion that it explains.
+const PACE_WEIGHT: i32 = 170;
+/// A faster pulse, in tenths per minute, is clear of all breathing in the measuring range.
+const HIDING_PULSE: i32 = 1100;
 
 /// Baseline, amplitude (absorbance, Q20) and interval (25 Hz samples, Q8) of a beat.
 type Modulations = [i32; 3];
@@ -103,6 +134,8 @@ struct Beats {
     lowest: i32,
     highest: i32,
     sum: i64,
+    /// Foot and peak of the newest rise, from the last beat's mean in 1/1024 of that rise, and the interval.
+    shape: [i32; 3],
 }
 
 impl Beats {
@@ -118,6 +151,7 @@ impl Beats {
             lowest: 0,
             highest: 0,
             sum: 0,
+            shape: [0; 3],
         }
     }
 
@@ -144,7 +178,7 @@ impl Beats {
         // A rapid pulse has no separate second wave to reject, but taller neighbours within reach.
         let eased = usize::from(is_rapid);
         let steepest =
-            (eased..2 * REACH + 1 - eased).all(|at| self.rises[at] < rise + i32::from(at >= REACH));
+            (2 * eased..2 * (REACH - eased) + 1).all(|at| self.rises[at] < rise + i32::from(at >= REACH));
         if !steepest || rise <= 0 || rise < eighths(&self.heights, 4) >> (1 + eased) {
             return None;
         }
@@ -155,6 +189,14 @@ impl Beats {
         let beat = self.beating.then(|| {
             let interval = self.since * 256 + fraction - self.fraction;
             let baseline = (self.sum * 256 + edge) / (3 * i64::from(interval));
+            let level = |value: i32| ratio((value - 3 * baseline as i32) * 16, rise >> 6);
+            // The foot lies 0.18 s before the steepest rise, between two samples.
+            let slope = (self.rises[REACH - 4] + self.rises[REACH - 5]) / 48;
+            let foot = smooth - rise - self.rises[REACH - 3] + slope * fraction / 32;
+            let peak = self.smooth[1..7]
+                .windows(3)
+                .fold(extreme, |peak, around| peak.max(self::extreme(around[0], around[1], around[2])));
+            self.shape = [level(foot), level(peak), interval];
             [baseline as i32, (self.highest - self.lowest) / 3, interval]
         });
         (self.beating, self.since, self.fraction) = (true, 0, fraction);
@@ -175,86 +217,133 @@ fn extreme(before: i32, middle: i32, after: i32) -> i32 {
 
 /// The three modulations on a common clock of 4 Hz.
 #[derive(Clone, Debug)]
+#[repr(C)] // Small fields first: short offsets save flash.
 struct Window {
-    beats: Beats,
-    baseline: Baseline,
     /// Whether breathing was seen beyond doubt, so that its absence means apnoea.
     breathed: bool,
+    /// Whether the shorter of the recent intervals are [`RAPID`]. Missed beats lengthen the others.
+    is_rapid: bool,
     /// Recent renewals in which the baseline showed fast breathing.
     fast: u8,
-    amplitudes: Ring<8>,
-    intervals: Ring<8>,
+    /// Recent renewals that found a rate, less those that did not.
+    support: i32,
+    /// Beats since the start or a pause, up to [`LEARNING`].
+    learnt: i32,
     outliers: i32,
-    /// The last beat with its outliers, and the mean change between such beats in Q2.
-    raw: Modulations,
-    steps: Modulations,
-    /// The last beat's, and 25 Hz samples in Q8 since its middle.
-    modulations: Option<Modulations>,
+    /// 25 Hz samples in Q8 since the middle of the last beat, and from there to the next value.
     since: i32,
-    /// 25 Hz samples in Q8 from the middle of the last beat to the next value.
     next_in: i32,
-    values: Modulations,
-    /// From one value to the next, cut to 16 bits; newest last.
-    changes: [[i16; 3]; LONGEST],
     len: usize,
     fresh: usize,
     /// Values since the last gap in the beats.
     unbroken: usize,
-    /// Mean of the last spectra, and how many it holds.
+    /// Spectra in `evidence`.
+    spectra: i32,
+    /// Mean shape of the beats in which the baseline moved, and how many it holds.
+    usual_shape: [i32; 3],
+    shapes: i32,
+    /// Decaying sum of the departures from that shape which neither the baseline nor the pulse rate explains.
+    distortion: i32,
+    /// The last beat with its outliers, and the mean change between such beats in Q2.
+    raw: Modulations,
+    steps: Modulations,
+    /// The last beat without its outliers; zeros before the first.
+    modulations: Modulations,
+    values: Modulations,
+    amplitudes: Ring<8>,
+    intervals: Ring<8>,
+    /// From one value to the next, cut to 16 bits; newest last.
+    changes: [[i16; 3]; LONGEST],
+    /// Mean of the last spectra.
     evidence: Spectrum,
-    spectra: i16,
+    beats: Beats,
+    baseline: Baseline,
+}
+
+/// The rates that the three modulations show, in tenths per minute.
+struct Candidates {
+    rates: [i32; 9],
+    count: usize,
+    /// Whether any modulation is deep enough to measure.
+    modulated: bool,
+    /// Whether baseline or amplitude moves fast enough to count breaths.
+    countable: bool,
+}
+
+impl Candidates {
+    #[inline(never)] // Saves flash.
+    fn votes(&self, rate: i32) -> usize {
+        self.rates.iter().filter(|other| **other > 0 && agree(**other, rate)).count()
+    }
 }
 
 impl Window {
     const fn new(absorbance: i32) -> Self {
         Self {
-            beats: Beats::new(absorbance),
-            baseline: Baseline::new(),
             breathed: false,
+            is_rapid: false,
             fast: 0,
-            amplitudes: Ring::new(),
-            intervals: Ring::new(),
+            support: 0,
+            learnt: 0,
             outliers: 0,
-            raw: [0; 3],
-            steps: [0; 3],
-            modulations: None,
             since: 0,
             next_in: 0,
-            values: [0; 3],
-            changes: [[0; 3]; LONGEST],
             len: 0,
             fresh: 0,
             unbroken: 0,
-            evidence: Spectrum::new(),
             spectra: 0,
+            usual_shape: [0; 3],
+            shapes: 0,
+            distortion: 0,
+            raw: [0; 3],
+            steps: [0; 3],
+            modulations: [0; 3],
+            values: [0; 3],
+            amplitudes: Ring::new(),
+            intervals: Ring::new(),
+            changes: [[0; 3]; LONGEST],
+            evidence: Spectrum::new(),
+            beats: Beats::new(absorbance),
+            baseline: Baseline::new(),
         }
     }
 
+    #[inline(never)] // Keeps a second window out of the caller's stack frame.
+    const fn restart(&mut self, absorbance: i32) {
+        let breathed = self.breathed;
+        *self = Self::new(absorbance);
+        self.breathed = breathed;
+    }
+
     /// A new reading when there is one.
+    #[inline(never)] // Saves flash.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
-        let is_rapid = (1..RAPID).contains(&self.values[2]);
-        let beat = self.beats.push(absorbance, is_rapid).filter(|beat| beat[1] >= FAINT / 2);
+        let beat = self.beats.push(absorbance, self.is_rapid).filter(|beat| beat[1] >= FAINT / 2);
         let smooth = &self.beats.smooth;
         self.baseline.push((smooth[REACH + 1] + smooth[REACH - 2] + smooth[REACH - 5]) / 9);
         self.since += 256;
         if self.since > BRIDGED * 256 {
-            *self = Self { breathed: self.breathed, ..Self::new(absorbance) };
+            self.restart(absorbance);
         }
         if beat.is_none() && self.since > NO_BEAT * if self.beats.beating { 512 } else { 256 } {
             return Some(Err(Reason::LowPerfusion));
         }
-        let [baseline, amplitude, interval] = beat?;
+        let beat @ [baseline, amplitude, interval] = beat?;
         let distance = self.since - interval / 2;
         self.since = interval / 2;
         self.amplitudes.push(amplitude);
         self.intervals.push(interval);
-        let Some(last) = self.modulations else {
-            self.modulations = beat;
-            self.values = [baseline, amplitude, interval];
-            self.next_in = SPACING;
-            self.raw = self.values;
+        self.is_rapid = eighths(&self.intervals, 2) < RAPID;
+        let is_gap = distance * 10 > 18 * eighths(&self.intervals, 4);
+        if is_gap && distance + self.since > PAUSE {
+            self.learnt = 0;
+        }
+        self.learn(&beat);
+        let last = self.modulations;
+        if last[2] == 0 {
+            (self.modulations, self.values, self.next_in) = (beat, beat, SPACING);
             return Some(Err(Reason::Settling));
-        };
+        }
         let usual = |value: i32, others: &Ring<8>, tenths: i32, instead: i32| {
             let median = eighths(others, 4);
             if (value - median).abs() * 10 <= median * tenths { value } else { instead }
@@ -265,34 +354,67 @@ impl Window {
             usual(interval, &self.intervals, 3, last[2]),
         ];
         self.outliers += (if kept[2] == interval { 0 } else { 1000 } - self.outliers) / 16;
-        for (which, &value) in [baseline, amplitude, interval].iter().enumerate() {
-            self.steps[which] += ((value - self.raw[which]).abs() * 4 - self.steps[which]) / 24;
-            self.raw[which] = value;
-        }
         self.interpolate(last, kept, distance);
-        if distance * 10 > 18 * eighths(&self.intervals, 4) {
+        if is_gap {
             self.unbroken = 0;
         }
-        self.modulations = Some(kept);
+        self.modulations = kept;
         if self.fresh < RENEWAL || self.len < SHORTEST {
             return None;
         }
         self.fresh = 0;
-        let mut reading = self.rate();
+        self.support = (self.support - 1).max(0);
+        let amplitude = eighths(&self.amplitudes, 4);
+        let mut reading = self.rate(amplitude);
         // Drop an artefact or a gap from the window as soon as enough signal follows it.
-        let has_artefact = self.swing(self.len) > self.swing(SHORTEST) * if reading.is_ok() { 3 } else { 2 };
-        if has_artefact || (reading.is_err() && (SHORTEST..self.len).contains(&self.unbroken)) {
+        let has_artefact =
+            self.swing(self.len) > self.swing(SHORTEST) * if reading.is_some() { 3 } else { 2 };
+        if has_artefact
+            || (reading.is_none_or(|(_, quality)| quality < DOUBTFUL)
+                && (SHORTEST..self.len).contains(&self.unbroken))
+        {
             (self.len, self.spectra) = (SHORTEST, 0);
             self.baseline.forget_lines();
-            reading = self.rate();
+            reading = self.rate(amplitude);
         }
-        Some(reading.map(|(tenths, quality)| Measurement {
+        let reason = if amplitude < FAINT { Reason::LowPerfusion } else { Reason::LowQuality };
+        Some(reading.ok_or(reason).map(|(tenths, quality)| Measurement {
             value: rhythm::rate(tenths),
             quality,
             method: Method::PulseModulation,
             calibration: 0,
             delay_ms: self.delay_ms(),
         }))
+    }
+
+    /// Updates the mean changes between beats, their usual shape and the distortion.
+    #[inline(never)] // Saves flash.
+    fn learn(&mut self, beat: &Modulations) {
+        if self.learnt < LEARNING {
+            self.learnt += 1;
+        } else {
+            let moved = (beat[0] - self.raw[0]).abs() > beat[1] / MOVED_PART;
+            self.shapes += i32::from(moved && self.shapes < SHAPES);
+            let mut unexplained = 0;
+            for (which, value) in beat.iter().enumerate() {
+                self.steps[which] += ((value - self.raw[which]).abs() * 4 - self.steps[which]) / 24;
+                let departure = self.beats.shape[which] - self.usual_shape[which];
+                if moved {
+                    self.usual_shape[which] += ratio(departure, self.shapes);
+                } else if which < 2 {
+                    unexplained += departure.abs();
+                } else if self.shapes > SHAPES / 4 {
+                    // A change of the pulse rate beyond that of sinus arrhythmia also changes the shape.
+                    let change = ratio(departure * PACE_WEIGHT, *value);
+                    // A doubled interval means that breaths were counted as beats.
+                    if (change - PACE_WEIGHT / 2).abs() > 5 {
+                        unexplained -= change * change;
+                    }
+                }
+            }
+            self.distortion += unexplained.clamp(0, 255) - self.distortion / SHAPES;
+        }
+        self.raw = *beat;
     }
 
     /// The age of the middle of the window.
@@ -323,14 +445,13 @@ impl Window {
     #[expect(clippy::cast_possible_truncation, reason = "the span is small")]
     fn trace(&self, which: usize, irregular: bool) -> Option<Trace> {
         let changes = &self.changes[LONGEST - self.len..];
-        let change = |at: usize| i32::from(changes[at][which]);
-        match which {
-            _ if !irregular => Trace::new(self.len, &change),
-            2 => self.baseline.changes(self.len),
-            _ => {
-                Trace::new(self.len + 1 - SPAN, &|at| (at..at + SPAN).map(change).sum::<i32>() / SPAN as i32)
-            }
+        if irregular && which == 2 {
+            return self.baseline.changes(self.len);
         }
+        let span = if irregular { SPAN } else { 1 };
+        Trace::new(self.len + 1 - span, &|at| {
+            ratio(changes[at..at + span].iter().map(|change| i32::from(change[which])).sum(), span as i32)
+        })
     }
 
     /// Mean change of the beats' baseline over the newest `len` values.
@@ -349,112 +470,150 @@ impl Window {
         excess.try_into().unwrap_or(i32::MAX)
     }
 
+    /// Reads the three modulations up to `fastest` breaths per minute, and adds their spectra to the evidence.
+    #[expect(clippy::cast_possible_truncation, reason = "the changes are small")]
+    #[inline(never)] // A large stack frame in the caller costs flash.
+    fn candidates(&mut self, amplitude: i32, interval: i32, fastest: usize, irregular: bool) -> Candidates {
+        let mut found = Candidates { rates: [0; 9], count: 0, modulated: false, countable: false };
+        for which in 0..3 {
+            let (least, most) = if which == 2 && !irregular {
+                (LEAST_INTERVAL, interval / MOST_INTERVAL_PART)
+            } else {
+                (amplitude / LEAST_PART, amplitude / MOST_PART)
+            };
+            let mut too_slow = self.breathed;
+            if let Some(trace) = &self.trace(which, irregular) {
+                let deviation = trace.deviation() as i32;
+                found.modulated |= deviation >= least;
+                // The noise of sampling grows with the pulse rate.
+                too_slow &= deviation * QUIET < least * QUIET.max(fastest as i32);
+                if (least..=most).contains(&deviation) {
+                    let spectrum = trace.spectrum(fastest);
+                    let rates = [
+                        trace.period(fastest).map_or(0, |(rate, _)| rate),
+                        spectrum.peak().unwrap_or(0),
+                        trace.counted().map_or(0, |count| count.rate),
+                    ];
+                    too_slow |= is_too_slow(&spectrum) || (1..45).contains(&rates[2]);
+                    for &rate in &rates {
+                        if rate > 0 && (which == 2 || deviation * LEAST_RATE >= least * rate) {
+                            found.rates[found.count] = rate;
+                            found.count += 1;
+                        }
+                    }
+                    self.spectra = (self.spectra + 1).min(MEMORY);
+                    self.evidence.approach(&spectrum, self.spectra);
+                }
+            }
+            found.countable |= which < 2 && !too_slow;
+        }
+        found
+    }
+
+    /// Whether the beats change while their baseline does not, as when breathing is close to a harmonic of the pulse.
+    fn hides_breathing(&self, amplitude: i32, pulse: i32) -> bool {
+        // A faster pulse has fewer samples in a beat, and so a noisier shape.
+        (pulse < HIDING_PULSE && self.distortion > DISTORTED + pulse)
+            || self.steps[1] > 4 * self.steps[0] + amplitude / 12
+    }
+
     /// The rate in tenths per minute, and its quality.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "lengths and times of a window: small and positive"
     )]
-    fn rate(&mut self) -> Result<(i32, Quality), Reason> {
-        let amplitude = eighths(&self.amplitudes, 4);
-        if amplitude < FAINT {
-            return Err(Reason::LowPerfusion);
+    fn rate(&mut self, amplitude: i32) -> Option<(i32, Quality)> {
+        if self.outliers > NOISE || amplitude < FAINT {
+            return None;
         }
         let interval = eighths(&self.intervals, 4);
-        if self.outliers > NOISE {
-            return Err(Reason::LowQuality);
-        }
+        let pulse = ratio(600 * 25 * 256 * 8, self.intervals.iter().sum());
         // Half the pulse rate, in breaths per minute.
-        let fastest = (60 * 25 * 256 / 2 / interval.max(1)).clamp(0, 60) as usize;
+        let fastest = (ratio(60 * 25 * 256 / 2, interval) as usize).min(60);
         let (excess, step) = (self.excess(amplitude, interval), self.steps[2] / 4);
-        let scatter = step * 100 / interval.max(1);
+        let scatter = ratio(step * 100, interval);
         let irregular =
             scatter > ARRHYTHMIC || (excess < TIMING_ONLY.max(scatter * 3 / 2) && step > 4 * LEAST_INTERVAL);
         let beyond_timing = !irregular && excess >= BEYOND_TIMING;
-        let mut rates = [0; 9];
-        let (mut count, mut modulated, mut too_slow) = (0, false, [false; 3]);
-        for (which, too_slow) in too_slow.iter_mut().enumerate() {
-            let (least, most) = if which == 2 && !irregular {
-                (LEAST_INTERVAL, interval / MOST_INTERVAL_PART)
-            } else {
-                (amplitude / LEAST_PART, amplitude / MOST_PART)
-            };
-            let Some(trace) = &self.trace(which, irregular) else { continue };
-            let deviation = trace.deviation() as i32;
-            modulated |= deviation >= least;
-            *too_slow = self.breathed && deviation < least;
-            if !(least..=most).contains(&deviation) {
-                continue;
-            }
-            let spectrum = trace.spectrum(fastest);
-            *too_slow = is_too_slow(&spectrum);
-            let found = [
-                trace.period(fastest).map(|(rate, _)| rate),
-                spectrum.peak(),
-                trace.counted().map(|count| count.rate),
-            ];
-            for rate in found.iter().flatten() {
-                rates[count] = *rate;
-                count += 1;
-            }
-            self.spectra = (self.spectra + 1).min(MEMORY);
-            self.evidence.approach(&spectrum, self.spectra);
-        }
-        let pulse = 600 * 25 * 256 * 8 / self.intervals.iter().sum::<i32>().max(1);
+        let mut found = self.candidates(amplitude, interval, fastest, irregular);
+        // An irregular pulse spreads far below its mean rate.
+        let ceiling = if irregular && scatter >= UNEVEN { pulse * 5 / 8 } else { i32::MAX };
         let (peak, lead) =
-            self.baseline.peak(amplitude, |rate| self.is_pulse(rate, pulse)).unwrap_or_default();
+            self.baseline.peak(amplitude, ceiling, |rate| self.is_pulse(rate, pulse)).unwrap_or_default();
         // Sinus arrhythmia puts a strong sideband just below the pulse rate.
-        let is_sideband = (0..*RESTING.end()).contains(&(pulse - peak)) && excess < BEYOND_TIMING * 3 / 2;
-        if peak > (pulse * 3 / 8).min(FAST) && lead >= DOMINANT && !is_sideband {
+        let is_apart = (pulse - peak).abs() * 10 > 3 * pulse;
+        let is_sideband =
+            !is_apart && (0..*RESTING.end()).contains(&(pulse - peak)) && excess < BEYOND_TIMING * 3 / 2;
+        let fast_lead = if peak > (pulse * 3 / 8).min(FAST) { lead } else { 0 };
+        if fast_lead >= DOMINANT && !is_sideband {
             self.fast = 2 * LASTING;
-            // Uneven and alternating beats have lines of their own.
-            let is_breathing = beyond_timing && (2 * peak - pulse).abs() > AGREEMENT;
-            return if is_breathing { Ok((peak, UNCONFIRMED)) } else { Err(Reason::LowQuality) };
+            // Uneven beats have lines of their own, whose power grows with the scatter. So do alternating beats.
+            let is_breathing =
+                (beyond_timing || (is_apart && 2 * lead > 3 * scatter * scatter)) && !agree(2 * peak, pulse);
+            self.breathed |= is_breathing;
+            return is_breathing.then_some((peak, UNCONFIRMED));
         }
-        if self.breathed && !modulated {
-            // A regular pulse that has lost all three modulations: apnoea.
-            return Ok((0, UNCONFIRMED));
-        }
-        let rates = &mut rates[..count];
-        sort(rates);
-        let median = *rates.get(count / 2).ok_or(Reason::LowQuality)?;
-        let votes = rates.iter().filter(|rate| (*rate - median).abs() <= AGREEMENT).count();
+        // Unused places hold zeros, which sort first.
+        sort(&mut found.rates);
+        let median = found.rates.get(9 - found.count.div_ceil(2)).copied().unwrap_or(0);
+        // A line decides between a rate and its subharmonics. Only a very strong one makes the rate slow.
+        let prefers_peak = lead
+            >= (if peak > median.min(*RESTING.start()) { PROMINENT } else { 4 * DOMINANT })
+            && peak > VASOMOTION
+            && found.votes(peak) > found.votes(median);
+        let median = if prefers_peak { peak } else { median };
+        let votes = found.votes(median);
+        let own_lead = if agree(peak, median) { lead } else { 0 };
+        let is_resting = RESTING.contains(&median);
+        let is_hidden = self.hides_breathing(amplitude, pulse);
+        let is_alias = is_hidden && median < *RESTING.start();
         let power = self.evidence.near(median);
-        let is_early = self.len < SETTLED && median as usize * self.len < 5 * 600 * rhythm::RATE_HZ;
-        let needed = if votes > VOTES && RESTING.contains(&median) { 0 } else { ABOVE_CHANCE };
+        let is_early = !is_alias
+            && own_lead < DOMINANT
+            && self.len < SETTLED
+            && median as usize * self.len < 5 * 600 * rhythm::RATE_HZ;
+        let needed =
+            if is_resting && (votes > VOTES || self.support >= ESTABLISHED) { 0 } else { ABOVE_CHANCE };
         let needed = if irregular { ABOVE_CHANCE_IRREGULAR * scatter.clamp(15, 50) } else { needed };
         let needed = if is_early { needed.max(ABOVE_CHANCE_EARLY) } else { needed };
-        if votes < VOTES || power < Spectrum::chance(median, fastest) + needed {
+        // An alias may show in the amplitude alone.
+        if votes < VOTES >> u8::from(is_alias) || power < Spectrum::chance(median, fastest) + needed {
             // Baseline and amplitude have stopped moving, or move more slowly than can be counted.
-            let too_slow = (too_slow[0] && too_slow[1]) || is_too_slow(&self.evidence);
-            let credible = beyond_timing || (self.breathed && !irregular);
-            return if too_slow && credible { Ok((0, UNCONFIRMED)) } else { Err(Reason::LowQuality) };
+            let too_slow = !found.countable || is_too_slow(&self.evidence);
+            let credible = beyond_timing || (self.breathed && !(irregular && found.modulated));
+            return (too_slow && credible && !is_hidden).then_some((0, UNCONFIRMED));
         }
-        let line = self.baseline.strongest(median, pulse, self.len).ok_or(Reason::LowQuality)?;
-        let confirmed = line.rate == median && line.lead >= CLEAR && median * 100 <= pulse * TRIGEMINY;
-        // Few beats to a breath repeat only after several breaths, which leaves no line at that slower rate.
-        let is_subharmonic = line.lead < PRESENT
-            && rates[count - 1] - rates[count - 2] <= AGREEMENT / 5
-            && rates[count - 2] > (median + AGREEMENT).max(pulse * 3 / 8);
-        if is_subharmonic || !(confirmed || beyond_timing || (!irregular && RESTING.contains(&median))) {
-            return Err(Reason::LowQuality);
+        let line = self.baseline.strongest(median, pulse, self.len)?;
+        let uneven = irregular || scatter >= UNEVEN;
+        let confirmed = line.rate == median
+            && line.lead >= CLEAR
+            && median * 100 <= pulse * TRIGEMINY
+            && (!uneven || own_lead >= if median < *RESTING.start() { CLEAR } else { PROMINENT });
+        if !(confirmed || beyond_timing || (!irregular && is_resting)) {
+            return None;
         }
         self.breathed |=
             (beyond_timing || (confirmed && !irregular && line.lead >= DOMINANT)) && votes >= VOTES + 2;
         // Close to half the beats is what alternates (bigeminy, beats counted twice): tenths, four fifths of `fastest`.
         if median > fastest as i32 * 8 || self.may_be_alias(median, line, beyond_timing) {
             let dominant =
-                beyond_timing && line.lead >= DOMINANT && (2 * line.rate - pulse).abs() > AGREEMENT;
-            self.fast = if dominant { (self.fast + 1).min(2 * LASTING) } else { self.fast / 2 };
-            return if self.fast >= LASTING { Ok((line.rate, UNCONFIRMED)) } else { Err(Reason::LowQuality) };
+                beyond_timing && line.lead >= DOMINANT >> u8::from(is_alias) && !agree(2 * line.rate, pulse);
+            let gain = if is_hidden { LASTING } else { 1 };
+            self.fast = if dominant { (self.fast + gain).min(2 * LASTING) } else { self.fast / 2 };
+            return (self.fast >= LASTING && dominant).then_some((line.rate, UNCONFIRMED));
         }
-        // One renewal does not turn fast breathing into a normal rate.
         self.fast /= 2;
-        if self.fast > 0 && RESTING.contains(&median) {
-            return Err(Reason::LowQuality);
+        self.support = (self.support + if confirmed { 4 } else { 2 }).min(MOST_SUPPORT);
+        // One renewal does not turn fast breathing into a normal rate, nor does a narrow vote against a fast line.
+        let may_be_fast = (self.fast > 0 && is_resting) || (fast_lead >= PROMINENT && votes < VOTES + 2);
+        // Uneven beats agree on a rate by chance, but not for long.
+        let may_be_chance = uneven && (is_hidden || (self.support < ESTABLISHED && own_lead < DOMINANT));
+        if is_alias || may_be_fast || may_be_chance || (line.lead == 0 && median > *RESTING.end()) {
+            return None;
         }
-        let peak = self.evidence.peak().filter(|peak| (peak - median).abs() <= AGREEMENT).unwrap_or(median);
-        Ok((median.midpoint(peak), Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into())))
+        let peak = self.evidence.peak().filter(|peak| agree(*peak, median)).unwrap_or(median);
+        Some(((median + peak) >> 1, Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into())))
     }
 
     /// Whether a line of the baseline belongs to the pulse, at its present rate or one that it had for a quarter of
@@ -464,7 +623,7 @@ impl Window {
         let mut interval = self.values[2];
         let earlier = self.changes[LONGEST - SHORTEST..].iter().rev().filter(|changes| {
             interval -= i32::from(changes[2]);
-            is_harmonic(600 * 25 * 256 / interval.max(1))
+            is_harmonic(ratio(600 * 25 * 256, interval))
         });
         // The averages remove a harmonic above 140 /min, and the stronger fundamental above 150.
         rate < (pulse + 100).clamp(1400, 1500) && (is_harmonic(pulse) || earlier.count() > SHORTEST / 4)
@@ -474,13 +633,18 @@ impl Window {
         // Fast breathing averages out of a beat's baseline, but not out of its amplitude. Strong sinus arrhythmia
         // looks similar, so it needs a greater difference.
         let [baseline, amplitude, _] = self.steps;
-        let needed = match 2 * amplitude / (baseline + 1) {
+        let needed = match ratio(2 * amplitude, baseline + 1) {
             ..5 => STRONG,
             5..7 if !beyond_timing => STRONG * 2 / 3,
             _ => PRESENT,
         };
         line.rate != seen && line.over_seen >= needed
     }
+}
+
+/// Whether two rates in tenths per minute are the same within [`AGREEMENT`].
+const fn agree(one: i32, other: i32) -> bool {
+    -AGREEMENT <= one - other && one - other <= AGREEMENT
 }
 
 fn is_too_slow(spectrum: &Spectrum) -> bool {

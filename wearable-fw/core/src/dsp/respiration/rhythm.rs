@@ -37,6 +37,11 @@ pub(super) fn rate(tenths: i32) -> Rate {
     Rate::clamped(u64::try_from(tenths).unwrap_or(0), 50..=1200)
 }
 
+/// The quotient, with a divisor of at least 1. It cannot panic, which saves flash.
+pub(super) const fn ratio(dividend: i32, divisor: i32) -> i32 {
+    if divisor > 0 { dividend / divisor } else { dividend }
+}
+
 /// A maximum of this share of the greatest is the period; a later, greater one is its multiple.
 const FIRST_MAXIMUM_PERCENT: i32 = 80;
 /// Deviations beyond this many mean deviations are artefacts (a sine reaches 1.6) and are cut.
@@ -67,9 +72,11 @@ impl Trace {
         let cut = CUT * deviation;
         let shift = (44 - cut.leading_zeros() as i32).max(0);
         let unit = (cut >> shift) as i32;
+        if unit <= 0 {
+            return None;
+        }
         for value in &mut values[..len] {
-            *value =
-                (((i64::from(*value) - mean).clamp(-cut, cut) >> shift) as i32 * SCALE).checked_div(unit)?;
+            *value = ((i64::from(*value) - mean).min(cut).max(-cut) >> shift) as i32 * SCALE / unit;
         }
         Some(Self { values, len, deviation })
     }
@@ -94,47 +101,54 @@ impl Trace {
         // Energy of the trace without its first, and without its last samples.
         let mut energies = [product(values, values); 2];
         let mut correlations = [0; LAGS];
-        for (lag, slot) in correlations.iter_mut().enumerate().take(last).skip(1) {
+        for lag in 1..last {
             energies[0] -= values[lag - 1] * values[lag - 1];
             energies[1] -= values[self.len - lag] * values[self.len - lag];
             if lag >= shortest - 1 {
                 let scale = sqrt(i64::from(energies[0]) * i64::from(energies[1]));
-                *slot = (i64::from(product(&values[lag..], values)) * 1000 / scale.max(1)) as i32;
+                correlations[lag] = (i64::from(product(&values[lag..], values)) * 1000 / scale.max(1)) as i32;
             }
         }
-        let maxima = || {
-            (shortest..last.saturating_sub(1)).filter(|lag| {
-                correlations[lag - 1] < correlations[*lag] && correlations[*lag] >= correlations[lag + 1]
-            })
-        };
-        let greatest = maxima().map(|lag| correlations[lag]).max().filter(|greatest| *greatest > 0)?;
-        let lag = maxima().find(|lag| correlations[*lag] * 100 >= greatest * FIRST_MAXIMUM_PERCENT)?;
+        // From the longest lag down, the greatest so far is enough: a greater one later replaces the choice.
+        let (mut greatest, mut first) = (1, None);
+        for lag in (shortest..last.saturating_sub(1)).rev() {
+            let top = correlations[lag];
+            if correlations[lag - 1] < top
+                && top >= correlations[lag + 1]
+                && top * 100 >= greatest * FIRST_MAXIMUM_PERCENT
+            {
+                (greatest, first) = (greatest.max(top), Some(lag));
+            }
+        }
+        let lag = first?;
         let period = vertex(lag, &correlations);
-        Some((60 * 10 * 256 * RATE_HZ as i32 / period, correlations[lag]))
+        Some((ratio(60 * 10 * 256 * RATE_HZ as i32, period), correlations[lag]))
     }
 
     /// Rate in tenths per minute by counting breaths: maxima above a fifth of their third quartile, with the trace
     /// below its mean between them.
     pub(super) fn counted(&self) -> Option<Count> {
-        let smooth = |at: usize| self.values[at - 1] + self.values[at] + self.values[at + 1];
-        let inner = 2..self.len - 2;
-        let is_maximum = |at: &usize| smooth(at - 1) < smooth(*at) && smooth(*at) >= smooth(at + 1);
+        // The height of a maximum; elsewhere at most 0, and negative below the mean.
+        let height = |at: usize| {
+            let around = &self.values[at..at + 5];
+            let smooth = around[1] + around[2] + around[3];
+            if around[0] < around[3] && around[1] >= around[4] { smooth } else { smooth.min(0) }
+        };
         let mut heights = [0; LONGEST / 2];
         let mut maxima = 0;
-        for (slot, at) in
-            heights.iter_mut().zip(inner.clone().filter(is_maximum).filter(|at| smooth(*at) > 0))
-        {
-            *slot = smooth(at);
-            maxima += 1;
+        for at in 0..self.len - 4 {
+            heights[maxima] = height(at);
+            maxima += usize::from(heights[maxima] > 0);
         }
         let heights = &mut heights[..maxima];
         sort(heights);
         let threshold = heights.get(maxima * 3 / 4)? / 5;
         let (mut first, mut last, mut breaths, mut below) = (0, 0, 0, true);
-        for at in inner {
-            if smooth(at) < 0 {
+        for at in 0..self.len - 4 {
+            let height = height(at);
+            if height < 0 {
                 below = true;
-            } else if below && smooth(at) > threshold && is_maximum(&at) {
+            } else if below && height > threshold {
                 below = false;
                 first = if breaths == 0 { at } else { first };
                 last = at;
@@ -142,7 +156,7 @@ impl Trace {
             }
         }
         let rate = (60 * 10 * RATE_HZ * (breaths.max(1) - 1)).checked_div(last - first)?;
-        Some(Count { rate: rate as i32, silence: (self.len - last) as i32 })
+        Some(Count { rate: rate as i32, silence: (self.len - 2 - last) as i32 })
     }
 
     /// Rate in tenths per minute by crossings of the mean, which also works above [`BREATHS`].
@@ -155,11 +169,16 @@ impl Trace {
     pub(super) fn spectrum(&self, fastest: usize) -> Spectrum {
         let power_at = self.power();
         let mut power = [0; Spectrum::LINES];
-        for rate in BREATHS.take_while(|rate| *rate <= fastest) {
+        let mut whole = 0;
+        for rate in *BREATHS.start()..Spectrum::LINES.min(fastest + 1) {
             power[rate] = power_at(rate);
+            whole += power[rate];
         }
-        let whole = power.iter().sum::<i64>().max(1);
-        Spectrum { shares: power.map(|power| (power * 10_000 / whole) as i16) }
+        let mut spectrum = Spectrum::new();
+        for (share, power) in spectrum.shares.iter_mut().zip(&power) {
+            *share = (power * 10_000 / whole.max(1)) as i16;
+        }
+        spectrum
     }
 
     /// Power as a function of the rate per minute.
@@ -183,7 +202,7 @@ impl Trace {
                 sine += odd * i32::from(COSINES[(turn + TURN * 3 / 4) % TURN]);
                 turn = (turn + 2 * rate) % TURN;
             }
-            let square = |sum: i32| i64::from(sum >> 10).pow(2);
+            let square = |sum: i32| i64::from(sum >> 10) * i64::from(sum >> 10);
             square(cosine) + square(sine)
         }
     }
@@ -212,9 +231,9 @@ impl Spectrum {
     }
 
     /// Moves by `part` of the way towards another spectrum.
-    pub(super) fn approach(&mut self, other: &Self, part: i16) {
+    pub(super) fn approach(&mut self, other: &Self, part: i32) {
         for (share, other) in self.shares.iter_mut().zip(&other.shares) {
-            *share += (other - *share) / part;
+            *share += ratio((other - *share).into(), part) as i16;
         }
     }
 
@@ -246,7 +265,7 @@ impl Spectrum {
 /// Position of the parabola's vertex through three values around a maximum, in 1/256.
 pub(super) fn vertex(at: usize, values: &[i32]) -> i32 {
     let [before, top, after] = [values[at - 1], values[at], values[at + 1]];
-    at as i32 * 256 + (128 * (after - before)).checked_div(2 * top - before - after).unwrap_or(0)
+    at as i32 * 256 + ratio(128 * (after - before), 2 * top - before - after)
 }
 
 /// Half samples in a minute: a rate of `n` per minute turns by `n` entries of the table in half a sample.
