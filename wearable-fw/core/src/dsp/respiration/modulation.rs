@@ -557,9 +557,8 @@ impl Window {
         // Unused places hold zeros, which sort first.
         sort(&mut found.rates);
         let median = found.rates.get(9 - found.count.div_ceil(2)).copied().unwrap_or(0);
-        // A line decides between a rate and its subharmonics. Only a very strong one makes the rate slow.
-        let prefers_peak = lead
-            >= (if peak > median.min(*RESTING.start()) { PROMINENT } else { 4 * DOMINANT })
+        // A line decides between a rate and its subharmonics. Only a very strong one halves the rate.
+        let prefers_peak = lead >= (if 5 * peak > 3 * median { PROMINENT } else { 4 * DOMINANT })
             && peak > VASOMOTION
             && found.votes(peak) > found.votes(median);
         let median = if prefers_peak { peak } else { median };

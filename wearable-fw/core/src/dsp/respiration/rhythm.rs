@@ -170,9 +170,11 @@ impl Trace {
         let power_at = self.power();
         let mut power = [0; Spectrum::LINES];
         let mut whole = 0;
-        for rate in *BREATHS.start()..Spectrum::LINES.min(fastest + 1) {
-            power[rate] = power_at(rate);
-            whole += power[rate];
+        for (rate, power) in power.iter_mut().enumerate() {
+            if (*BREATHS.start()..=fastest).contains(&rate) {
+                *power = power_at(rate);
+                whole += *power;
+            }
         }
         let mut spectrum = Spectrum::new();
         for (share, power) in spectrum.shares.iter_mut().zip(&power) {
