@@ -1,12 +1,13 @@
 //! Rhythm analysis: the most serious finding that the ECG and the pulse wave support.
 //!
-//! `trace` filters the ECG. `oscillation` and `standstill` read it without relying on beats; `complexes` classifies the beats
+//! `trace` filters the ECG. `oscillation`, `standstill` and `obscured` read it without relying on beats; `complexes` classifies the beats
 //! of `ecg`, and `ventricular` and `rates` count them. `pulses` can contradict a finding, and `circulation` notices when
 //! they stop. `analysis` combines the results. Method and limits: docs/rhythms.md.
 
 mod analysis;
 mod circulation;
 mod complexes;
+mod obscured;
 mod oscillation;
 mod overload;
 mod pulses;

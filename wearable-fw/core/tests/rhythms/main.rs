@@ -438,3 +438,36 @@ fn large_slow_waves_neither_hide_nor_imitate_fibrillation() {
         assert_quiet(&patient.run(30, Sinus(RESTING), Off));
     }
 }
+
+#[test]
+fn the_recharge_tail_of_a_pacing_spike_hides_no_fibrillation() {
+    for mut patient in resting() {
+        (patient.is_paced, patient.tail) = (true, 1.2);
+        assert_arrest(VF, &patient.run(20, Fibrillation(0.1), Off));
+    }
+}
+
+#[test]
+fn large_slow_waves_without_beats_or_a_pulse_are_an_arrest_within_30_s() {
+    for mut patient in resting() {
+        patient.sway = 3.0;
+        for heart in [Flat, Fibrillation(0.05)] {
+            let mut patient = patient.clone();
+            assert_from(28, &patient.run(60, heart, Off), |rhythm| rhythm >= Rhythm::Asystole);
+            patient.sway = 0.0;
+            assert_quiet(&patient.run(30, Sinus(RESTING), Off)[15..]);
+        }
+        for (heart, finger) in [(Flat, Unchanged), (Sinus(RESTING), Off), (Sinus(45.0), Off)] {
+            let readings = patient.clone().run(60, heart, finger);
+            assert!(worst(&readings) < Rhythm::Asystole, "{heart:?} {:?}", rhythms(&readings));
+        }
+    }
+}
+
+#[test]
+fn smooth_wide_beats_before_noise_do_not_count_towards_an_arrest() {
+    for (mut patient, rate) in resting().zip([45.0, 90.0].repeat(4)) {
+        patient.run(40, Ventricular(rate), Off);
+        assert!(worst(&patient.run(8, Heart::Noise, Off)) < Rhythm::Pulseless);
+    }
+}

@@ -52,6 +52,8 @@ pub(crate) struct Patient {
     pub(crate) perfusion: f64,
     /// Whether a pacemaker adds spikes without capturing the heart.
     pub(crate) is_paced: bool,
+    /// The size of the recharge tail after each spike, in millivolts.
+    pub(crate) tail: f64,
     /// The size of a movement artefact at 1 Hz, in millivolts.
     pub(crate) sway: f64,
     /// A jump of the baseline in millivolts, which decays as an amplifier recovers.
@@ -80,6 +82,7 @@ impl Patient {
             gain: 0.0,
             perfusion: 1.0,
             is_paced: false,
+            tail: 0.0,
             sway: 0.0,
             offset: 0.0,
             time: 0.0,
@@ -157,7 +160,11 @@ impl Patient {
             Heart::Noise => 3.0 * self.noise(),
             _ => 0.0,
         };
-        let spike = if self.is_paced && self.time % 0.857 < step { 0.012 / step } else { 0.0 };
+        let spike = match self.time % 0.857 {
+            _ if !self.is_paced => 0.0,
+            since if since < step => 0.012 / step,
+            since => -self.tail * (-since / 0.008).exp(),
+        };
         let millivolt = self.gain * (complexes[0] + complexes[1]) + other + spike + 0.008 * self.noise();
         self.offset *= 1.0 - step / 1.3;
         let baseline = self.offset + self.sway * (TAU * self.time).sin();

@@ -18,13 +18,22 @@ pub(super) struct Spikes {
     noise: u32,
     /// For this many more samples, the window holds a step that is steep enough for a spike.
     steep_for: u32,
+    /// Remaining samples of the 20 ms after a spike, in which the pacemaker recharges.
+    tail: u32,
     /// Samples in 20 ms.
     pub(super) delay: u32,
 }
 
 impl Spikes {
     pub(super) fn new(rate_hz: u16) -> Self {
-        Self { samples: None, newest: 0, noise: 0, steep_for: 0, delay: (u32::from(rate_hz) + 25) / 50 }
+        Self {
+            samples: None,
+            newest: 0,
+            noise: 0,
+            steep_for: 0,
+            tail: 0,
+            delay: (u32::from(rate_hz) + 25) / 50,
+        }
     }
 
     /// Takes a sample within +-1 V, and returns the one from [`Self::delay`] samples ago.
@@ -45,11 +54,18 @@ impl Spikes {
         }
         let Some(left) = self.steep_for.checked_sub(1) else { return samples[at(self.delay)] };
         self.steep_for = left;
+        // A recharge tail decays, whereas a QRS complex would grow.
+        if self.tail > 0 && after.abs_diff(before) < samples[at(2)].abs_diff(before) {
+            self.tail -= 1;
+            samples[at(2)] = before;
+            return before;
+        }
+        self.tail = 0;
         let limit = SMALLEST + noise + 2 * before.abs_diff(after) + self.delay * flanks;
         let between = 2..self.delay + 1;
         if between.clone().any(|age| samples[at(age)].abs_diff(before) > limit) {
             between.for_each(|age| samples[at(age)] = before);
-            self.steep_for = self.delay;
+            (self.steep_for, self.tail) = (self.delay, self.delay - 1);
         }
         samples[at(self.delay)]
     }

@@ -4,6 +4,7 @@ use super::{
     HZ, Rhythm,
     circulation::Circulation,
     complexes::{Class, Complexes},
+    obscured::Obscured,
     oscillation::{Context, FLUTTER_MS, Oscillation},
     overload::Overload,
     pulses::Pulses,
@@ -33,6 +34,8 @@ const PAUSED: u8 = 3;
 const STOPPED: u8 = 4;
 /// Seconds without a normal beat after which the ECG no longer suggests a circulation.
 const ABNORMAL: u8 = 15;
+/// Seconds without one after which an obscured arrest is reported: as asystole, unless VF or VT was found in it.
+const OBSCURED: u8 = 24;
 
 /// The rate of a ventricular tachycardia rests on few beats: the lowest trusted quality, and their typical age.
 const VT_QUALITY: i64 = 50;
@@ -46,6 +49,7 @@ pub(in crate::dsp) struct Analysis {
     overload: Overload,
     oscillation: Oscillation,
     standstill: Standstill,
+    obscured: Obscured,
     complexes: Complexes,
     rates: Rates,
     ventricular: Ventricular,
@@ -67,6 +71,7 @@ impl Analysis {
             overload: Overload::default(),
             oscillation: Oscillation::default(),
             standstill: Standstill::default(),
+            obscured: Obscured::default(),
             complexes: Complexes::default(),
             rates: Rates::new(),
             ventricular: Ventricular::default(),
@@ -81,6 +86,7 @@ impl Analysis {
     }
 
     /// Returns whether a second is complete, so that [`Self::step`] is due.
+    #[inline(never)] // Saves flash.
     pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick, ecg: &Ecg) -> bool {
         if tick.is_first {
             // Without the dominant complex, a VT in progress would be learnt as normal.
@@ -105,6 +111,7 @@ impl Analysis {
         self.now.is_multiple_of(HZ)
     }
 
+    #[inline(never)] // Saves flash.
     pub(in crate::dsp) fn push_light(&mut self, infrared: i32, pulse: &Pulse, is_moving: bool) {
         self.pulses.push(infrared, is_moving);
         self.light_samples = (self.light_samples + 1) % RATE_HZ;
@@ -126,6 +133,9 @@ impl Analysis {
     fn push_beat(&mut self, Interval { ms, age, is_trusted, is_doubtful }: Interval) {
         let is_trusted = is_trusted && !self.oscillation.is_artefact();
         self.irregularity.push(ms, is_trusted);
+        if is_trusted {
+            self.obscured.push_beat();
+        }
         let is_complete = !is_doubtful && !self.standstill.is_refuted() && !self.pulses.outpaces(rate_of(ms));
         let mut is_recognised = false;
         let tick = self.now.wrapping_sub(age);
@@ -148,10 +158,17 @@ impl Analysis {
     }
 
     /// Evaluates the last second.
+    #[inline(never)] // Saves flash.
     pub(in crate::dsp) fn step(&mut self, ecg: &Ecg) {
         self.standstill.step(ecg, &self.pulses);
         let has_beats = core::mem::take(&mut self.normal) > 0;
-        let context = match (has_beats, self.circulation.has_stopped_for(2)) {
+        if self.since_normal == 0 || self.pulses.is_present() {
+            self.obscured = Obscured::default();
+        } else {
+            self.obscured
+                .step(&self.trace, ecg.state().is_err() && !self.standstill.is_asystole(ecg, &self.pulses));
+        }
+        let context = match (has_beats, self.circulation.has_stopped_for(2) || self.has_no_complexes()) {
             _ if self.pulses.regular().is_some() => Context::Beats,
             (true, false) => Context::Beats,
             (false, true) => Context::PulseStopped,
@@ -161,9 +178,10 @@ impl Analysis {
         // Fibrillation that turns into tachycardia stays urgent.
         let span = if self.oscillation.is_fibrillation() { SUSTAINED } else { CONFIRMATION };
         self.oscillation.step(&self.trace, context, &self.pulses);
-        self.ventricular.step(self.now, self.circulation.has_stopped_for(STOPPED));
+        let is_arrest = self.since_normal >= OBSCURED && self.obscured.suggests_arrest;
+        self.ventricular.step(self.now, is_arrest || self.circulation.has_stopped_for(STOPPED));
         let has_no_beat = self.standstill.has_no_beat(ecg, &self.pulses);
-        let is_asystole = self.standstill.is_asystole(ecg, &self.pulses);
+        let is_asystole = self.is_asystole(ecg);
         if ecg.silence() >= RECOVERY || self.circulation.has_stopped_for(PAUSED) {
             self.rates.is_overloaded = false;
         }
@@ -180,6 +198,16 @@ impl Analysis {
         }
     }
 
+    /// Whether an obscured ECG shows neither sharp complexes nor those of a VT.
+    fn has_no_complexes(&self) -> bool {
+        self.obscured.suggests_arrest && self.ventricular.finding(self.now).is_none()
+    }
+
+    fn is_asystole(&self, ecg: &Ecg) -> bool {
+        (self.since_normal >= OBSCURED && self.has_no_complexes())
+            || self.standstill.is_asystole(ecg, &self.pulses)
+    }
+
     /// The most serious finding, or why the ECG cannot be analysed.
     pub(in crate::dsp) fn rhythm(&self, ecg: &Ecg) -> Result<Rhythm, Reason> {
         let state = ecg.state();
@@ -187,7 +215,7 @@ impl Analysis {
             Err(reason @ (Reason::NoSignal | Reason::LeadOff)) => return Err(reason),
             _ if self.oscillation.is_fibrillation() => return Ok(Rhythm::VentricularFibrillation),
             Err(Reason::Saturated) => return Err(Reason::Saturated),
-            _ if self.standstill.is_asystole(ecg, &self.pulses) => return Ok(Rhythm::Asystole),
+            _ if self.is_asystole(ecg) => return Ok(Rhythm::Asystole),
             _ => {}
         }
         match (

@@ -43,6 +43,7 @@ pub(super) enum Context {
     /// Normal beats or a regular pulse.
     Beats,
     Unknown,
+    /// Measured at the finger, or inferred from a long absence of QRS complexes.
     PulseStopped,
 }
 

@@ -1,0 +1,46 @@
+//! An arrest under large slow waves, such as those of chest compressions.
+//!
+//! Such waves defeat the beat detector, but hardly add to the second difference of the trace. A QRS complex still stands out
+//! there, so many seconds without a peak in it show that the beats have stopped.
+
+use super::{HZ, trace::Trace};
+
+/// A second is smooth if its largest second difference is below this many times the mean.
+const CREST_FACTOR: u32 = 6;
+/// Area over path of a sine at 5 Hz. A faster trace may be muscle noise, which hides that peak.
+const SLOW: u32 = 3;
+/// Smooth seconds, of the last 32, that suggest an arrest. Shocks and electrode artefacts may spoil the others.
+const SUSPECT: u32 = 8;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Obscured {
+    /// One bit for each second, with the newest in bit 0.
+    smooth: u32,
+    pub(super) suggests_arrest: bool,
+}
+
+impl Obscured {
+    /// Discounts the two seconds around a trusted beat, which is confirmed 1.5 s late. Wide complexes can be smooth too.
+    pub(super) const fn push_beat(&mut self) {
+        self.smooth &= !0b11;
+    }
+
+    /// Evaluates a second without a normal beat or a pulse.
+    pub(super) fn step(&mut self, trace: &Trace, is_unreadable: bool) {
+        self.smooth = self.smooth << 1 | u32::from(is_smooth(trace));
+        self.suggests_arrest = is_unreadable && self.smooth.count_ones() >= SUSPECT;
+    }
+}
+
+fn is_smooth(trace: &Trace) -> bool {
+    let [mut area, mut path, mut bends, mut sharpest] = [0; 4];
+    for age in 0..HZ {
+        let value = trace.at(age + 1);
+        let slope = trace.at(age) - value;
+        let bend = (slope - value + trace.at(age + 2)).unsigned_abs();
+        area += value.unsigned_abs();
+        path += slope.unsigned_abs();
+        (bends, sharpest) = (bends + bend, bend.max(sharpest));
+    }
+    area > SLOW * path && sharpest * HZ < CREST_FACTOR * bends
+}
