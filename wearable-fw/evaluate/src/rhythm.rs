@@ -8,6 +8,8 @@ mod cases;
 mod measures;
 mod output;
 mod reference;
+#[cfg(test)]
+mod stress;
 
 use std::{
     num::NonZero,

@@ -46,7 +46,7 @@ enum Method {
 
 /// Which high cardiac alarms count for an episode.
 #[derive(Clone, Copy)]
-enum Credit {
+pub(super) enum Credit {
     Any,
     /// Only one that became high after the onset.
     New,
@@ -206,7 +206,7 @@ impl Method {
 }
 
 /// Seconds from the onset to the first high cardiac alarm within the episode.
-fn delay(Outcome { case, log, .. }: &Outcome, credit: Credit) -> Option<f64> {
+pub(super) fn delay(Outcome { case, log, .. }: &Outcome, credit: Credit) -> Option<f64> {
     let counts = |(raised, at): &(&Raised, f64)| {
         let is_new = *at > case.onset;
         let rings = is_new || raised.outlasts(case.onset + STILL_RINGING);

@@ -1,0 +1,142 @@
+//! Recorded ventricular fibrillation (VF) under SIMULATED disturbances, without the finger sensor.
+//!
+//! Each case follows another patient's ordinary ECG, so that no alarm is already ringing. Prints the table under "Tuning" in docs/rhythms.md.
+#![expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "small sample values and positions"
+)]
+
+use std::{
+    f64::consts::TAU,
+    path::{Path, PathBuf},
+};
+
+use wearable::{
+    act::Body,
+    recording::{Hints, Recording},
+};
+
+use super::{
+    bed,
+    cases::{self, Case, Group, Outcome},
+    measures::{Credit, delay},
+    reference::Reference,
+};
+
+/// Seconds before the VF, and from then to the latest acceptable alarm.
+const ONSET: u32 = 20;
+const LIMIT: u32 = 30;
+const HZ: u32 = 250;
+
+/// Name, gain, and the millivolts added at each time after the onset.
+type Disturbance = (&'static str, f64, fn(f64) -> f64);
+
+const DISTURBANCES: [Disturbance; 11] = [
+    ("inverted", -1.0, |_| 0.0),
+    ("tripled", 3.0, |_| 0.0),
+    ("a tenth", 0.1, |_| 0.0),
+    ("compressions at 100 /min", 1.0, |time| 2.0 * wave(100.0, time)),
+    ("compressions at 110 /min", 1.0, |time| 2.0 * wave(110.0, time) + 0.6 * wave(220.0, time)),
+    ("1 Hz waves", 0.5, |time| 2.0 * wave(60.0, time)),
+    ("small spikes", 0.3, |time| spike(&[0.8], time)),
+    ("large spikes", 0.3, |time| spike(&[8.0], time)),
+    ("biphasic spikes", 0.3, |time| spike(&[3.0, -3.0], time)),
+    ("wide spikes", 0.3, |time| spike(&[1.5, 3.0, 1.5], time)),
+    ("spikes with a tail", 0.3, |time| spike(&[8.0, -1.6, -1.0, -0.6, -0.4, -0.2], time)),
+];
+
+fn wave(per_minute: f64, time: f64) -> f64 {
+    (TAU * per_minute / 60.0 * time).sin()
+}
+
+/// Pacing at 70 /min, with a shape sampled at [`HZ`].
+fn spike(shape: &[f64], time: f64) -> f64 {
+    shape.get((time * f64::from(HZ)).round() as usize % 214).copied().unwrap_or(0.0)
+}
+
+/// A record's ECG, in millivolts at each time.
+fn read(list: &Path, case: &Case) -> impl Fn(f64) -> f64 {
+    let header = list.with_file_name(format!("{}.hea", case.name));
+    let ecg = Recording::open(&header, &Hints { signal: Some("ecg".into()), rate_hz: None }).unwrap();
+    let values: Vec<f64> = ecg.values().map(|microvolt| f64::from(microvolt) / 1000.0).collect();
+    move |time| {
+        let position = time * f64::from(ecg.rate_hz());
+        let index = (position as usize).min(values.len() - 2);
+        values[index] + (values[index + 1] - values[index]) * position.fract()
+    }
+}
+
+/// Seconds to a high alarm, or infinity. Each signal starts at its own time 0.
+fn alarm_delay(case: &Case, before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64) -> f64 {
+    let play = |seconds: u32| {
+        let (onset, samples) = (f64::from(ONSET), (seconds + 2) * HZ);
+        let mut file = format!(
+            "vitalward-recording 1\ntitle: SIMULATED\norigin: PhysioNet\nlicence: ODC-By 1.0\nkind: ecg\n\
+             rate-hz: {HZ}\nzero: 0\nstep: 1\nsamples: {samples}\n\n"
+        )
+        .into_bytes();
+        for sample in 0..samples {
+            let time = f64::from(sample) / f64::from(HZ);
+            let microvolt = 1000.0 * if time < onset { before(time) } else { vf(time - onset) };
+            file.extend_from_slice(&(microvolt as i16).to_le_bytes());
+        }
+        let log =
+            bed::play(vec![Recording::parse(&file).unwrap()], &[(0, Body::Finger(false))], seconds).unwrap();
+        let case = Case { onset, end: seconds.into(), ..case.clone() };
+        delay(&Outcome { case, log, reference: Reference::default() }, Credit::New)
+    };
+    // Most cases need only the shorter run.
+    play(ONSET + 10).or_else(|| play(ONSET + LIMIT)).unwrap_or(f64::INFINITY)
+}
+
+#[test]
+fn disturbed_fibrillation_raises_a_high_alarm_within_30_s() {
+    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
+    let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
+    let Some(list) = cases::find(&root) else {
+        return eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
+    };
+    let cases = cases::read(&list).unwrap();
+    let records = |group| -> Vec<_> {
+        cases.iter().filter(|case| case.group == group).map(|case| (case, read(&list, case))).collect()
+    };
+    let (episodes, ordinary) = (records(Group::VfWithoutFinger), records(Group::Ordinary));
+    let mut others = ordinary.iter().map(|(_, ecg)| ecg).cycle();
+    let mut missed = Vec::new();
+    println!("| change | cases | high within 10 s | slowest |");
+    let mut report = |change: &str, delays: Vec<(String, f64)>| {
+        let prompt = delays.iter().filter(|(_, delay)| *delay <= 10.0).count();
+        let (name, slowest) = delays.iter().max_by(|a, b| a.1.total_cmp(&b.1)).expect("no VF is listed");
+        println!("| {change} | {} | {prompt} | {slowest} s ({name}) |", delays.len());
+        let late = delays.iter().filter(|(_, delay)| *delay > LIMIT.into());
+        missed.extend(late.map(|(name, _)| format!("{change}: {name}")));
+    };
+
+    for (change, gain, artefact) in DISTURBANCES {
+        let delays = episodes.iter().zip(&mut others).map(|((case, vf), before)| {
+            // An episode that is shorter than the limit repeats.
+            let ecg = |time: f64| gain * vf(case.onset + time % (case.end - case.onset)) + artefact(time);
+            (case.name.clone(), alarm_delay(case, before, ecg))
+        });
+        report(change, delays.collect());
+    }
+
+    let stretches = episodes.iter().flat_map(|(case, vf)| {
+        let starts = (0..).map(|index| case.end - f64::from(LIMIT + 10 * index));
+        starts.take_while(|start| *start > case.onset).map(move |start| (case, vf, start))
+    });
+    let delays = stretches.zip(others).map(|((case, vf, start), before)| {
+        (format!("{} from {start:.0} s", case.name), alarm_delay(case, before, |time| vf(start + time)))
+    });
+    report("later stretches", delays.collect());
+
+    // This record ends with a shock and amplifier overloads, where the result depends on the preceding ECG.
+    if let Some((case, vf)) = episodes.iter().find(|(case, _)| case.name == "cudb/cu23") {
+        let end = |time| vf(case.end - f64::from(LIMIT) + time);
+        let delays =
+            ordinary.iter().map(|(other, before)| (other.name.clone(), alarm_delay(case, before, end)));
+        report("the end of cu23", delays.take(8).collect());
+    }
+    assert!(missed.is_empty(), "no high alarm within {LIMIT} s: {missed:#?}");
+}
