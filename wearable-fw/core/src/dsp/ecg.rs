@@ -114,10 +114,10 @@ pub enum Electrodes {
 
 /// Streaming beat detector and heart rate.
 #[derive(Clone, Debug)]
+#[repr(C)] // Small fields first: short offsets save flash.
 pub struct Ecg {
     rate_hz: u16,
     electrodes: Electrodes,
-    level: Level,
     /// Samples for which the electrodes have been off, or seemed so.
     lost: u16,
     /// Whether they were off for [`REAPPLIED_SECONDS`] before this signal started.
@@ -132,15 +132,16 @@ pub struct Ecg {
     pauses: u8,
     /// Recent steady beats that look like movement.
     steady: u8,
-    signal: Signal,
     /// Tick at which learning started.
     started: u32,
-    chain: Chain,
+    level: Level,
+    tick: Option<Tick>,
     last: Option<Peak>,
     /// Intervals between the last beats, 1/16 tick.
     intervals: Ring<INTERVALS>,
+    signal: Signal,
+    chain: Chain,
     tachogram: Tachogram,
-    tick: Option<Tick>,
 }
 
 impl Ecg {
@@ -207,6 +208,7 @@ impl Ecg {
 
     /// One sample in microvolt, limited to +-1 V. Returns the beat that is settled now, 1.5 s (after the start up to
     /// 3 s) after it happened.
+    #[inline(never)] // Saves flash.
     pub fn push(&mut self, microvolt: i32) -> Option<Beat> {
         let sample = microvolt.clamp(-LIMIT, LIMIT);
         self.tick = None;

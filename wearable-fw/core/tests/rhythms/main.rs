@@ -471,3 +471,32 @@ fn smooth_wide_beats_before_noise_do_not_count_towards_an_arrest() {
         assert!(worst(&patient.run(8, Heart::Noise, Off)) < Rhythm::Pulseless);
     }
 }
+
+#[test]
+fn beats_that_are_missed_after_noise_are_no_asystole() {
+    for patient in resting() {
+        for heart in [Ventricular(30.0), Ventricular(60.0), Ventricular(90.0), Sinus(75.0)] {
+            let mut patient = patient.clone();
+            patient.run(40, heart, Off);
+            let readings = [patient.run(5, Heart::Noise, Off), patient.run(40, heart, Off)].concat();
+            assert!(worst(&readings) < Rhythm::Pulseless, "{heart:?} {:?}", rhythms(&readings));
+            // The gateway raises asystole once "no beat" has lasted 3 s.
+            let silent = readings.iter().filter(|second| second.heart_rate == Err(Reason::NoBeat));
+            assert!(silent.count() < 3, "{heart:?} {:?}", rhythms(&readings));
+        }
+    }
+}
+
+#[test]
+fn beats_that_are_missed_after_noise_do_not_delay_asystole() {
+    for mut patient in resting() {
+        patient.run(40, Ventricular(90.0), Off);
+        patient.run(5, Heart::Noise, Off);
+        for _ in 0..4 {
+            for (heart, finger) in [(Flat, Off), (PWaves(0.12), Off), (PWaves(0.25), Pulseless)] {
+                assert_arrest(Rhythm::Asystole, &patient.clone().run(20, heart, finger));
+            }
+            patient.run(3, Ventricular(90.0), Off);
+        }
+    }
+}

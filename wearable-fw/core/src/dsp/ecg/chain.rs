@@ -71,9 +71,14 @@ const INTERVALS_SKIPPED: u8 = 4;
 
 /// Peaks not yet decided, and what is known of beats.
 #[derive(Clone, Debug)]
+#[repr(C)] // Small fields first: short offsets save flash.
 pub(super) struct Chain {
-    pending: [Peak; PENDING],
+    skipped: u8,
+    /// Whether a peak that could be a smaller QRS was refused since the last beat.
+    missed: bool,
     count: usize,
+    /// Least height of a beat. It survives relearning, so that P waves without a QRS never become a heart rate.
+    floor: i32,
     last: Option<Peak>,
     heights: Ring<8>,
     flanks: Ring<8>,
@@ -86,11 +91,7 @@ pub(super) struct Chain {
     /// Likeness of the last beats to those before them, 127 at most; 0 for a refused peak that may have been one. So no
     /// rate is trusted that leaves out every second beat.
     likeness: Ring<8>,
-    skipped: u8,
-    /// Least height of a beat. It survives relearning, so that P waves without a QRS never become a heart rate.
-    floor: i32,
-    /// Whether a peak that could be a smaller QRS was refused since the last beat.
-    missed: bool,
+    pending: [Peak; PENDING],
     shapes: Shapes,
 }
 

@@ -44,24 +44,25 @@ const VT_DELAY_MS: u32 = 2500;
 const SLOW: u16 = 500;
 
 #[derive(Clone, Debug)]
+#[repr(C)] // Small fields first: short offsets save flash.
 pub(in crate::dsp) struct Analysis {
-    trace: Trace,
-    overload: Overload,
-    oscillation: Oscillation,
-    standstill: Standstill,
-    obscured: Obscured,
-    complexes: Complexes,
-    rates: Rates,
-    ventricular: Ventricular,
-    irregularity: Irregularity,
-    pulses: Pulses,
-    circulation: Circulation,
-    now: u32,
-    light_samples: u32,
     /// Seconds since the last normal beat.
     since_normal: u8,
     /// Trusted normal beats less abnormal beats in this second.
     normal: i8,
+    now: u32,
+    light_samples: u32,
+    oscillation: Oscillation,
+    obscured: Obscured,
+    standstill: Standstill,
+    ventricular: Ventricular,
+    circulation: Circulation,
+    overload: Overload,
+    pulses: Pulses,
+    rates: Rates,
+    complexes: Complexes,
+    irregularity: Irregularity,
+    trace: Trace,
 }
 
 impl Analysis {
@@ -107,6 +108,13 @@ impl Analysis {
             && self.complexes.repeats_at(&self.trace, DECIDED)
         {
             self.ventricular.push(passed, Class::Ventricular { repeats: true }, &self.pulses);
+        }
+        // After noise, it refuses or distrusts the patient's beats until it has adapted again.
+        if self.since_normal > 1 && self.complexes.recognises(&self.trace, DECIDED) {
+            self.obscured.push_beat();
+            if self.ventricular.is_new(passed) {
+                self.standstill.push_missed_beat();
+            }
         }
         self.now.is_multiple_of(HZ)
     }
@@ -209,6 +217,7 @@ impl Analysis {
     }
 
     /// The most serious finding, or why the ECG cannot be analysed.
+    #[inline(never)] // Saves flash.
     pub(in crate::dsp) fn rhythm(&self, ecg: &Ecg) -> Result<Rhythm, Reason> {
         let state = ecg.state();
         match state {
@@ -231,6 +240,7 @@ impl Analysis {
     }
 
     /// The heart rate that goes with a finding, given the one that the beat detector `counted`.
+    #[inline(never)] // Saves flash.
     pub(in crate::dsp) fn heart_rate(
         &self,
         rhythm: Result<Rhythm, Reason>,
@@ -246,6 +256,10 @@ impl Analysis {
                 delay_ms: VT_DELAY_MS,
             }),
             Err(Reason::LowQuality) if self.oscillation.is_artefact() => Err(Reason::LowQuality),
+            // The gateway would raise asystole from "no beat" alone.
+            _ if matches!(counted, Err(Reason::NoBeat)) && self.standstill.has_missed_beat() => {
+                Err(Reason::LowQuality)
+            }
             _ if counted.is_ok_and(|rate| rate.value.tenths() < SLOW && self.pulses.outpaces(rate.value)) => {
                 Err(Reason::LowQuality)
             }

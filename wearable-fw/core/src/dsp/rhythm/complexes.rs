@@ -23,6 +23,8 @@ const WIDE: u32 = 70;
 /// Without a dominant complex, it needs this width and an interval below this many milliseconds.
 const VERY_WIDE: u32 = 85;
 const FAST_MS: u32 = 460;
+/// The shortest interval (120 /min) before a confirmed complex. Faster beats may be waves of fibrillation.
+const CONFIRMED_MS: u32 = 500;
 /// The number of other beats that replace a well established dominant complex.
 const SUPPORT: u8 = 24;
 /// Only one ventricular beat in this many counts against it, because a slow ventricular rhythm may accelerate.
@@ -59,10 +61,13 @@ pub(super) struct Complexes {
     interval_ms: u32,
     last: Shape,
     before_last: Shape,
+    /// The last trusted beat that was normal, or part of a slow ventricular rhythm.
+    confirmed: Shape,
 }
 
 impl Complexes {
     /// Classifies the beat `age` ticks ago. It changes the dominant complex only if it `may_teach`.
+    #[inline(never)] // Saves flash.
     pub(super) fn classify(&mut self, trace: &Trace, age: u32, interval_ms: u32, may_teach: bool) -> Class {
         if !Trace::holds(age + BEFORE + SHIFT) {
             return Class::Other;
@@ -90,6 +95,11 @@ impl Complexes {
         };
         if may_teach && (is_known || !is_ventricular) {
             self.interval_ms = (7 * self.interval_ms + interval_ms) / 8;
+            if interval_ms >= CONFIRMED_MS
+                && matches!(class, Class::Normal | Class::Ventricular { repeats: true })
+            {
+                self.confirmed = shape;
+            }
             if is_alike {
                 self.dominant.blend(&Shape::at(trace, aligned));
                 self.support = SUPPORT.min(self.support + 2);
@@ -108,6 +118,11 @@ impl Complexes {
     pub(super) fn repeats_at(&self, trace: &Trace, age: u32) -> bool {
         let likeness = self.last.likeness(trace, age);
         likeness >= REPEATED && likeness >= self.last.likeness(trace, age - 1)
+    }
+
+    /// Whether the last confirmed complex recurs `age` ticks ago.
+    pub(super) fn recognises(&self, trace: &Trace, age: u32) -> bool {
+        self.confirmed.likeness(trace, age) >= ALIGNED
     }
 
     /// The steepest slope of the dominant complex, in microvolts per tick.

@@ -25,8 +25,8 @@ enum Gap {
 }
 
 #[derive(Clone, Debug)]
+#[repr(C)] // Small fields first: short offsets save flash.
 pub(super) struct Rates {
-    intervals_ms: Ring<16>,
     /// One bit for each beat, with the newest in bit 0.
     trusted: u16,
     gap: Gap,
@@ -34,6 +34,7 @@ pub(super) struct Rates {
     pub(super) is_overloaded: bool,
     /// A finding and its remaining seconds.
     held: Option<(Rhythm, u32)>,
+    intervals_ms: Ring<16>,
 }
 
 impl Rates {

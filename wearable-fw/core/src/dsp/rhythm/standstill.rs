@@ -15,6 +15,8 @@ const TALL_P_WAVE: u32 = 80;
 const TRANSIT: u32 = 3 * HZ;
 /// Ticks for which that proof holds while the pulse is present but irregular.
 const PROOF: u32 = 20 * HZ;
+/// Ticks for which a missed beat explains the beat detector's silence. They end well before an asystole is due.
+const MISSED: u32 = 3 * HZ;
 /// Noise can hide beats if more than one tick in this many is half as steep as a QRS complex.
 const NOISY_PART: u32 = 5;
 
@@ -26,6 +28,8 @@ pub(super) struct Standstill {
     refuted: u32,
     /// Rises up to two seconds in such noise, and counts down otherwise.
     noise: u32,
+    /// Remaining ticks of [`MISSED`].
+    missed: u32,
 }
 
 impl Standstill {
@@ -33,11 +37,21 @@ impl Standstill {
     pub(super) fn push(&mut self, slope: u32, usual: Option<u32>) {
         let is_steep = usual.is_some_and(|usual| slope > TALL_P_WAVE.max(usual / 2));
         self.noise = (self.noise + NOISY_PART * u32::from(is_steep)).saturating_sub(1).min(2 * HZ);
+        self.missed = self.missed.saturating_sub(1);
         for (quiet, limit) in self.quiet.iter_mut().zip([P_WAVE, TALL_P_WAVE]) {
             let limit = usual.map_or(limit, |usual| limit.min(usual / 2));
             let hysteresis = if *quiet >= ASYSTOLE { limit / 2 } else { 0 };
             *quiet = if slope > limit + hysteresis { 0 } else { quiet.saturating_add(1) };
         }
+    }
+
+    /// Notes a QRS complex that the beat detector has refused.
+    pub(super) const fn push_missed_beat(&mut self) {
+        self.missed = MISSED;
+    }
+
+    pub(super) const fn has_missed_beat(&self) -> bool {
+        self.missed > 0
     }
 
     /// Compares the last second with the pulse.
@@ -70,7 +84,7 @@ impl Standstill {
     pub(super) fn has_no_beat(&self, ecg: &Ecg, pulses: &Pulses) -> bool {
         !self.is_refuted()
             && (self.quiet[1] >= TRANSIT || !pulses.is_present())
-            && (self.noise < HZ || pulses.is_absent_for(TRANSIT))
+            && ((self.noise < HZ && !self.has_missed_beat()) || pulses.is_absent_for(TRANSIT))
             && ecg.state() == Err(Reason::NoBeat)
     }
 
