@@ -27,6 +27,8 @@ use super::{
 /// Seconds before the VF, and from then to the latest acceptable alarm.
 const ONSET: u32 = 20;
 const LIMIT: u32 = 30;
+/// The same where the amplifier is overloaded for most of the first 30 s.
+const OVERLOADED_LIMIT: u32 = 35;
 const HZ: u32 = 250;
 
 /// Name, gain, and the millivolts added at each time after the onset.
@@ -87,11 +89,11 @@ fn alarm_delay(case: &Case, before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64
         delay(&Outcome { case, log, reference: Reference::default() }, Credit::New)
     };
     // Most cases need only the shorter run.
-    play(ONSET + 10).or_else(|| play(ONSET + LIMIT)).unwrap_or(f64::INFINITY)
+    play(ONSET + 10).or_else(|| play(ONSET + OVERLOADED_LIMIT)).unwrap_or(f64::INFINITY)
 }
 
 #[test]
-fn disturbed_fibrillation_raises_a_high_alarm_within_30_s() {
+fn disturbed_fibrillation_raises_a_high_alarm_in_time() {
     let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
     let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
     let Some(list) = cases::find(&root) else {
@@ -105,11 +107,11 @@ fn disturbed_fibrillation_raises_a_high_alarm_within_30_s() {
     let mut others = ordinary.iter().map(|(_, ecg)| ecg).cycle();
     let mut missed = Vec::new();
     println!("| change | cases | high within 10 s | slowest |");
-    let mut report = |change: &str, delays: Vec<(String, f64)>| {
+    let mut report = |change: &str, limit: u32, delays: Vec<(String, f64)>| {
         let prompt = delays.iter().filter(|(_, delay)| *delay <= 10.0).count();
         let (name, slowest) = delays.iter().max_by(|a, b| a.1.total_cmp(&b.1)).expect("no VF is listed");
         println!("| {change} | {} | {prompt} | {slowest} s ({name}) |", delays.len());
-        let late = delays.iter().filter(|(_, delay)| *delay > LIMIT.into());
+        let late = delays.iter().filter(|(_, delay)| *delay > limit.into());
         missed.extend(late.map(|(name, _)| format!("{change}: {name}")));
     };
 
@@ -119,7 +121,7 @@ fn disturbed_fibrillation_raises_a_high_alarm_within_30_s() {
             let ecg = |time: f64| gain * vf(case.onset + time % (case.end - case.onset)) + artefact(time);
             (case.name.clone(), alarm_delay(case, before, ecg))
         });
-        report(change, delays.collect());
+        report(change, LIMIT, delays.collect());
     }
 
     let stretches = episodes.iter().flat_map(|(case, vf)| {
@@ -129,14 +131,22 @@ fn disturbed_fibrillation_raises_a_high_alarm_within_30_s() {
     let delays = stretches.zip(others).map(|((case, vf, start), before)| {
         (format!("{} from {start:.0} s", case.name), alarm_delay(case, before, |time| vf(start + time)))
     });
-    report("later stretches", delays.collect());
+    report("later stretches", LIMIT, delays.collect());
 
     // This record ends with a shock and amplifier overloads, where the result depends on the preceding ECG.
     if let Some((case, vf)) = episodes.iter().find(|(case, _)| case.name == "cudb/cu23") {
         let end = |time| vf(case.end - f64::from(LIMIT) + time);
         let delays =
             ordinary.iter().map(|(other, before)| (other.name.clone(), alarm_delay(case, before, end)));
-        report("the end of cu23", delays.take(8).collect());
+        report("the end of cu23", LIMIT, delays.take(8).collect());
     }
-    assert!(missed.is_empty(), "no high alarm within {LIMIT} s: {missed:#?}");
+
+    // The overloads in this record end at 180 s.
+    if let Some((case, vf)) = episodes.iter().find(|(case, _)| case.name == "cudb/cu11") {
+        let ecg = |time| 0.58 * vf(151.476 + time) + 2.48 * wave(43.0, time) + 0.45 * wave(86.0, time);
+        let delays =
+            ordinary.iter().map(|(other, before)| (other.name.clone(), alarm_delay(case, before, ecg)));
+        report("overloads and slow waves in cu11", OVERLOADED_LIMIT, delays.take(10).collect());
+    }
+    assert!(missed.is_empty(), "no high alarm in time: {missed:#?}");
 }
