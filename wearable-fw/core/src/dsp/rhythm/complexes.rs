@@ -16,6 +16,9 @@ const ALIGNED: i32 = 95;
 /// Percentages of the dominant width: a ventricular beat has at least the first, a normal one less than the second.
 const WIDER: u32 = 115;
 const WIDEST: u32 = 175;
+/// From this percentage on, a beat that differs from the one before it may be ventricular although it resembles the dominant
+/// complex. It is not learnt, and it is not normal if it alternates with another wide shape (slow bidirectional VT).
+const SUSPECT: u32 = 140;
 /// The least width of a ventricular beat. It is higher unless the beat is premature, because a change of posture alters the
 /// shape but not the rate.
 const WIDE_PREMATURE: u32 = 38;
@@ -23,7 +26,7 @@ const WIDE: u32 = 70;
 /// Without a dominant complex, it needs this width and an interval below this many milliseconds.
 const VERY_WIDE: u32 = 85;
 const FAST_MS: u32 = 460;
-/// The shortest interval (120 /min) before a confirmed complex. Faster beats may be waves of fibrillation.
+/// The shortest interval (120 /min) before a confirmed or suspect complex. Faster beats may be waves of fibrillation.
 const CONFIRMED_MS: u32 = 500;
 /// The number of other beats that replace a well established dominant complex.
 const SUPPORT: u8 = 24;
@@ -74,20 +77,27 @@ impl Complexes {
         }
         let shape = Shape::at(trace, age);
         let (likeness, aligned) = self.dominant.best_match(trace, age);
-        let is_alike = likeness >= NORMAL && 100 * shape.width < self.dominant.width * WIDEST;
+        let repeats_last = || self.last.best_match(trace, age).0 >= REPEATED;
+        let alternates = || self.before_last.best_match(trace, age).0 >= ALIGNED;
+        let is_suspect = 100 * shape.width >= self.dominant.width * SUSPECT
+            && self.support > SUPPORT / 2
+            && interval_ms >= CONFIRMED_MS
+            && !repeats_last();
+        let is_bidirectional =
+            is_suspect && 100 * self.last.width >= self.dominant.width * WIDER && alternates();
+        let is_alike =
+            likeness >= NORMAL && 100 * shape.width < self.dominant.width * WIDEST && !is_bidirectional;
         let is_premature = 10 * interval_ms < 9 * self.interval_ms;
         let is_known = self.support >= ESTABLISHED;
         let is_ventricular = if is_known {
             !is_alike
                 && 100 * shape.width >= self.dominant.width * WIDER
-                && shape.width >= if is_premature { WIDE_PREMATURE } else { WIDE }
+                && shape.width >= if is_premature || is_bidirectional { WIDE_PREMATURE } else { WIDE }
         } else {
             shape.width >= VERY_WIDE && interval_ms < FAST_MS
         };
         let class = if is_ventricular {
-            let repeats = self.last.best_match(trace, age).0 >= REPEATED
-                || self.before_last.best_match(trace, age).0 >= ALIGNED;
-            Class::Ventricular { repeats }
+            Class::Ventricular { repeats: repeats_last() || alternates() }
         } else if is_known && is_alike {
             Class::Normal
         } else {
@@ -101,7 +111,9 @@ impl Complexes {
                 self.confirmed = shape;
             }
             if is_alike {
-                self.dominant.blend(&Shape::at(trace, aligned));
+                if !is_suspect {
+                    self.dominant.blend(&Shape::at(trace, aligned));
+                }
                 self.support = SUPPORT.min(self.support + 2);
             } else if self.support > 1 {
                 self.ventricular = self.ventricular.wrapping_add(is_ventricular.into());
