@@ -16,6 +16,7 @@ use protocol::{
     cadence::Cadence,
     error::Fault,
     id::{BootId, ClientId, DeviceId, KeyId, PatientId, Seq, SessionId, WearableName},
+    message::Farewell,
     time::UnixMillis,
     vitals::{MAX_SAMPLES, Quantity, Sample, SampleTime, VitalsBatch},
 };
@@ -29,7 +30,7 @@ use crate::{
     people::StayError,
     services::InputService,
     state::{
-        devices::capabilities::Capabilities,
+        devices::{capabilities::Capabilities, device::Device},
         sessions::{
             LeavingSession, SessionEnd,
             roster::{End, Outbound, QUEUE, SessionHandle},
@@ -89,7 +90,8 @@ impl Feed {
         let ward = &self.seat.ward;
         let taken = SampleTime { since_boot_ms: ward.now().mono.0, wall: Some(taken) };
         let sample = Sample { seq, boot: self.boot, taken, simulated, quantities };
-        if self.ended().is_none() {
+        // After a revocation the source may be on another patient.
+        if self.end.get() != Some(&End::Farewell(Farewell::Revoked)) {
             ward.show_vitals(
                 self.device,
                 self.patient(),
@@ -206,6 +208,8 @@ impl InputService<'_> {
         source: &str,
         cadence: Cadence,
     ) -> Result<Option<Feed>, Fault> {
+        // Held across the read, which may miss the last samples of an earlier session.
+        let _pending = self.ward.state().devices.get(&device).and_then(Device::pending_counter);
         let read = self.ward.store.read(move |view| {
             Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?, view.wearers_of(device)?))
         });

@@ -29,8 +29,8 @@ const PATIENCE: Duration = Duration::from_millis(250);
 /// A commit that takes longer is told: some wearables send nothing new before it.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// Repeats [`evaluate_late`] with the store's assignment, which also follows renumbered samples. Returns the patients who have
-/// alarms. Evaluating a sample twice does no harm.
+/// Evaluates the samples that only the store could assign, such as renumbered ones. A second pass over the others would break the
+/// order of a backlog. Returns the previous and undated samples' patients who have alarms.
 fn evaluate_assigned(
     state: &Mutex<State>,
     device: DeviceId,
@@ -45,8 +45,10 @@ fn evaluate_assigned(
             continue;
         }
         let (mut state, now, patient) = (lock(state), clock.now(), former.unwrap_or(&appended.patient));
-        let (monitor, cx) = state.split();
-        monitor.evaluate_late(cx, device, patient, former.is_some(), sample, now);
+        if state.devices.entry(device, now.mono).unassigned.remove(&sample.seq) {
+            let (monitor, cx) = state.split();
+            monitor.evaluate_late(cx, device, patient, former.is_some(), sample, now);
+        }
         if state.monitor.alarms().has_news() {
             state.settle(Some(patient), now);
         }
@@ -55,17 +57,19 @@ fn evaluate_assigned(
     patients
 }
 
-/// Adds a patient's open alarms, their events and the spot readings to the transaction of their samples. A device never resends
+/// Adds a patient's alarms, their events and the spot readings to the transaction of their samples. A device never resends
 /// acknowledged samples, so a crash between two transactions would lose the alarm of an episode that is over.
 fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &Ledger<'_>) -> Result<(), StoreError> {
     let (alarms, events, monitoring, version) = {
         let State { monitor, journal, .. } = &*lock(state);
-        let alarms: Vec<_> = monitor.alarms().of(patient).cloned().collect();
+        let ended =
+            journal.alarms().filter(|one| one.ended.is_some() && one.alarm.patient.as_ref() == Some(patient));
+        let open =
+            monitor.alarms().of(patient).map(|alarm| Arc::new(Episode { alarm: alarm.clone(), ended: None }));
+        let alarms: Vec<_> = ended.cloned().chain(open).collect();
         (alarms, journal.alarm_events(patient), monitor.stored_state(patient), journal.version())
     };
-    for alarm in alarms {
-        ledger.keep_alarm(&Episode { alarm, ended: None })?;
-    }
+    alarms.iter().try_for_each(|alarm| ledger.keep_alarm(alarm))?;
     events.iter().try_for_each(|event| event.write(ledger))?;
     version.store(ledger.alarms_version()?, Ordering::SeqCst);
     ledger.save_monitoring(patient, monitoring.as_ref())
@@ -139,6 +143,11 @@ impl Ward {
         let mut state = self.state();
         let sender = state.devices.entry(device, now.mono);
         sender.late_from = is_refused.then_some(now.mono);
+        if !is_refused && !sender.unassigned.is_empty() {
+            for sample in batches.iter().flat_map(|batch| &batch.samples) {
+                sender.unassigned.remove(&sample.seq);
+            }
+        }
         if has_unsaved_spot && appended.is_err() {
             state.monitor.mark_unsaved_spot(device);
         }

@@ -118,6 +118,8 @@ impl State {
                 let (monitor, cx) = self.split();
                 monitor.evaluate_late(cx, device, &wearer, wearer != *patient, sample, now);
                 only = None;
+            } else if !is_live {
+                sender.unassigned.insert(sample.seq);
             }
         }
         if self.monitor.alarms().has_news() {

@@ -1,7 +1,10 @@
 //! A wearable as the ward knows it since this start: what it told of itself, when its samples came, which signals somebody asked
 //! for. A value; it knows no session, no store and no watcher.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use gateway_model::view::{StatusView, UpdateView};
 use gateway_store::wearers::Wearers;
@@ -44,6 +47,8 @@ pub(crate) struct Device {
     rhythm_boot: Option<BootId>,
     pub(crate) uptime: Uptime,
     pub(crate) wearers: Wearers,
+    /// Samples on their way to the store whose patient was uncertain, so they are not evaluated yet.
+    pub(crate) unassigned: BTreeSet<Seq>,
     /// For a source that does not number its samples: its assignment, and the next number.
     numbering: Option<(KeyId, Arc<AtomicU64>)>,
     /// From when on its last samples wait for the disk longer than they should, unless they are stored by then.
@@ -68,6 +73,7 @@ impl Device {
             rhythm_boot: None,
             uptime: Uptime::new(),
             wearers: Wearers::default(),
+            unassigned: BTreeSet::new(),
             numbering: None,
             late_from: None,
             copies: Copies::default(),
@@ -85,6 +91,11 @@ impl Device {
         self.uptime.enter();
         self.waveforms = Waveforms::default();
         self.strips = Transfer::default();
+    }
+
+    /// The counter, if an earlier session still has samples to store.
+    pub(crate) fn pending_counter(&self) -> Option<Arc<AtomicU64>> {
+        self.numbering.as_ref().map(|(_, next)| next).filter(|next| Arc::strong_count(next) > 1).cloned()
     }
 
     /// The counter for a new session. It continues, so that lost samples leave a gap. After a reassignment it restarts from the

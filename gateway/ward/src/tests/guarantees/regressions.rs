@@ -536,3 +536,22 @@ async fn latched_alarm_names_its_worst_value() {
     [75, 78, 97].into_iter().for_each(|value| scene.run(20, &with(SPO2, value)));
     assert_eq!(scene.call()["what"], "SpO2 75 < 90");
 }
+
+#[tokio::test]
+async fn episode_across_two_batches_alarms_while_earlier_batches_are_stored() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(36, &normal());
+    scene.run(8, &with(SPO2, 80));
+    scene.run(36, &normal());
+    let next = proved(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
+    let (session, _) = scene.ward.sessions().admit(next, here(2)).await.unwrap();
+    let mut in_flight = None;
+    for samples in scene.backlog.take().unwrap().chunks(20) {
+        scene.ward.show_vitals(BODY, &session.patient, session.paired, samples, false);
+        if let Some(batch) = in_flight.replace(VitalsBatch { previous: [0; 32], samples: samples.into() }) {
+            scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
+        }
+    }
+    assert_eq!([&scene.call()["patient"], &scene.call()["condition"]], ["P001", "spo2_low"]);
+}
