@@ -121,7 +121,7 @@ pub struct Number {
 impl Number {
     /// A sign, of quantities by their names.
     pub fn of<'a>(sign: Sign, of: impl Fn(&str) -> Option<&'a QuantityView>) -> Self {
-        let found = sign.quantities().find_map(&of);
+        let found = sign.quantities().filter_map(&of).min_by_key(|found| found.measured().is_none());
         let pulse = of(KnownQuantity::PULSE_RATE.name).filter(|_| sign == Sign::Heart);
         let is_vf = sign == Sign::Heart
             && found.and_then(QuantityView::measured).is_none()
@@ -485,6 +485,16 @@ pub fn place(patients: &mut [PatientView]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn skin_temperature_replaces_a_missing_body_temperature() {
+        let patient = crate::fixtures::analysed(&[
+            KnownQuantity::BODY_TEMPERATURE.reading(Err(Reason::NO_SIGNAL)),
+            KnownQuantity::SKIN_TEMPERATURE.measured(36, 0),
+        ]);
+        let number = Bed::new(&patient, Duration::ZERO).number(Sign::Temperature);
+        assert_eq!((number.value.as_deref(), number.is_skin), (Some("36.0"), true));
+    }
 
     #[test]
     fn pulse_replaces_an_unknown_heart_rate_but_not_an_arrest() {

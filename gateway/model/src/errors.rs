@@ -70,7 +70,10 @@ codes! {
 
 /// Splits off the command with which a message ends by convention: `...: gateway backup DIR`.
 pub fn split_command(message: &str) -> (&str, &str) {
-    let start = [": gateway ", "; gateway "].iter().filter_map(|start| message.find(start)).min();
+    let start = [": gateway ", "; gateway ", ". gateway ", ", gateway "]
+        .iter()
+        .filter_map(|start| message.find(start))
+        .min();
     message.split_at(start.unwrap_or(message.len()))
 }
 

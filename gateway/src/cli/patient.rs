@@ -227,8 +227,10 @@ async fn consequences(common: &Common, person: &PersonView) -> Result<String, St
     let beds = common.call(op::Patients {}).await?;
     let (bed, now) = (beds.iter().find(|bed| bed.id == person.id), host::Clock::start().now().wall);
     let all = discharge::consequences(&person.id, bed, &wearables, &last_alerts(common).await, now);
-    let lines: String = all.iter().map(|message| message.in_english(now) + "\n").collect();
-    Ok(format!("{lines}Discharge {}?", who(person)))
+    let mut lines: Vec<_> = all.iter().map(|message| message.in_english(now)).collect();
+    let effects = lines.split_off(all.iter().take_while(|message| message.code != "discharge.hint").count());
+    lines.push(format!("Discharge {}? {}", who(person), effects.join(" ")));
+    Ok(lines.join("\n"))
 }
 
 async fn show(common: &Common, patient: &str) -> Result<(), Stop> {

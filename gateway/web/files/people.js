@@ -107,7 +107,7 @@ export async function pairing(patient, kind) {
 export async function discharge(id) {
   const bed = live.patients.get(id);
   /** @type {{code: string, arguments: Record<string, string>}[]} */
-  const messages = await ask("preview_discharge", { patient: id }).catch(() => [{ code: "discharge.hint", arguments: {} }]);
+  const messages = await ask("preview_discharge", { patient: id }).catch(() => ["discharge.unchecked", "discharge.hint"].map((code) => ({ code, arguments: {} })));
   const lines = messages.map(({ code, arguments: values }) => {
     const alarm = bed?.needs.find((need) => String(need.alarm) === values["alarm"]);
     return t(code, { ...values, time: moment(values["time"]), ...(alarm && { text: said(alarm) }) });

@@ -42,7 +42,7 @@ fn openapi(cookie: &str) -> Value {
     let logins = [("PinLogin", &["name", "pin"][..]), ("TokenLogin", &["token"]), ("LinkLogin", &["link"])];
     parts.extend(logins.map(|(name, fields)| (name.to_owned(), texts(fields))));
     parts.insert("Login".into(), json!({ "oneOf": logins.map(|(name, _)| reference(name)) }));
-    parts.insert("Error".into(), texts(&["code", "error"]));
+    parts.insert("Error".into(), json!({ "type": "object", "required": ["code", "error"], "properties": texts(&["code", "error", "summary"]).get("properties") }));
     let routes = [("/enter", sign_in()), (PAIR, pair()), ("/predict", crate::predict::described())];
     let paths =
         describe().into_iter().filter_map(path).chain(routes.map(|(path, item)| (path.to_owned(), item)));

@@ -66,7 +66,7 @@ impl Handle<op::PreviewDischarge> for Api {
     async fn handle(&self, op: op::PreviewDischarge, _: &By) -> Reply<Vec<Message>> {
         let (patient, overview) = (self.named(&op.patient).await?, self.ward.overview());
         let paired = overview.paired().await?;
-        let alerts = self.ward.broadcasts().valid_alerts().await.unwrap_or_default();
+        let alerts = self.ward.broadcasts().valid_alerts().await?;
         let bed = overview.beds_of(&paired, std::slice::from_ref(&patient), false).pop();
         Ok(discharge::consequences(
             patient.as_str(),

@@ -227,7 +227,7 @@ fn the_question_before_a_discharge_names_all_that_is_open() {
         assert!(text.contains(open), "{open} in {text}");
     }
     keys(&mut state, "n/ben\nd");
-    assert!(question(&state).1.starts_with("Nobody watches"));
+    assert!(question(&state).1.starts_with("Monitoring ends"));
 }
 
 #[test]

@@ -39,7 +39,8 @@ fn a_nurse_sees_a_stopped_heart_and_who_has_not_read_an_emergency() {
     assert_eq!((exit, &report["missing"], &report["no_computer"]), (0, &json!([]), &json!(["P003"])));
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P001", "stage": "acknowledged"}));
     let unread = || ward.ask(&["alerts"])[0]["unread"].clone();
-    assert_eq!(unread(), json!([{"patient": "P002", "reason": "on the screen, no answer"}]));
+    let cause = json!({"code": "on the screen, no answer", "since": null});
+    assert_eq!(unread(), json!([{"patient": "P002", "reason": cause["code"], "cause": cause}]));
     other.signal("TERM");
     other.end().ended(0, &[]);
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P002"}));

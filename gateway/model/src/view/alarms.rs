@@ -388,7 +388,10 @@ impl AlarmView {
             ended: None,
             course,
         };
-        view.course.advice = Advice::of(&view);
+        view.course.advice = match Advice::of(&view) {
+            Some(Advice::Latched) if alarm.is_late => Some(Advice::Check),
+            advice => advice,
+        };
         view
     }
 
