@@ -42,6 +42,8 @@ const VT_QUALITY: i64 = 50;
 const VT_DELAY_MS: u32 = 2500;
 /// A heart rate below this (0.1 /min) is checked against the pulse.
 const SLOW: u16 = 500;
+/// In VT, a counted heart rate this close (in tenths) is kept, because it averages more beats.
+const SAME_RATE: u16 = 100;
 
 #[derive(Clone, Debug)]
 #[repr(C)] // Small fields first: short offsets save flash.
@@ -248,13 +250,17 @@ impl Analysis {
     ) -> Reading<Rate> {
         match rhythm {
             Ok(Rhythm::Asystole | Rhythm::VentricularFibrillation) => Err(Reason::NoBeat),
-            Ok(Rhythm::VentricularTachycardia(value) | Rhythm::SustainedVt(value)) => Ok(Measurement {
-                value,
-                quality: Quality::clamped(VT_QUALITY),
-                method: Method::EcgBeats,
-                calibration: 0,
-                delay_ms: VT_DELAY_MS,
-            }),
+            Ok(Rhythm::VentricularTachycardia(value) | Rhythm::SustainedVt(value))
+                if !counted.is_ok_and(|rate| rate.value.tenths().abs_diff(value.tenths()) < SAME_RATE) =>
+            {
+                Ok(Measurement {
+                    value,
+                    quality: Quality::clamped(VT_QUALITY),
+                    method: Method::EcgBeats,
+                    calibration: 0,
+                    delay_ms: VT_DELAY_MS,
+                })
+            }
             Err(Reason::LowQuality) if self.oscillation.is_artefact() => Err(Reason::LowQuality),
             // The gateway would raise asystole from "no beat" alone.
             _ if matches!(counted, Err(Reason::NoBeat)) && self.standstill.has_missed_beat() => {
