@@ -20,7 +20,14 @@ const COMPUTER: usize = 0;
 const WEARABLE: usize = 1;
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Every call counts, also one about a real arrhythmia, so this is an upper bound of the false calls. Staff accept each at once.
+/// Whether the record's expert labels show three ventricular beats in a row in the 20 s before a time.
+fn has_labelled_vt(labels: &str, time: f64) -> bool {
+    let beats = labels.lines().skip(1).filter_map(|line| line.split_once(',')?.1.split_once(','));
+    let recent = beats.filter(|(at, _)| (time - 20.0..time).contains(&at.parse().unwrap()));
+    recent.map(|(_, symbol)| symbol).collect::<String>().contains("VVV")
+}
+
+/// Every call but those for labelled VT counts, so this is an upper bound of the false calls. Staff accept each at once.
 #[test]
 fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
     const RELEASED: usize = 2;
@@ -34,6 +41,9 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
     for found in found.iter().filter(|found| {
         !matches!(found.collection, Collection::Camera | Collection::Clips | Collection::Running)
     }) {
+        let labels =
+            std::fs::read_to_string(root.join(format!("{}.beats.csv", found.name))).unwrap_or_default();
+        let mut true_calls = 0;
         let mut sim = Sim::ward(1, 1, 1);
         for moment in play(&found.read().unwrap()).unwrap().moments {
             let none = Reason::NoSignal;
@@ -55,11 +65,18 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
                     .iter()
                     .filter(|alarm| alarm.call.is_some() && alarm.owner.is_none())
                 {
-                    *calls.entry(format!("{} {}", found.name, alarm.condition)).or_default() += 1;
+                    if alarm.condition.to_string() == "ventricular_tachycardia"
+                        && has_labelled_vt(&labels, moment.now)
+                    {
+                        true_calls += 1;
+                    } else {
+                        *calls.entry(format!("{} {}", found.name, alarm.condition)).or_default() += 1;
+                    }
                     ward.monitoring().take_alarm(alarm.alarm, &By::program("a test"), None).await.unwrap();
                 }
             });
         }
+        assert!(true_calls > 0 || found.name != "mitdb/m223", "its slow VT must call");
     }
     let total: usize = calls.values().sum();
     println!("{total} calls in {seconds} s, {} per patient-day: {calls:#?}", total * 86_400 / seconds);
