@@ -3,11 +3,11 @@
 
 use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
-use gateway_model::journal::Happening;
-use gateway_store::StoreError;
+use gateway_model::{arguments::Stream, journal::Happening};
+use gateway_store::{Ledger, StoreError};
 use tokio::{sync::watch, time::timeout};
 
-use crate::Ward;
+use crate::{Ward, state::journal::Queued};
 
 /// How soon a disk that takes nothing is tried again.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -111,5 +111,24 @@ pub(crate) async fn while_committing<T>(
             Err(_) if commits.has_changed().unwrap_or(false) => {}
             Err(_) => return None,
         }
+    }
+}
+
+impl Queued {
+    fn is_stored(&self, ledger: &Ledger<'_>) -> Result<bool, StoreError> {
+        let Some(before) = self.row.load(Ordering::Relaxed).checked_sub(1) else { return Ok(false) };
+        let found = ledger.journal_after(before, 1)?;
+        Ok(found.iter().any(|entry| entry.time == self.at && entry.happening == self.happening))
+    }
+
+    /// Writes it once, whether the queue or the transaction of its samples comes first.
+    pub(crate) fn write(&self, ledger: &Ledger<'_>) -> Result<(), StoreError> {
+        if !self.is_stored(ledger)? {
+            ledger.note_late(&self.happening, self.at)?;
+            if matches!(self.happening, Happening::Alarm { .. }) {
+                self.row.store(ledger.end_of(Stream::Journal)?, Ordering::Relaxed);
+            }
+        }
+        Ok(())
     }
 }

@@ -6,12 +6,12 @@ use std::{
     collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
-        atomic::{AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicI64, AtomicU64},
     },
 };
 
-use gateway_model::{arguments::Stream, journal::Happening};
-use gateway_store::{Ledger, StoreError, alarms::Episode, ecg::Source};
+use gateway_model::journal::Happening;
+use gateway_store::{alarms::Episode, ecg::Source};
 use protocol::{id::PatientId, time::UnixMillis, waveform::Waveform};
 
 pub(crate) use self::events::EventBus;
@@ -23,29 +23,10 @@ const AT_ONCE: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Queued {
-    at: UnixMillis,
-    happening: Happening,
+    pub(crate) at: UnixMillis,
+    pub(crate) happening: Happening,
     /// The journal row to which an alarm's event was written, or 0. That transaction may have been rolled back.
-    row: AtomicU64,
-}
-
-impl Queued {
-    fn is_stored(&self, ledger: &Ledger<'_>) -> Result<bool, StoreError> {
-        let Some(before) = self.row.load(Ordering::Relaxed).checked_sub(1) else { return Ok(false) };
-        let found = ledger.journal_after(before, 1)?;
-        Ok(found.iter().any(|entry| entry.time == self.at && entry.happening == self.happening))
-    }
-
-    /// Writes it once, whether the queue or the transaction of its samples comes first.
-    pub(crate) fn write(&self, ledger: &Ledger<'_>) -> Result<(), StoreError> {
-        if !self.is_stored(ledger)? {
-            ledger.note_late(&self.happening, self.at)?;
-            if matches!(self.happening, Happening::Alarm { .. }) {
-                self.row.store(ledger.end_of(Stream::Journal)?, Ordering::Relaxed);
-            }
-        }
-        Ok(())
-    }
+    pub(crate) row: AtomicU64,
 }
 
 #[derive(Debug, Default)]
