@@ -339,6 +339,13 @@ impl<'a> Bed<'a> {
         let lasts = |ms: Option<u64>| ms.map(|ms| Duration::from_millis(ms) + self.later);
         let mut words: Vec<Word> = needs.iter().map(|need| Word::of(need, self.later)).collect();
         if let Some(until) = standby_until {
+            // The cause comes first: a leading time would read as the start of the standby.
+            for (word, need) in
+                words.iter_mut().zip(needs).filter(|(_, need)| need.course.latch == Some(Latch::Standby))
+            {
+                (word.text, word.terse) =
+                    (harmless(&need.text), harmless(need.course.figures.as_ref().unwrap_or(&need.text)));
+            }
             words.push(Word::new(&format!("on standby until {}", time::shortly(until, now)), None));
         } else if words.is_empty() {
             let last = lasts(*vitals_age_ms);

@@ -269,5 +269,6 @@ fn standby_is_shown_before_a_long_alarm_text() {
     let mut ward = called();
     ward.patients[2].standby_until = Some("2030-01-01T12:00:00.000Z".into());
     ward.patients[2].needs[0].text += " for 20 s, put on standby by Ann";
+    ward.patients[2].needs[0].course.latch = Some(::alarms::Latch::Standby);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["STANDBY NO HEARTBEAT"]);
 }
