@@ -138,36 +138,37 @@ pub enum BootError {
 }
 
 /// A wearable.
+#[repr(C)] // Small fields first: short offsets save flash.
 pub struct Device<F, P, R> {
+    mode: Mode,
+    /// Whether its wearer calls for help, and no sample says so yet.
+    calls: bool,
     flash: F,
     proximity: P,
-    rng: R,
-    setup: Setup,
-    clock: DeviceClock,
-    boot: BootId,
-    mode: Mode,
-    store: ConfigStore<Configuration>,
-    configuration: Configuration,
-    uplink: Uplink,
-    controls: Controls,
-    window: Option<Window>,
-    line: Line,
-    /// Stays in RAM: after a reset the device logs in fully.
-    ticket: Option<Ticket>,
+    events: Events,
     outbox: VecDeque<Vec<u8>>,
-    status: Status,
-    waveforms: Waveforms,
-    strips: Strips,
-    rhythms: Rhythms,
-    updates: Updates,
     /// When the stored samples go out next, if they do not go at once.
     upload: Option<Monotonic>,
     sampled: Option<Monotonic>,
     /// Until when an abnormal finding suspends both intervals.
     urgent_until: Monotonic,
-    /// Whether its wearer calls for help, and no sample says so yet.
-    calls: bool,
-    events: Events,
+    boot: BootId,
+    clock: DeviceClock,
+    controls: Controls,
+    status: Status,
+    rhythms: Rhythms,
+    store: ConfigStore<Configuration>,
+    strips: Strips,
+    waveforms: Waveforms,
+    window: Option<Window>,
+    updates: Updates,
+    uplink: Uplink,
+    setup: Setup,
+    rng: R,
+    /// Stays in RAM: after a reset the device logs in fully.
+    ticket: Option<Ticket>,
+    configuration: Configuration,
+    line: Line,
     #[cfg(feature = "provisioning")]
     provisioning: provisioning::Provisioning,
 }

@@ -79,16 +79,17 @@ pub enum Stream {
 
 /// Streaming processing of everything that one patient wears.
 #[derive(Clone, Debug)]
+#[repr(C)] // Small fields first: short offsets save flash.
 pub struct Monitor {
+    silences: Silences,
     ecg: Ecg,
-    analysis: Analysis,
     optics: Optics,
+    analysis: Analysis,
+    accelerometer: Accelerometer,
     pulse: Pulse,
     oximeter: Oximeter,
     pulse_respiration: PulseRespiration,
-    accelerometer: Accelerometer,
     impedance: ImpedanceRespiration,
-    silences: Silences,
 }
 
 impl Monitor {
