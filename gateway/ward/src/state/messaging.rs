@@ -19,7 +19,7 @@ pub(crate) struct Messaging {
     questions: BTreeMap<PatientId, Moment>,
     /// When the clinic wrote its last message to those who have not read it.
     unread: BTreeMap<PatientId, UnixMillis>,
-    /// What the journal was told of late that somebody was shown.
+    /// Recently journalled reads, so that a repeated read adds no row.
     shown: Vec<(Monotonic, Happening)>,
     /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
     seen: BTreeMap<(PatientId, String), u64>,
