@@ -207,14 +207,15 @@ impl Watch {
         self.devices.values().any(|worn| worn.analysis.is_running(now.into(), worn.limit))
     }
 
-    /// Whether current samples can tell if an arrhythmia lasts: the ECG is analysed, and no other finding masks it.
+    /// Whether current samples show an arrhythmia. Its alarm lasts longer: while it is masked, and until a recovery is confirmed.
     #[must_use]
-    pub fn is_tracked(&self, kind: Arrhythmia, now: Monotonic) -> bool {
+    pub fn is_present(&self, kind: Arrhythmia, now: Monotonic) -> bool {
         self.devices.values().any(|worn| {
-            worn.analysis
-                .courses
-                .iter()
-                .any(|(known, course)| *known == kind && course.is_measured(now.into(), worn.limit))
+            worn.analysis.courses.iter().any(|(known, course)| {
+                *known == kind
+                    && course.live.last.is_some_and(|(_, place)| place.beyond().is_some())
+                    && course.is_measured(now.into(), worn.limit)
+            })
         })
     }
 

@@ -236,7 +236,7 @@ impl Monitor {
         }
         if let Condition::Rhythm(kind) = alarm.condition
             && alarm.is_ongoing()
-            && !watch.is_some_and(|watch| watch.is_tracked(kind, now.mono))
+            && !watch.is_some_and(|watch| watch.is_present(kind, now.mono))
         {
             view.qualify(Advice::Earlier);
         }

@@ -114,6 +114,24 @@ async fn accepted_rhythm_calls_again_when_it_worsens_lasts_or_returns() {
 }
 
 #[tokio::test]
+async fn rhythm_is_not_shown_as_current_beside_a_normal_ecg() {
+    for restarts in [false, true] {
+        let mut scene = monitored().await;
+        scene.run(5, &finding(Rhythm::SUSTAINED_VT, 186));
+        scene.run(30, &finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+        if restarts {
+            scene.restart().await;
+        }
+        for _ in 0..10 {
+            scene.run(1, &sinus());
+            let alarms = scene.alarms();
+            let vt = alarms.iter().find(|alarm| alarm["condition"] == "ventricular_tachycardia").unwrap();
+            assert!(vt["advice"] == "earlier" || vt["advice"] == "ended", "{vt}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn rate_findings_follow_the_patients_limits() {
     for (limits, rhythm, [tolerated, alarming]) in
         [("35..120", Rhythm::BRADYCARDIA, [36, 24]), ("60..180", Rhythm::TACHYCARDIA, [170, 205])]
