@@ -53,3 +53,23 @@ pub fn consequences<'a>(
     all.extend((!worn.is_empty()).then(|| Message::new("discharge.wearable", &[])));
     all
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::wearable;
+
+    #[test]
+    fn only_a_device_that_may_hold_samples_gets_a_warning() {
+        let warns = |device: WearableView| {
+            consequences("P001", None, [&device], &[], UnixMillis(0))
+                .iter()
+                .any(|one| one.code == "discharge.unsent")
+        };
+        assert!(!warns(wearable("P001")));
+        assert!(!warns(WearableView { connected: false, ..wearable("P002") }));
+        assert!(warns(WearableView { connected: false, ..wearable("P001") }));
+        assert!(warns(WearableView { overdue: true, ..wearable("P001") }));
+        assert!(warns(WearableView { set: Some((1_000, 60_000)), ..wearable("P001") }));
+    }
+}

@@ -79,7 +79,10 @@ fn reminder_times_and_unmonitored_signs_are_set_without_a_question() {
 fn alarms_of_a_patient_without_devices_are_named_and_a_cut_list_says_so() {
     let (ward, _) = ward();
     let observed = ward.verb(&["observe", "P001", "--hr", "0", "--resp", "0"]).text();
-    assert!(observed.contains("HIGH priority: observed HR 0"), "{observed}");
+    assert!(
+        observed.contains("HIGH priority: observed HR 0") && observed.contains("RESPOND NOW"),
+        "{observed}"
+    );
     assert!(ward.verb(&["patients"]).text().contains("ALARM P001 Patient A: "));
     let count = ward.ask(&["alarms", "--past", "99"]).as_array().unwrap().len();
     for last in [count - 1, count] {

@@ -65,3 +65,26 @@ async fn numbers_continue_after_a_reconnect_but_skip_nothing_for_the_next_patien
     drop(feed);
     assert_eq!(attach(&ward, "P002").await.next_seq(), first);
 }
+
+#[tokio::test]
+async fn reading_that_arrives_during_shutdown_is_evaluated() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    enter(&ward, "A").await;
+    let feed = attach(&ward, "P001").await;
+    ward.shut_down(None);
+    assert!(feed.ended().is_some());
+    feed.store(&[feed.submit(shock(&ward))], Duration::ZERO, |_| Ok(())).await.unwrap();
+    assert_eq!(ward.monitoring().alarms()[0].priority, ::alarms::Priority::High);
+}
+
+#[tokio::test]
+async fn numbers_continue_when_the_last_session_finishes_during_a_reconnect() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    enter(&ward, "A").await;
+    let old = attach(&ward, "P001").await;
+    let last = old.submit(shock(&ward)).seq;
+    let (new, ()) = tokio::join!(ward.inputs().attach(CUFF, "test", Cadence::UNTOLD), async { drop(old) });
+    assert_eq!(new.unwrap().unwrap().next_seq().0, last.0 + 1);
+}

@@ -5,6 +5,7 @@ mod properties;
 mod regressions;
 mod rhythms;
 mod settings;
+mod uploads;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

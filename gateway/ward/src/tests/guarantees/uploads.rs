@@ -1,0 +1,28 @@
+//! Alarms whose samples are stored or uploaded after the episode.
+
+use super::*;
+
+#[tokio::test]
+async fn alarm_that_ended_before_its_samples_were_stored_survives_a_crash() {
+    let mut scene = Scene::new().await;
+    scene.run(10, &with(SPO2, 70));
+    scene.accept("A");
+    scene.run(90, &normal());
+    assert_eq!(scene.alarms(), [Value::Null; 0]);
+    let batch = VitalsBatch { previous: [0; 32], samples: vec![scene.sample(0, &normal())] };
+    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+    scene.crash().await;
+    let past = scene.ward.monitoring().past_alarms(None, 9).await.unwrap();
+    assert!(past.iter().any(|alarm| alarm.worst == Some(70.0) && alarm.ended.is_some()), "{past:?}");
+}
+
+#[tokio::test]
+async fn episode_inside_an_upload_asks_staff_to_check_the_patient() {
+    let mut scene = Scene::new().await;
+    scene.upload_every(300);
+    scene.disconnect();
+    scene.run(30, &with(SPO2, 70));
+    scene.run(90, &normal());
+    scene.reconnect(false);
+    assert_eq!([&scene.call()["state"], &scene.call()["advice"]], ["latched", "check"]);
+}
