@@ -3,11 +3,11 @@
 import { now, wearables } from "./live.js";
 import { duration, isKnown, moment, t } from "./words.js";
 
-/** @import { Alarm, Patient, Priority, Reading } from "./types.js" */
+/** @import { Alarm, Patient, Priority, Reading, Schemas } from "./types.js" */
 
 /**
  * The vital signs in the order of the screens.
- * @type {{sign: string, limit: string, label: string, unit: string}[]}
+ * @type {{sign: string, limit: Schemas["Sign"], label: string, unit: string}[]}
  */
 export const SIGNS = [
   { sign: "hr", limit: "heart_rate", label: "HR", unit: "/min" },
@@ -66,10 +66,10 @@ export function alarmOf(bed, { limit }) {
     ?? (bed?.beyond?.includes(limit) ? "beyond" : "");
 }
 
-/** An origin in words. @param {string | undefined} origin */
+/** An origin in words. @param {string | null | undefined} origin */
 const link = (origin) => (origin ? word(`origin.${origin}`, origin) : "");
 
-/** ` (insecure link)`, or nothing. @param {string | undefined} origin */
+/** ` (insecure link)`, or nothing. @param {string | null | undefined} origin */
 export const whence = (origin) => (origin ? ` (${link(origin)})` : "");
 
 /** The insecure link over which some of a bed's values came; "replayed" goes first. @param {Patient} bed */
@@ -103,7 +103,7 @@ function word(key, otherwise) {
   return isKnown(key) ? t(key) : otherwise;
 }
 
-/** Why there is no value. @param {string | undefined} given */
+/** Why there is no value. @param {string | null | undefined} given */
 export function reason(given) {
   return given ? word(`reason.${given}`, given) : "";
 }
@@ -129,7 +129,7 @@ export const sign = (name) => word(`quantity.${name}`, name);
 /** What a score calls for, by the priority of its alarm. */
 const RISKS = ["low_medium", "medium", "high"];
 
-/** What a score calls for changes at once, its alarm's colour only when that lasts: the words say why the two differ. @param {Alarm} alarm */
+/** What a score calls for changes at once, its alarm's colour only when that lasts: the words say why the two differ. @param {Omit<Alarm, "risk"> & {risk?: Alarm["risk"] | ""}} alarm */
 function scored({ value: points = 0, risk = "", priority, worst = 0, better }) {
   if (better) return t("score.was", { points, worst, advice: t("score.better") });
   const above = RISKS.indexOf(risk) - ["low", "medium", "high"].indexOf(priority);

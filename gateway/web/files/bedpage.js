@@ -36,7 +36,7 @@ function observed(observation) {
     oxygen !== undefined && t(oxygen ? "given.oxygen" : "given.air"), ...Object.entries(numbers).map(([sign, value]) => t(`observed.${sign}`, { value }))].filter(Boolean).join(", ");
 }
 
-/** A value of the score in the words of whoever reads it. @param {string} part @param {string | null} value */
+/** A value of the score in the words of whoever reads it. @param {string} part @param {string | null | undefined} value */
 function ofScore(part, value) {
   if (!value) return "--";
   return part === "consciousness" ? t(`awake.${value[0]}`) : part === "oxygen" ? t(`given.${value}`) : value;

@@ -6,7 +6,7 @@ import { fill, h, say } from "./dom.js";
 import * as live from "./live.js";
 import { language, moment, t } from "./words.js";
 
-/** @typedef {{since_ms: number, step_ms: number, damaged?: boolean, signs: {name: string, unit: string, origin?: string, points: ([number, number] | null)[]}[]}} Trend */
+/** @typedef {import("./types.js").Schemas["TrendView"]} Trend */
 
 const HOUR = 3_600_000;
 /** What can be seen at once. */

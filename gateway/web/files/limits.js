@@ -8,7 +8,7 @@ import * as live from "./live.js";
 import { inWords } from "./monitoring.js";
 import { duration, t } from "./words.js";
 
-/** @typedef {Record<string, {range: string, own: boolean, far: string | null, risk?: string}>} Rules by sign */
+/** @typedef {import("./types.js").Schemas["LimitsView"]["limits"]} Rules by sign */
 /** @typedef {Record<string, string | null>} Changes ranges by sign; null restores the default */
 
 /** @param {string} sign @param {string} value */

@@ -7,10 +7,9 @@ import { fill, h, refill } from "./dom.js";
 import * as live from "./live.js";
 import { counted, isKnown, moment, t } from "./words.js";
 
-/**
- * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, expires: string, recipients: number, addressed?: number, acknowledged: number, read: string[],
- * unread: {patient: string, cause: {code: string, since: string | null}}[], no_computer: string[], cancels: string | null, cancelled_by: string | null, recorded: boolean}} Report
- */
+/** @import { Always, Schemas } from "./types.js" */
+/** In `unread`, the gateway always gives a cause. @typedef {Schemas["Missing"] & {cause: Schemas["UnreadCause"]}} Unread */
+/** @typedef {Always<Omit<Schemas["AlertReport"], "unread">, "kind" | "read" | "no_computer"> & {unread: Unread[]}} Report */
 
 const HOUR = 3_600_000;
 

@@ -10,7 +10,7 @@ import { handovers } from "./events.js";
 import * as live from "./live.js";
 import { moment, t } from "./words.js";
 
-/** @typedef {{id: string, name: string | null, room: string | null, phone: string | null, born: string | null, notes: string | null, standby_until: string | null, has_computer: boolean, wearables: string[]}} Person */
+/** @typedef {import("./types.js").Schemas["PersonView"]} Person */
 
 /** @param {Partial<Person>} [person] */
 const fields = (person = {}) => /** @type {import("./dialog.js").Field[]} */ ([

@@ -87,7 +87,7 @@ export function provisioning(main) {
   let [wantsCamera, isStale, isOver] = [false, false, false];
   /** What is on its way is not asked for twice. @type {Set<string>} */
   const asked = new Set();
-  const allows = (/** @type {string} */ action) => may("equip") && !isStale && Boolean(job?.actions.includes(action));
+  const allows = (/** @type {Job["actions"][number]} */ action) => may("equip") && !isStale && Boolean(job?.actions.includes(action));
   const button = (/** @type {string} */ key, /** @type {() => unknown} */ onclick, isMain = false) => h("button", { class: isMain && "main", onclick }, t(`provision.${key}`));
 
   /** Takes a step; gives the answer if it was done. @param {string} action @param {Record<string, unknown>} [fields] @returns {Promise<Job | undefined>} */
@@ -170,7 +170,7 @@ export function provisioning(main) {
     drawCamera();
     next.draw();
     refill(typing, allows("enter"), () => [allows("enter") && typed]);
-    const steps = ["retry", "cancel"].filter(allows);
+    const steps = /** @type {const} */ (["retry", "cancel"]).filter(allows);
     refill(buttons, steps, () => steps.map((action) => button(action, () => step(action))));
     const [canStart, isNext] = [allows("start"), job?.state === "Provisioned"];
     // Not beside the scanner after an error: a patient who is chosen there would seem to get the device that is scanned.

@@ -13,7 +13,7 @@ import { moment, t } from "./words.js";
 
 /** @import { Wearable } from "./types.js" */
 
-/** @typedef {{image: number, hardware: string, version: number, verified: boolean, published: string, only?: string[], behind?: number}} Image */
+/** @typedef {import("./types.js").Schemas["ImageView"]} Image */
 
 /** How far a device is with a new image, or why it does not take it, as long as that is offered to it. @param {Wearable} device */
 function updating({ status, update_withdrawn }) {
