@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
-    person::Details,
-    request::{Request, operations as op},
+    request::{Operation, Request, operations as op},
     view::{
         AlarmView, AlertReport, EntryView, LegacyDeviceView, News2View, ObservedView, OfferView, PersonView,
         RefusalView, ShiftsView, TrendView,
@@ -12,11 +11,11 @@ use gateway_model::{
 };
 use host::exit::Stop;
 use protocol::time::{Monotonic, UnixMillis};
+use serde_json::{Value, json};
 
 use crate::{
     client::{Client, is_unknown},
     messages::life,
-    observed,
     screen::{Draft, Span},
     talk,
     talk::{Deed, Talked},
@@ -26,164 +25,118 @@ use crate::{
 const REFUSALS: usize = 200;
 
 /// What the console asks the gateway.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Ask {
+    /// One operation of the API.
+    Call(Call),
     /// So many of the newest messages, and open codes; with or without what was refused.
-    Lists {
-        messages: usize,
-        refusals: bool,
-        asked: Monotonic,
-    },
-    /// What the clinic knows of its patients.
-    People,
+    Lists { messages: usize, refusals: bool, asked: Monotonic },
     /// What happened before.
     Past,
-    /// How often alarms called somebody.
-    Shifts,
-    Trend {
-        patient: String,
-        span: Span,
-        until: UnixMillis,
-        /// Whether the ward draws it by itself: nobody has opened the bed.
-        overview: bool,
-    },
-    Send(Draft),
-    CallOff {
-        message: String,
-        /// What those are told who got it.
-        told: String,
-        /// For how long that matters, as long as what it calls off.
-        life: Duration,
-    },
-    DisconnectAll,
-    /// To open an offer; `code` if the device shows one.
-    Pair {
-        kind: &'static str,
-        patient: String,
-        replace: bool,
-        code: Option<String>,
-    },
-    CancelOffer {
-        code: String,
-    },
-    /// An old device, by name, to a patient.
-    Give {
-        device: String,
-        patient: String,
-    },
-    /// The same back, by UUID.
-    TakeOff {
-        device: String,
-    },
-    Admit(Details),
-    Edit {
-        patient: String,
-        person: Details,
-    },
-    Standby {
-        patient: String,
-        until: Option<UnixMillis>,
-    },
-    Discharge {
-        patient: String,
-    },
-    /// What somebody has typed at a bed: see `observed::typed`.
-    Observe {
-        patient: String,
-        typed: [String; 7],
-    },
+    /// A patient's trend. `overview`: it is drawn on the ward, and the bed was not opened.
+    Trend { patient: String, span: Span, until: UnixMillis, overview: bool },
     /// Which observation of a patient would be withdrawn.
-    LastObserved {
-        patient: String,
-    },
-    WithdrawObservation {
-        patient: String,
-        number: u64,
-    },
-    /// To end the gateway.
-    Stop,
-    /// Somebody says "I take it"; `name`: who, if that needs no PIN.
-    Take {
-        alarm: u64,
-        name: Option<String>,
-    },
-    /// Somebody passes an alarm on, or gives it back.
-    Pass {
-        alarm: u64,
-        name: Option<String>,
-    },
-    /// To hear no alarms for so long.
-    Silence(Duration),
+    LastObserved { patient: String },
     /// To be known at this screen.
     SignIn,
     /// Something in the conversation with a patient.
-    Talk {
-        patient: String,
-        deed: Deed,
-    },
+    Talk { patient: String, deed: Deed },
+}
+
+/// A request that can be compared, to find the form and the PIN that belong to its response.
+#[derive(Debug, Clone)]
+pub(crate) struct Call(Request);
+
+impl PartialEq for Call {
+    fn eq(&self, other: &Self) -> bool {
+        json!(self.0) == json!(other.0)
+    }
 }
 
 impl Ask {
+    pub(crate) fn call(operation: impl Operation) -> Self {
+        Self::Call(Call(operation.into()))
+    }
+
+    /// Sends a message without waiting: receipts are shown as they come.
+    pub(crate) fn send(Draft { is_emergency, to, text }: Draft) -> Self {
+        let (message, expires_ms) = (!is_emergency, millis(life(is_emergency)));
+        Self::call(op::Alert { text, to, wait_ms: 0, expires_ms, cancels: None, message })
+    }
+
+    /// Cancels a message. Its recipients are sent `text`, which expires after `life`.
+    pub(crate) fn call_off(message: String, text: String, life: Duration) -> Self {
+        let (cancels, expires_ms) = (Some(message), millis(life));
+        Self::call(op::Alert { text, to: None, wait_ms: 0, expires_ms, cancels, message: false })
+    }
+
+    /// Opens an offer; `code` if the device shows one.
+    pub(crate) fn pair(kind: &str, patient: String, replace: bool, code: Option<String>) -> Self {
+        Self::call(op::Pair { kind: kind.into(), patient, replace, code, network: None, valid_ms: None })
+    }
+
+    /// The request, if it is a single operation.
+    pub(crate) const fn request(&self) -> Option<&Request> {
+        if let Self::Call(Call(request)) = self { Some(request) } else { None }
+    }
+
     /// Whether nobody waits for it: it only fills the screen.
     pub(crate) const fn is_reading(&self) -> bool {
-        matches!(self, Self::Lists { .. } | Self::People | Self::Past | Self::Shifts | Self::Trend { .. })
+        matches!(self, Self::Lists { .. } | Self::Past | Self::Trend { .. })
+            || matches!(self.request(), Some(Request::People { .. } | Request::Shifts {}))
     }
 
     /// Whether it can harm somebody or stands under a name, and so is only done by who may do that.
     pub(crate) const fn can_harm(&self) -> bool {
+        let Some(request) = self.request() else { return matches!(self, Self::Talk { .. }) };
         matches!(
-            self,
-            Self::Stop
-                | Self::DisconnectAll
-                | Self::Discharge { .. }
-                | Self::Standby { until: Some(_), .. }
-                | Self::Observe { .. }
-                | Self::WithdrawObservation { .. }
-                | Self::Talk { .. }
-                | Self::Give { .. }
-                | Self::TakeOff { .. }
-                | Self::Pair { replace: true, .. }
+            request,
+            Request::Stop {}
+                | Request::DisconnectAll {}
+                | Request::Discharge { .. }
+                | Request::Standby { until_ms: Some(_), .. }
+                | Request::Observe { .. }
+                | Request::WithdrawObservation { .. }
+                | Request::LegacyAssign { .. }
+                | Request::Revoke { .. }
+                | Request::Pair { replace: true, .. }
         )
     }
 
     /// Whether it is asked for with the PIN and the rights of who is signed in. All else only has their name: an emergency waits for no PIN
     /// and no role.
-    pub(crate) const fn is_personal(&self) -> bool {
-        self.can_harm() || matches!(self, Self::Take { name: None, .. } | Self::Pass { name: None, .. })
+    pub(crate) fn is_personal(&self) -> bool {
+        self.can_harm() || (self.alarm().is_some() && self.name().is_none())
     }
 
     /// The alarm that somebody answers with it.
-    pub(crate) const fn alarm(&self) -> Option<u64> {
-        match self {
-            Self::Take { alarm, .. } | Self::Pass { alarm, .. } => Some(*alarm),
+    pub(crate) fn alarm(&self) -> Option<u64> {
+        match self.request()? {
+            Request::TakeAlarm { alarm, .. } | Request::PassAlarm { alarm, .. } => Some(*alarm),
             _ => None,
         }
     }
 
-    /// Who answers it.
+    /// Who answers it, if that needs no PIN.
     pub(crate) fn name(&self) -> Option<&str> {
-        match self {
-            Self::Take { name, .. } | Self::Pass { name, .. } => name.as_deref(),
+        match self.request()? {
+            Request::TakeAlarm { name, .. } | Request::PassAlarm { name, .. } => name.as_deref(),
             _ => None,
         }
     }
 
     /// The same, answered by somebody; absent: by whoever shows who they are.
     pub(crate) fn by(self, name: Option<String>) -> Self {
-        match self {
-            Self::Take { alarm, .. } => Self::Take { alarm, name },
-            Self::Pass { alarm, .. } => Self::Pass { alarm, name },
-            other => other,
+        match self.request() {
+            Some(&Request::TakeAlarm { alarm, .. }) => Self::call(op::TakeAlarm { alarm, name }),
+            Some(&Request::PassAlarm { alarm, .. }) => Self::call(op::PassAlarm { alarm, name }),
+            _ => self,
         }
     }
 
     /// What patients are to read, if it is a message.
     pub(crate) fn text(&self) -> Option<&str> {
-        match self {
-            Self::Send(draft) => Some(&draft.text),
-            Self::CallOff { told, .. } => Some(told),
-            _ => None,
-        }
+        if let Request::Alert { text, .. } = self.request()? { Some(text) } else { None }
     }
 }
 
@@ -243,8 +196,8 @@ pub(crate) enum Answer {
     Talked(Talked),
     /// Whoever wants it has not shown that it is they; why.
     Unproven(String),
-    /// The gateway ends now.
-    Stopping,
+    /// The operation succeeded, and has nothing to show.
+    Done,
     /// A person's wish was refused; why.
     Refused(String),
     /// There is no gateway any more.
@@ -252,8 +205,8 @@ pub(crate) enum Answer {
 }
 
 pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, Stop> {
-    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Ok(match ask {
+        Ask::Call(Call(request)) => execute(client, &request).await?,
         Ask::Lists { messages, refusals, asked } => Answer::Listed(Lists {
             asked,
             messages: match u32::try_from(messages).unwrap_or(u32::MAX) {
@@ -266,18 +219,16 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
                 false => None,
             },
         }),
-        Ask::People => Answer::People(client.call(op::People { all: false }).await?),
         Ask::Past => Answer::Past(match client.call(op::RecentEvents {}).await {
             Ok(events) => events,
             // An older gateway cannot filter.
             Err(_) => client.call(op::Journal { last: gateway_model::arguments::RECENT_EVENTS }).await?,
         }),
-        Ask::Shifts => Answer::Shifts(client.call(op::Shifts {}).await?),
         Ask::Trend { patient, span, until, overview } => {
-            let step_ms = ms(span.step());
+            let step_ms = millis(span.step());
             // Whole steps, or every point would change with each answer.
             let until_ms = (until.0 / step_ms + 1) * step_ms;
-            let since_ms = until_ms.saturating_sub(ms(span.length()));
+            let since_ms = until_ms.saturating_sub(millis(span.length()));
             let request =
                 |overview| Request::Trend { patient: patient.clone(), since_ms, until_ms, step_ms, overview };
             let trend = match client.request(&request(overview)).await {
@@ -286,76 +237,12 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             };
             Answer::Trend { patient, span, trend: Some(trend?) }
         }
-        // Without waiting: receipts are shown as they come.
-        Ask::Send(Draft { is_emergency, to, text }) => {
-            let (message, expires_ms) = (!is_emergency, ms(life(is_emergency)));
-            let request = Request::Alert { text, to, wait_ms: 0, expires_ms, cancels: None, message };
-            Answer::Sent(Box::new(client.request(&request).await?))
-        }
-        Ask::CallOff { message, told: text, life } => {
-            let (cancels, expires_ms) = (Some(message), ms(life));
-            let request = Request::Alert { text, to: None, wait_ms: 0, expires_ms, cancels, message: false };
-            Answer::Sent(Box::new(client.request(&request).await?))
-        }
-        Ask::DisconnectAll => Answer::Disconnected(client.call(op::DisconnectAll {}).await?),
-        Ask::Pair { kind, patient, replace, code } => {
-            let is_shown_here = code.is_none();
-            let request =
-                Request::Pair { kind: kind.into(), patient, replace, code, network: None, valid_ms: None };
-            Answer::Offered { offer: client.request(&request).await?, is_shown_here }
-        }
-        Ask::CancelOffer { code } => {
-            let _was_open = client.call(op::CancelOffer { code: code.clone() }).await?;
-            Answer::OfferCancelled { code }
-        }
-        Ask::Give { device, patient } => {
-            let request = Request::LegacyAssign { name: device, patient: patient.clone() };
-            Answer::Given { device: client.request::<LegacyDeviceView>(&request).await?.name, patient }
-        }
-        Ask::TakeOff { device } => {
-            client.call(op::Revoke { kind: "wearable".into(), name: device, lost: false }).await?;
-            Answer::TakenOff
-        }
-        Ask::Admit(person) => Answer::Admitted(client.call(op::Admit { patient: None, person }).await?),
-        Ask::Edit { patient, person } => {
-            Answer::Changed(client.call(op::EditPatient { patient, person }).await?)
-        }
-        Ask::Standby { patient, until } => {
-            let request = Request::Standby { patient, until_ms: until.map(|until| until.0) };
-            Answer::Changed(client.request(&request).await?)
-        }
-        Ask::Observe { patient, typed } => match observed::typed(&typed) {
-            Ok(observation) => {
-                let request = Request::Observe { patient, observation };
-                Answer::Observed(Box::new(client.request(&request).await?))
-            }
-            Err(why) => Answer::Refused(why),
-        },
         Ask::LastObserved { patient } => {
             let scores = client.call(op::News2 { patient: Some(patient.clone()) }).await?;
             match scores.into_iter().flat_map(|score| score.observed).find(|one| one.withdrawn_by.is_none()) {
                 Some(last) => Answer::LastObserved { patient, last },
                 None => Answer::Refused("there is no observation to withdraw".into()),
             }
-        }
-        Ask::WithdrawObservation { patient, number } => {
-            client.call(op::WithdrawObservation { patient, number }).await?;
-            Answer::Withdrawn
-        }
-        Ask::Stop => {
-            client.call(op::Stop {}).await?;
-            Answer::Stopping
-        }
-        Ask::Discharge { patient } => Answer::Changed(client.call(op::Discharge { patient }).await?),
-        Ask::Take { alarm, name } => {
-            Answer::Taken(Box::new(client.call(op::TakeAlarm { alarm, name }).await?))
-        }
-        Ask::Pass { alarm, name } => {
-            Answer::Passed(Box::new(client.call(op::PassAlarm { alarm, name }).await?))
-        }
-        Ask::Silence(time) => {
-            let silent_ms = client.call(op::Silence { time_ms: ms(time) }).await?;
-            Answer::Silent(Duration::from_millis(silent_ms))
         }
         Ask::Talk { patient, deed } => talk::carry_out(client, patient, deed).await?,
         Ask::SignIn => {
@@ -364,4 +251,43 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             Answer::SignedIn
         }
     })
+}
+
+/// Sends one request, and decodes its response.
+async fn execute(client: &mut Client, request: &Request) -> Result<Answer, Stop> {
+    Ok(match request {
+        Request::People { .. } => Answer::People(client.request(request).await?),
+        Request::Shifts {} => Answer::Shifts(client.request(request).await?),
+        Request::Alert { .. } => Answer::Sent(client.request(request).await?),
+        Request::DisconnectAll {} => Answer::Disconnected(client.request(request).await?),
+        Request::Pair { code, .. } => {
+            Answer::Offered { offer: client.request(request).await?, is_shown_here: code.is_none() }
+        }
+        Request::CancelOffer { code } => {
+            let _was_open: bool = client.request(request).await?;
+            Answer::OfferCancelled { code: code.clone() }
+        }
+        Request::LegacyAssign { patient, .. } => {
+            let device: LegacyDeviceView = client.request(request).await?;
+            Answer::Given { device: device.name, patient: patient.clone() }
+        }
+        Request::Revoke { .. } => client.request::<String>(request).await.map(|_| Answer::TakenOff)?,
+        Request::Admit { .. } => Answer::Admitted(client.request(request).await?),
+        Request::EditPatient { .. } | Request::Standby { .. } | Request::Discharge { .. } => {
+            Answer::Changed(client.request(request).await?)
+        }
+        Request::Observe { .. } => Answer::Observed(client.request(request).await?),
+        Request::WithdrawObservation { .. } => {
+            client.request::<News2View>(request).await.map(|_| Answer::Withdrawn)?
+        }
+        Request::TakeAlarm { .. } => Answer::Taken(client.request(request).await?),
+        Request::PassAlarm { .. } => Answer::Passed(client.request(request).await?),
+        Request::Silence { .. } => Answer::Silent(Duration::from_millis(client.request(request).await?)),
+        _ => client.request::<Value>(request).await.map(|_| Answer::Done)?,
+    })
+}
+
+/// A duration as the API counts it.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -3,11 +3,18 @@
 use std::{collections::HashMap, time::Duration};
 
 use alarms::{Priority, Standing};
-use gateway_model::view::{AlarmList, AlarmView};
+use gateway_model::{
+    request::Request,
+    view::{AlarmList, AlarmView},
+};
 use host::text::harmless;
 use protocol::time::{Monotonic, Now};
 
-use crate::{ask::Ask, names, state::State};
+use crate::{
+    ask::{Ask, millis},
+    names,
+    state::State,
+};
 
 /// A key that comes so soon after another alarm has come into the line was meant for the one before.
 const UNREAD: Duration = Duration::from_millis(1_500);
@@ -61,11 +68,7 @@ impl Calls {
 
     /// Who is likely to want something, the likeliest first: whoever is asked to take this alarm or has it, who is on duty, all others.
     pub(crate) fn people(&self, alarm: Option<u64>) -> Vec<String> {
-        let asked =
-            alarm.and_then(|number| self.get(number)).and_then(|alarm| match alarm.call.as_ref()? {
-                Standing::Asked { who } | Standing::Taken { by: who } => Some(who),
-                Standing::Everybody {} | Standing::Unanswered {} => None,
-            });
+        let asked = alarm.and_then(|alarm| self.assignee(alarm));
         let mut people: Vec<String> = Vec::new();
         for name in asked.into_iter().chain(&self.list.on_duty).chain(self.list.staff.keys()) {
             let role = self.list.staff.get(name);
@@ -84,20 +87,22 @@ impl Calls {
 
     /// Whether it is likely that somebody answers an alarm: it is with them, or they are on duty.
     pub(crate) fn is_near(&self, alarm: Option<u64>, name: &str) -> bool {
-        let alarm = alarm.and_then(|number| self.get(number));
-        let is_asked = alarm.is_some_and(|alarm| {
-            matches!(&alarm.call, Some(Standing::Asked { who } | Standing::Taken { by: who }) if who == name)
-        });
-        is_asked || self.list.on_duty.iter().any(|known| known == name)
+        alarm.and_then(|alarm| self.assignee(alarm)).is_some_and(|who| who == name)
+            || self.list.on_duty.iter().any(|known| known == name)
     }
 
     /// Whether somebody answers an alarm without a PIN, because it is with them.
     pub(crate) fn is_with(&self, alarm: u64, name: &str) -> bool {
-        self.get(alarm).is_some_and(|alarm| match &alarm.call {
-            Some(Standing::Asked { who } | Standing::Taken { by: who }) => who == name,
-            // The gateway knows who is on duty for this patient, or would be asked, and wants a PIN of the others.
-            Some(Standing::Everybody {} | Standing::Unanswered {}) | None => true,
-        })
+        // Without an assignee, the gateway knows who is on duty for this patient, or would be asked, and wants a PIN of the others.
+        self.get(alarm).is_some() && self.assignee(alarm).is_none_or(|who| who == name)
+    }
+
+    /// The staff member who is asked to accept an alarm, or has accepted it.
+    fn assignee(&self, alarm: u64) -> Option<&String> {
+        match self.get(alarm)?.call.as_ref()? {
+            Standing::Asked { who } | Standing::Taken { by: who } => Some(who),
+            Standing::Everybody {} | Standing::Unanswered {} => None,
+        }
     }
 
     pub(crate) fn get(&self, alarm: u64) -> Option<&AlarmView> {
@@ -125,7 +130,7 @@ impl State {
     /// The same between two pictures: the beds follow.
     pub(crate) fn call_at_once(&mut self, mut list: AlarmList, now: Now) {
         // All that is shown grows older from the last picture on.
-        let later = u64::try_from(self.age(now).as_millis()).unwrap_or(u64::MAX);
+        let later = millis(self.age(now));
         let mut needs: HashMap<&str, Vec<AlarmView>> = HashMap::new();
         for alarm in &mut list.alarms {
             alarm.for_ms = alarm.for_ms.saturating_sub(later);
@@ -196,9 +201,9 @@ impl State {
             let place: Vec<String> = room.into_iter().chain([name, harmless(&alarm.text)]).collect();
             format!(": {}", place.join(", "))
         });
-        match ask {
-            Ask::Take { .. } => format!("Who takes it{about}?"),
-            Ask::Pass { .. } => format!("Who passes it on{about}?"),
+        match ask.request() {
+            Some(Request::TakeAlarm { .. }) => format!("Who takes it{about}?"),
+            Some(Request::PassAlarm { .. }) => format!("Who passes it on{about}?"),
             _ => "Who are you?".into(),
         }
     }

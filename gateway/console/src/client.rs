@@ -76,13 +76,13 @@ impl Target {
             });
         }
         let home = datadir::home()?;
+        let is_named = |doctor: &str| self.id.as_ref().is_none_or(|id| id.as_str() == doctor);
         let (mut running, mut is_second) = (Vec::new(), false);
         let kept = datadir::existing(&home, "gateway");
         let id = self.id.as_ref().map(DoctorId::as_str).or_else(|| kept.first().map(String::as_str));
         for doctor in kept.iter().cloned() {
             let folder = home.join(format!("gateway-{doctor}"));
-            is_second |= self.id.as_ref().is_none_or(|id| id.as_str() == doctor)
-                && gateway_model::settings::follows(&folder);
+            is_second |= is_named(&doctor) && gateway_model::settings::follows(&folder);
             if let Ok(client) = Client::connect(&folder).await {
                 running.push(Running { doctor, folder: Some(folder), client });
             }
@@ -90,23 +90,16 @@ impl Target {
         let others_users =
             if datadir::is_home_chosen() { Vec::new() } else { find_elsewhere(&mut running).await };
         let has_folder = self.id.as_ref().is_some_and(|id| home.join(format!("gateway-{id}")).exists());
-        let is_meant = |gateway: &Running| {
-            self.id
-                .as_ref()
-                .is_none_or(|id| id.as_str() == gateway.doctor && (gateway.folder.is_some() || !has_folder))
-        };
+        let is_meant = |found: &Running| is_named(&found.doctor) && (found.folder.is_some() || !has_folder);
         let (mut meant, others): (Vec<_>, Vec<_>) = running.into_iter().partition(is_meant);
         let where_ = self.id.as_ref().map_or_else(|| "here".into(), |id| format!("for {id}"));
         match (meant.len(), others.len()) {
             (1, _) => Ok(meant.remove(0).client),
             (0, 0) if is_second => Err(second_is_off()),
-            (0, 0) => Err(others_users
-                .iter()
-                .find(|doctor| self.id.as_ref().is_none_or(|id| id.as_str() == *doctor))
-                .map_or_else(
-                    || not_running(&where_, id),
-                    |doctor| not_yours(&format!("the gateway of {doctor}")),
-                )),
+            (0, 0) => match others_users.iter().find(|doctor| is_named(doctor)) {
+                Some(doctor) => Err(not_yours(&format!("the gateway of {doctor}"))),
+                None => Err(not_running(&where_, id)),
+            },
             (0, _) => {
                 let said = format!("no gateway runs {where_}; for one that runs add {}", flags(others).await);
                 Err(Stop::new(Exit::Unavailable, said))
@@ -114,9 +107,7 @@ impl Target {
             _ => Err(Stop::new(Exit::Usage, format!("several gateways run; add {}", flags(meant).await))),
         }
     }
-}
 
-impl Target {
     /// As [`Self::connect`], until it succeeds.
     pub async fn connect_again(&self, every: Duration) -> Client {
         loop {
@@ -140,11 +131,8 @@ async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
         } else if !running.iter().any(is_it) {
             // The packaged service is another user's, and is always reached so.
             let elsewhere = (user.as_raw() == peer.uid()).then(|| doctor.clone());
-            running.push(Running {
-                doctor,
-                folder: None,
-                client: Client { elsewhere, ..Client::new(caller) },
-            });
+            let client = Client { elsewhere, ..Client::new(caller) };
+            running.push(Running { doctor, folder: None, client });
         }
     }
     others_users
@@ -319,12 +307,8 @@ impl Client {
     ///
     /// # Errors
     /// The socket's.
-    pub async fn watch(mut self, picture: bool) -> io::Result<Watch> {
-        let request = Request::Watch { picture, parts: picture, signals_of: None };
-        self.caller
-            .send(&Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request })
-            .await?;
-        Ok(Watch(self.caller, Parts::default()))
+    pub async fn watch(self, picture: bool) -> io::Result<Watch> {
+        self.stream(Request::Watch { picture, parts: picture, signals_of: None }).await
     }
 
     /// Turns into a stream of the signals that somebody asks a wearable for; `device`: its UUID.
@@ -336,10 +320,12 @@ impl Client {
             // A stream is not asked for twice: this finds out whether the gateway takes the name.
             self.request::<Value>(&Request::Clinic { name: None, phone: None }).await.ok();
         }
-        let request = Request::Watch { picture: false, parts: false, signals_of: Some(device.to_owned()) };
-        self.caller
-            .send(&Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request })
-            .await?;
+        self.stream(Request::Watch { picture: false, parts: false, signals_of: Some(device.to_owned()) })
+            .await
+    }
+
+    async fn stream(mut self, request: Request) -> io::Result<Watch> {
+        self.caller.send(&Asked { login: self.login.as_ref(), signed_in: self.signed_in, request }).await?;
         Ok(Watch(self.caller, Parts::default()))
     }
 }

@@ -4,6 +4,7 @@ use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use gateway_model::{
     event::{SampleView, WardEvent},
     fixtures::{START, conversation, measured, patient, picture, sample, wearable},
+    request::Request,
     view::{AlertReport, MessageView, PatientView},
 };
 use protocol::time::Now;
@@ -68,4 +69,10 @@ pub(crate) fn give(state: &mut State, ask: &Ask, messages: Vec<MessageView>) {
     let Ask::Talk { patient, .. } = ask else { panic!("{ask:?}") };
     state.answered(ask, Answer::Talked(Talked::Shown(conversation(patient, messages))), START);
     state.tick(START);
+}
+
+/// The request that a key led to.
+pub(crate) fn sent(act: Act) -> Request {
+    let Act::Ask(ask) = act else { panic!("{act:?}") };
+    ask.request().unwrap().clone()
 }

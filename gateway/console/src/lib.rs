@@ -37,7 +37,7 @@ mod wishes;
 use std::{io, time::Duration};
 
 use alarms::Priority;
-use gateway_model::{event::WardEvent, journal::Happening, text::Tone};
+use gateway_model::{event::WardEvent, journal::Happening, request::operations as op, text::Tone};
 use host::{
     BoxedHere, Clock,
     exit::{Exit, Stop},
@@ -104,12 +104,8 @@ impl Face {
         if form == Form::Plain {
             return Ok(Self::Plain(Plain::open()));
         }
-        Ok(Self::Screen {
-            page: Page::open()?,
-            keys: keys(),
-            palette: Palette::of_environment(),
-            typed: None,
-        })
+        let page = Page::open()?;
+        Ok(Self::Screen { page, keys: keys(), palette: Palette::of_environment(), typed: None })
     }
 
     async fn next(&mut self) -> Option<Typed> {
@@ -155,18 +151,6 @@ impl Face {
         }
         Ok(())
     }
-
-    /// Another gateway, or the same one after a restart, is told from its beginning.
-    const fn begin_again(&mut self) {
-        if let Self::Plain(plain) = self {
-            plain.begin_again();
-        }
-    }
-
-    /// Whether nobody is there who could close it.
-    const fn is_alone(&self) -> bool {
-        matches!(self, Self::Plain(plain) if plain.is_alone())
-    }
 }
 
 /// Shows the console, or says what it would show, until the person or a signal closes it. `welcome` is said first.
@@ -208,7 +192,7 @@ pub fn run_with(
         // Trends are asked for one after the other: each takes the gateway's disk for a moment.
         let mut awaits_trend = false;
         link.ask(Ask::Past);
-        link.ask(Ask::People);
+        link.ask(Ask::call(op::People { all: false }));
         // When it was tried last to reach a gateway that is gone.
         let mut tried = clock.now().mono;
         loop {
@@ -237,7 +221,7 @@ pub fn run_with(
                     match event {
                         Some(event) => {
                             if let WardEvent::Happened(Happening::Patient { .. }) = event {
-                                link.ask(Ask::People);
+                                link.ask(Ask::call(op::People { all: false }));
                             }
                             is_urgent |= matches!(event, WardEvent::Alarms(_));
                             lists.want(state.see(event, now));
@@ -268,11 +252,14 @@ pub fn run_with(
                 tried = now.mono;
                 if let Ok(Ok(again)) = timeout(AGAIN, link.again()).await {
                     (link, state, lists, awaits_trend) = (again, State::new(now), Asking::default(), false);
-                    face.begin_again();
+                    // Another gateway, or the same one after a restart, is told from its beginning.
+                    if let Face::Plain(plain) = &mut face {
+                        plain.begin_again();
+                    }
                     state.say(Tone::Good, "The gateway is back.", now);
                     lists.want(Some(lists::FIRST));
                     link.ask(Ask::Past);
-                    link.ask(Ask::People);
+                    link.ask(Ask::call(op::People { all: false }));
                 }
             }
             state.tick(now);
@@ -299,7 +286,8 @@ pub fn run_with(
                 if let Some(ask) = state.wanted(awaits_trend, now) {
                     awaits_trend = link.ask(ask);
                 }
-                if state.gone.is_some() && face.is_alone() {
+                // Without input, the console could never be closed.
+                if state.gone.is_some() && matches!(&face, Face::Plain(plain) if plain.is_alone()) {
                     return Err(went_away());
                 }
                 (drawn, is_stale, is_pressed, is_urgent) = (Some(now.mono), false, false, false);

@@ -4,7 +4,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use gateway_model::{control::Login, event::WardEvent};
+use gateway_model::{control::Login, event::WardEvent, request::Request};
 use host::{
     control::{ANSWER_LIMIT, answered_within},
     exit::{Exit, Stop},
@@ -203,7 +203,7 @@ async fn read(
         let failed = |stop: Stop, ask| match (Stop::exit_of(&stop), ask) {
             (Exit::Unavailable, _) => Answer::Gone,
             (_, Ask::Trend { patient, span, .. }) => Answer::Trend { patient, span, trend: None },
-            (_, Ask::People) => Answer::People(Vec::new()),
+            (_, ask) if matches!(ask.request(), Some(Request::People { .. })) => Answer::People(Vec::new()),
             _ => Answer::NotListed(stop.to_string()),
         };
         let answer = carry_out(&mut client, ask.clone()).await;
@@ -216,6 +216,7 @@ async fn read(
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::request::operations as op;
     use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
     use super::*;
@@ -256,7 +257,7 @@ mod tests {
         assert!(next().await.contains("watch"));
         link.sign(Some("Ann"));
         let fire = Draft { is_emergency: true, to: None, text: "Fire".into() };
-        for (ask, verb) in [(Ask::Send(fire), "alert"), (Ask::People, "people")] {
+        for (ask, verb) in [(Ask::send(fire), "alert"), (Ask::call(op::People { all: false }), "people")] {
             assert!(link.ask(ask));
             let (first, again) = (next().await, next().await);
             assert!(first.contains(r#""signed_in":"Ann""#) && first.contains(verb), "{first}");
@@ -272,9 +273,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (mut link, mut lines, serving) = link(folder.path()).await;
         let message = |text: &str| Draft { is_emergency: false, to: None, text: text.into() };
-        assert!(link.ask(Ask::Standby { patient: "P001".into(), until: None }));
-        assert!(link.ask(Ask::Send(message("Tea"))));
-        assert!(link.ask(Ask::Send(Draft { is_emergency: true, ..message("Fire") })));
+        assert!(link.ask(Ask::call(op::Standby { patient: "P001".into(), until_ms: None })));
+        assert!(link.ask(Ask::send(message("Tea"))));
+        assert!(link.ask(Ask::send(Draft { is_emergency: true, ..message("Fire") })));
         while !lines.recv().await.unwrap().contains("Fire") {}
         serving.abort();
     }

@@ -7,7 +7,7 @@ mod talk;
 use std::{io, time::Duration};
 
 use ::alarms::Step;
-use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use crossterm::event::KeyCode;
 use gateway_model::{
     bed::{Bed, Number, ONLY_TEMPERATURE, Rank, Sign, Word, hospital::ABOUT_ANOMALY},
     journal::Happening,
@@ -227,8 +227,7 @@ impl Plain {
 
     /// What a line means.
     pub(crate) fn take(&mut self, state: &mut State, line: &str, now: Now) -> io::Result<Act> {
-        let press =
-            |state: &mut State, code| input::press(state, KeyEvent::new(code, KeyModifiers::NONE), now);
+        let press = |state: &mut State, code: KeyCode| input::press(state, code.into(), now);
         (self.answers, self.asks) = (true, false);
         let is_asked = matches!(state.screens.last(), Some(Screen::Ask { .. }));
         let act = match line.to_lowercase().as_str() {

@@ -106,6 +106,23 @@ impl Screen {
         Self::Prompt { patient: patient.to_owned(), what, field: Field::with(1_024, usual) }
     }
 
+    /// The first visible line, if the screen scrolls.
+    pub(crate) const fn scroll_mut(&mut self) -> Option<&mut usize> {
+        match self {
+            Self::Computers { first }
+            | Self::Refusals { first }
+            | Self::Shifts { first }
+            | Self::Help { first }
+            | Self::Ask { first, .. }
+            | Self::Receipts { first, .. } => Some(first),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn pick(purpose: Purpose, chosen: Option<String>) -> Self {
+        Self::Pick(Picker { purpose, field: Field::new(64), chosen, marked: BTreeSet::new() })
+    }
+
     pub(crate) const fn pin(ask: Ask, name: String) -> Self {
         Self::Pin { ask, name, field: Field::new(64) }
     }

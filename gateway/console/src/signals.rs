@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gateway_model::{event::WardEvent, request::Request, view::WaveformAsked};
+use gateway_model::{event::WardEvent, request::operations as op};
 use protocol::waveform::Signal;
 use tokio::{
     sync::{mpsc, watch},
@@ -83,8 +83,8 @@ async fn keep_signals(
 
 async fn ask_signals(client: &mut Client, device: &str, signals: &[Signal], seconds: u16) {
     for signal in signals {
-        let request = Request::Waveform { name: device.to_owned(), signal: signal.to_string(), seconds };
+        let request = op::Waveform { name: device.to_owned(), signal: signal.to_string(), seconds };
         // A device that is not there is asked again later.
-        client.request::<WaveformAsked>(&request).await.ok();
+        client.call(request).await.ok();
     }
 }

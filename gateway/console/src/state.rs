@@ -43,8 +43,21 @@ pub(crate) struct Notice {
     until: Monotonic,
 }
 
-/// Everything that is shown.
+/// When the gateway last sent anything, and when a snapshot.
 #[derive(Debug)]
+struct Contact {
+    any: Monotonic,
+    snapshot: Monotonic,
+}
+
+impl Default for Contact {
+    fn default() -> Self {
+        Self { any: Monotonic(0), snapshot: Monotonic(0) }
+    }
+}
+
+/// Everything that is shown.
+#[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) status: Option<Status>,
     /// In their places.
@@ -68,8 +81,6 @@ pub(crate) struct State {
     looked: Option<(String, Option<String>)>,
     /// Of the opened bed.
     pub(crate) waves: Waves,
-    /// When the gateway last told how everything stands.
-    pictured: Monotonic,
     pub(crate) log: Log,
     /// What lies over the ward, the uppermost last.
     pub(crate) screens: Vec<Screen>,
@@ -101,71 +112,32 @@ pub(crate) struct State {
     pub(crate) was_loud: bool,
     /// When somebody's name was enough, or the last digit of a PIN came that they typed all the same.
     pub(crate) needless_pin: Option<Monotonic>,
-    heard: Monotonic,
+    contact: Contact,
 }
 
 impl State {
     pub(crate) fn new(now: Now) -> Self {
-        Self {
-            status: None,
-            patients: Vec::new(),
-            names: Names::default(),
-            wearables: Vec::new(),
-            calls: Calls::default(),
-            desk: Desk::default(),
-            people: Vec::new(),
-            messages: Vec::new(),
-            put_away: BTreeSet::new(),
-            refusals: Vec::new(),
-            shifts: None,
-            trends: Trends::default(),
-            looked: None,
-            waves: Waves::default(),
-            pictured: now.mono,
-            log: Log::default(),
-            screens: Vec::new(),
-            wishes: Wishes::default(),
-            refused: Vec::new(),
-            offered: Vec::new(),
-            chosen: None,
-            is_led: false,
-            seen: 0..0,
-            is_wide: false,
-            is_small: false,
-            notice: None,
-            about: Vec::new(),
-            trouble: None,
-            gone: None,
-            ends_gateway: false,
-            bell: Bell::default(),
-            was_loud: false,
-            needless_pin: None,
-            heard: now.mono,
-        }
+        Self { contact: Contact { any: now.mono, snapshot: now.mono }, ..Self::default() }
     }
 
     /// Takes an event in. How many of the newest messages may be others now; 0: only codes.
     pub(crate) fn see(&mut self, event: WardEvent, now: Now) -> Option<usize> {
-        let happening = match event {
-            WardEvent::Picture(picture) => {
-                if let Some(picture) = picture.take() {
-                    self.picture(picture, now);
-                }
-                return None;
-            }
-            WardEvent::Alarms(list) => {
-                self.call_at_once(list, now);
-                return None;
-            }
+        match event {
+            WardEvent::Picture(picture) => self.picture(picture.take()?, now),
+            WardEvent::Alarms(list) => self.call_at_once(list, now),
             WardEvent::LinesLost { .. } => {
                 if let Some(talk) = self.talk_mut() {
                     talk.is_stale = true;
                 }
                 return Some(lists::FIRST);
             }
-            WardEvent::Happened(happening) => happening,
-            _ => return None,
-        };
+            WardEvent::Happened(happening) => return self.see_journal_event(happening, now),
+            _ => {}
+        }
+        None
+    }
+
+    fn see_journal_event(&mut self, happening: Happening, now: Now) -> Option<usize> {
         match &happening {
             Happening::Pairing { step: Step::Enrolled { .. }, kind, patient } => {
                 self.enrolled(*kind, patient.as_str(), now);
@@ -192,13 +164,13 @@ impl State {
         self.names.learn(&patients);
         let before = std::mem::replace(&mut self.patients, patients);
         (self.wearables, self.status) = (wearables, Some(status));
-        (self.heard, self.pictured) = (now.mono, now.mono);
+        self.contact = Contact { any: now.mono, snapshot: now.mono };
         self.keep_chosen(&before, now);
     }
 
     /// Whether the gateway has told how everything stands after that.
     pub(crate) fn is_pictured_since(&self, then: Monotonic) -> bool {
-        self.pictured > then
+        self.contact.snapshot > then
     }
 
     /// The chosen bed stays the same one, whatever its place. If its patient has left, the neighbour is chosen; an opened one stays open
@@ -386,7 +358,7 @@ impl State {
 
     /// How long ago the gateway told how everything stands.
     pub(crate) fn age(&self, now: Now) -> Duration {
-        now.mono.since(self.pictured)
+        now.mono.since(self.contact.snapshot)
     }
 
     /// The beds as they are drawn: in their places, but where only a few fit, the worst first.
@@ -437,7 +409,7 @@ impl State {
 
     /// How long the gateway has not answered, if that is too long.
     pub(crate) fn silence(&self, now: Monotonic) -> Option<Duration> {
-        Some(now.since(self.heard)).filter(|silence| *silence > SILENCE)
+        Some(now.since(self.contact.any)).filter(|silence| *silence > SILENCE)
     }
 
     pub(crate) fn wearables_of(&self, patient: &str) -> impl Iterator<Item = &WearableView> {
@@ -459,15 +431,7 @@ impl State {
         if let Some(Screen::Talk(talk)) = self.screens.last_mut() {
             talk.clamp(last);
         }
-        if let Some(
-            Screen::Computers { first }
-            | Screen::Refusals { first }
-            | Screen::Shifts { first }
-            | Screen::Help { first }
-            | Screen::Ask { first, .. }
-            | Screen::Receipts { first, .. },
-        ) = self.screens.last_mut()
-        {
+        if let Some(first) = self.screens.last_mut().and_then(Screen::scroll_mut) {
             *first = (*first).min(last);
         }
     }

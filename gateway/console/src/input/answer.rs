@@ -1,59 +1,56 @@
 //! Alarms are answered, and people say who they are: a choice of names, and a PIN where the gateway needs one.
 
-use std::time::Duration;
-
 use alarms::LONGEST_SILENCE;
 use crossterm::event::{KeyCode, KeyEvent};
-use gateway_model::{text, text::Tone};
+use gateway_model::{
+    request::{Request, operations as op},
+    text,
+    text::Tone,
+};
 use protocol::time::Now;
 
-use super::{Act, PAGE, asked, is_letter, moved};
-use crate::{ask::Ask, field::Field, screen::Screen, state::State};
+use super::{Act, PAGE, asked, hint, is_letter, moved, show, warn};
+use crate::{
+    ask::{Ask, millis},
+    screen::Screen,
+    state::State,
+};
 
 /// Keys about the alarm in the line at the top: `a` takes it, `r` passes it on, `s` silences all.
 pub(super) fn answer(state: &mut State, letter: char, now: Now) -> Act {
     if letter == 's' && state.calls.silence(now.mono).is_some() {
-        return asked(state, Ask::Silence(Duration::ZERO), now);
+        return asked(state, Ask::call(op::Silence { time_ms: 0 }), now);
     }
     let Some(alarm) = state.in_line() else {
-        state.say(Tone::Plain, "There is no alarm.", now);
-        return Act::Nothing;
+        return hint(state, "There is no alarm.", now);
     };
-    let (number, owner) = (alarm.alarm, alarm.owner.as_deref().map(text::owner));
+    let (alarm, owner) = (alarm.alarm, alarm.owner.as_deref().map(text::owner));
     if state.is_line_unread(now.mono) {
         let said =
             format!("Another alarm came into the line at this moment. Read it; then press {letter} again.");
-        state.say(Tone::Warning, said, now);
-        return Act::Nothing;
+        return warn(state, said, now);
     }
-    let ask = match (letter, owner) {
-        ('a', None) => Ask::Take { alarm: number, name: None },
-        ('s', None) => return asked(state, Ask::Silence(LONGEST_SILENCE), now),
+    match (letter, owner) {
+        ('a', None) => by_somebody(state, Ask::call(op::TakeAlarm { alarm, name: None }), now),
+        ('s', None) => asked(state, Ask::call(op::Silence { time_ms: millis(LONGEST_SILENCE) }), now),
         ('r', None) if !state.calls.have_names() => {
             let said = "It is for everybody: nobody is asked by name here yet. To begin: gateway staff add NAME --role nurse";
-            state.say(Tone::Plain, said, now);
-            return Act::Nothing;
+            hint(state, said, now)
         }
-        ('r', _) => Ask::Pass { alarm: number, name: None },
+        ('r', _) => by_somebody(state, Ask::call(op::PassAlarm { alarm, name: None }), now),
         (_, owner) => {
-            let said = format!(
-                "{}. To help, go there.",
-                owner.map_or_else(String::new, |owner| text::begin(&owner))
-            );
-            state.say(Tone::Plain, said, now);
-            return Act::Nothing;
+            let owner = owner.map_or_else(String::new, |owner| text::begin(&owner));
+            hint(state, format!("{owner}. To help, go there."), now)
         }
-    };
-    by_somebody(state, ask, now)
+    }
 }
 
 /// Gives back the alarm that somebody has taken of the chosen bed.
 pub(super) fn give_back(state: &mut State, now: Now) -> Act {
     let Some(alarm) = state.held().map(|alarm| alarm.alarm) else {
-        state.say(Tone::Plain, "Nobody has taken an alarm of the chosen bed.", now);
-        return Act::Nothing;
+        return hint(state, "Nobody has taken an alarm of the chosen bed.", now);
     };
-    by_somebody(state, Ask::Pass { alarm, name: None }, now)
+    by_somebody(state, Ask::call(op::PassAlarm { alarm, name: None }), now)
 }
 
 /// Answers an alarm, once it is known who does.
@@ -62,32 +59,29 @@ fn by_somebody(state: &mut State, ask: Ask, now: Now) -> Act {
     if !state.calls.have_names() || role.is_some_and(|role| role.is_clinical()) {
         return asked(state, ask, now);
     }
-    who(state, ask);
-    Act::Nothing
+    who(state, ask)
 }
 
 /// Somebody comes to this screen, or goes.
-pub(super) fn sign_in(state: &mut State, now: Now) {
+pub(super) fn sign_in(state: &mut State, now: Now) -> Act {
     if let Some(name) = state.desk.name() {
         let said = format!("{name} is signed out.");
         state.desk.leave();
-        state.say(Tone::Plain, said, now);
+        hint(state, said, now)
     } else if state.calls.list.staff.is_empty() {
-        let said = "Nobody has a PIN here yet. To begin: gateway staff add NAME --role nurse";
-        state.say(Tone::Plain, said, now);
+        hint(state, "Nobody has a PIN here yet. To begin: gateway staff add NAME --role nurse", now)
     } else {
-        who(state, Ask::SignIn);
+        who(state, Ask::SignIn)
     }
 }
 
 /// Asks who wants that.
-pub(super) fn who(state: &mut State, ask: Ask) {
+pub(super) fn who(state: &mut State, ask: Ask) -> Act {
     let names = state.calls.people(ask.alarm());
     // Where nobody is asked or on duty, a second key must not name somebody who is at home.
     let is_likely =
         ask.alarm().is_none() || names.first().is_some_and(|first| state.calls.is_near(ask.alarm(), first));
-    let chosen = is_likely.then_some(0);
-    state.screens.push(Screen::Who { ask, names, chosen });
+    show(state, [Screen::Who { ask, names, chosen: is_likely.then_some(0) }])
 }
 
 /// A key while somebody is chosen. The key that led here chooses, too.
@@ -99,18 +93,14 @@ pub(super) fn choose(
     key: KeyEvent,
     now: Now,
 ) -> Act {
-    let again = match ask {
-        Ask::Take { .. } => "a",
-        Ask::Pass { .. } => "rb",
+    let again = match ask.request() {
+        Some(Request::TakeAlarm { .. }) => "a",
+        Some(Request::PassAlarm { .. }) => "rb",
         _ => "u",
     };
     let is_again = again.chars().any(|letter| is_letter(key, letter));
-    let digit = match key.code {
-        KeyCode::Char(digit) => digit.to_digit(10).and_then(|digit| usize::try_from(digit).ok()),
-        _ => None,
-    };
-    let at = match digit {
-        Some(digit) => digit.checked_sub(1),
+    let at = match key.code.as_char().and_then(|typed| typed.to_digit(10)) {
+        Some(digit) => (digit as usize).checked_sub(1),
         None => chosen.filter(|_| key.code == KeyCode::Enter || is_again),
     };
     if let Some(name) = at.and_then(|at| names.get(at)).cloned() {
@@ -119,31 +109,11 @@ pub(super) fn choose(
             state.needless_pin = Some(now.mono);
             return asked(state, ask.by(Some(name)), now);
         }
-        state.screens.extend([Screen::Who { ask: ask.clone(), names, chosen: at }, Screen::pin(ask, name)]);
-        return Act::Nothing;
+        return show(state, [Screen::Who { ask: ask.clone(), names, chosen: at }, Screen::pin(ask, name)]);
     }
     let to = moved(chosen, names.len(), key.code, PAGE);
     if to.is_none() {
         state.say(Tone::Plain, "Up and Down choose, Enter is the marked one, Esc goes back.", now);
     }
-    state.screens.push(Screen::Who { ask, names, chosen: to.or(chosen) });
-    Act::Nothing
-}
-
-/// A key while a PIN is typed.
-pub(super) fn type_pin(
-    state: &mut State,
-    ask: Ask,
-    name: String,
-    mut field: Field,
-    key: KeyEvent,
-    now: Now,
-) -> Act {
-    if key.code == KeyCode::Enter && !field.text().is_empty() {
-        state.desk.prove(ask.clone(), name, field.text().to_owned());
-        return asked(state, ask, now);
-    }
-    field.press(key);
-    state.screens.push(Screen::Pin { ask, name, field });
-    Act::Nothing
+    show(state, [Screen::Who { ask, names, chosen: to.or(chosen) }])
 }

@@ -1,15 +1,12 @@
 //! Old devices have no code to type: one is chosen from a list, and given to a patient or taken back.
 
-use std::collections::BTreeSet;
-
 use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::text::Tone;
 use protocol::time::Now;
 
-use super::{Act, PAGE, moved};
+use super::{Act, PAGE, hint, moved, show};
 use crate::{
-    field::Field,
-    screen::{OldDevice, Picker, Purpose, Question, Screen},
+    screen::{OldDevice, Purpose, Question, Screen},
     state::State,
 };
 
@@ -39,22 +36,15 @@ pub(super) fn choose(
     let next = match devices.get(chosen).filter(|_| key.code == KeyCode::Enter).cloned() {
         None => None,
         Some(_) if state.patients.is_empty() => {
-            state.say(Tone::Plain, "There is no patient here: press n to admit one.", now);
-            return Act::Nothing;
+            return hint(state, "There is no patient here: press n to admit one.", now);
         }
         Some(OldDevice { name: device, patient: Some(patient) }) => {
             Some(Screen::ask(Question::TakeOff { device, patient }))
         }
         // Nobody is chosen: one Enter too many must not put a stranger's fever on a bed.
-        Some(OldDevice { name: device, patient: None }) => Some(Screen::Pick(Picker {
-            purpose: Purpose::Give { device },
-            field: Field::new(64),
-            chosen: None,
-            marked: BTreeSet::new(),
-        })),
+        Some(OldDevice { name: device, patient: None }) => Some(Screen::pick(Purpose::Give { device }, None)),
     };
     let chosen = moved(Some(chosen), devices.len(), key.code, PAGE).unwrap_or(chosen);
     state.screens.push(Screen::OldDevices { devices, chosen });
-    state.screens.extend(next);
-    Act::Nothing
+    show(state, next)
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use gateway_model::{
     bed::{Bed, Rank},
+    request::{Request, operations as op},
     text::Tone,
     view::{AlertReport, PatientView},
 };
@@ -45,7 +46,7 @@ const PIN_PAUSE: Duration = Duration::from_secs(3);
 const BY_HAND: Duration = Duration::from_millis(20);
 
 /// What a key leads to.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Act {
     Nothing,
     Ask(Ask),
@@ -88,7 +89,12 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
     let follows_name = state.needless_pin.take().is_some_and(|last| now.mono.since(last) < PIN_PAUSE);
     if follows_name && !state.is_typing() && matches!(key.code, KeyCode::Char('0'..='9')) {
         state.needless_pin = Some(now.mono);
-        state.say(Tone::Plain, "You were asked for this alarm, so it needs no PIN.", now);
+        return hint(state, "You were asked for this alarm, so it needs no PIN.", now);
+    }
+    if let Some(first) = state.screens.last_mut().and_then(Screen::scroll_mut)
+        && let Some(to) = moved(Some(*first), usize::MAX, key.code, PAGE)
+    {
+        *first = to;
         return Act::Nothing;
     }
     let Some(screen) = state.screens.pop() else { return anywhere(state, key, now) };
@@ -99,29 +105,22 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
             state.screens.push(Screen::Receipts { message: message.clone(), first: 0 });
             call_off(state, &message, now)
         }
-        Screen::Receipts { message, first } => {
-            within_list(state, key, first, |first| Screen::Receipts { message, first }, now)
-        }
-        Screen::Computers { first } => {
-            within_list(state, key, first, |first| Screen::Computers { first }, now)
-        }
-        Screen::Refusals { first } => within_list(state, key, first, |first| Screen::Refusals { first }, now),
-        Screen::Shifts { first } => within_list(state, key, first, |first| Screen::Shifts { first }, now),
-        Screen::Help { first } => within_list(state, key, first, |first| Screen::Help { first }, now),
-        Screen::Offered { code } => {
-            match key.code {
-                // Out of the way, not closed: somebody may be typing it at this moment.
-                KeyCode::Esc | KeyCode::Enter => {}
-                KeyCode::Char('x' | 'X') => state.screens.push(Screen::ask(Question::TakeBack { code })),
-                _ => {
-                    state.screens.push(Screen::Offered { code });
-                    state.say(Tone::Plain, "Esc hides the code, and it still works; x takes it back.", now);
-                }
+        Screen::Receipts { .. }
+        | Screen::Computers { .. }
+        | Screen::Refusals { .. }
+        | Screen::Shifts { .. }
+        | Screen::Help { .. } => within_list(state, screen, key, now),
+        Screen::Offered { code } => match key.code {
+            // Out of the way, not closed: somebody may be typing it at this moment.
+            KeyCode::Esc | KeyCode::Enter => Act::Nothing,
+            KeyCode::Char('x' | 'X') => confirm(state, Question::TakeBack { code }),
+            _ => {
+                state.screens.push(Screen::Offered { code });
+                hint(state, "Esc hides the code, and it still works; x takes it back.", now)
             }
-            Act::Nothing
-        }
+        },
         Screen::Talk(open) => talk::within(state, open, key, now),
-        Screen::Ask { question, first } => question::decide(state, question, first, key, now),
+        Screen::Ask { question, .. } => question::decide(state, question, key, now),
         step => steps::within(state, step, key, now),
     }
 }
@@ -130,15 +129,35 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
 pub(crate) fn paste(state: &mut State, text: &str, now: Now) {
     let one_line = text.trim().replace(['\r', '\n', '\t'], " ");
     for character in one_line.chars().filter(|character| !character.is_control()) {
-        let is_typing = match state.screens.last() {
-            // A blank marks somebody there.
-            Some(Screen::Pick(_)) => character != ' ',
-            _ => state.is_typing(),
-        };
-        if is_typing {
+        // A blank marks somebody there.
+        let marks = character == ' ' && matches!(state.screens.last(), Some(Screen::Pick(_)));
+        if state.is_typing() && !marks {
             press(state, KeyEvent::new(KeyCode::Char(character), KeyModifiers::NONE), now);
         }
     }
+}
+
+/// Ends a key press with a hint.
+fn hint(state: &mut State, text: impl Into<String>, now: Now) -> Act {
+    state.say(Tone::Plain, text, now);
+    Act::Nothing
+}
+
+/// Ends a key press with a warning.
+fn warn(state: &mut State, text: impl Into<String>, now: Now) -> Act {
+    state.say(Tone::Warning, text, now);
+    Act::Nothing
+}
+
+/// Ends a key press by opening screens, the uppermost last.
+fn show(state: &mut State, screens: impl IntoIterator<Item = Screen>) -> Act {
+    state.screens.extend(screens);
+    Act::Nothing
+}
+
+/// Ends a key press with a yes-or-no question.
+fn confirm(state: &mut State, question: Question) -> Act {
+    show(state, [Screen::ask(question)])
 }
 
 fn is_letter(key: KeyEvent, letter: char) -> bool {
@@ -170,14 +189,10 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
         'e' | '2' => write(state, true, None),
         'n' => state.over(Screen::Menu(Menu::New)),
         'i' if let Some(patient) = state.chosen().filter(|patient| state.bed(patient, now).wants_name()) => {
-            let form = steps::edit(state, &patient.id);
-            state.over(form);
+            state.over(steps::edit(state, &patient.id));
         }
         'g' => legacy::open(state, now),
-        '/' => {
-            let pick = steps::pick(state, Purpose::Find);
-            state.over(pick);
-        }
+        '/' => state.over(steps::pick(state, Purpose::Find)),
         '?' => state.over(Screen::Help { first: 0 }),
         'l' => {
             let chosen = state.in_order(now).first().map(|message| message.alert.clone());
@@ -189,7 +204,7 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
         }
         'w' => {
             state.over(Screen::Shifts { first: 0 });
-            return Act::Ask(Ask::Shifts);
+            return Act::Ask(Ask::call(op::Shifts {}));
         }
         'h' => {
             let open = state.open_messages(now).next();
@@ -198,11 +213,8 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
                 None => state.say(Tone::Plain, "There is no message to put away.", now),
             }
         }
-        'x' => match state.offered.last() {
-            Some(offered) => {
-                let code = offered.offer.code.clone();
-                state.over(Screen::ask(Question::TakeBack { code }));
-            }
+        'x' => match state.offered.last().map(|offered| offered.offer.code.clone()) {
+            Some(code) => state.over(Screen::ask(Question::TakeBack { code })),
             None => state.say(Tone::Plain, "No code is open.", now),
         },
         '1' => state.over(Screen::Computers { first: 0 }),
@@ -218,7 +230,7 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
         '4' => state.over(Screen::ask(Question::Stop)),
         letter @ ('a' | 'r' | 's') => return answer::answer(state, letter, now),
         'b' => return answer::give_back(state, now),
-        'u' => answer::sign_in(state, now),
+        'u' => return answer::sign_in(state, now),
         _ => state.say(Tone::Plain, format!("{letter} does nothing here; ? shows all keys."), now),
     }
     Act::Nothing
@@ -262,79 +274,50 @@ fn open(state: &mut State, patient: &str) {
 }
 
 fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now: Now) -> Act {
-    if key.code == KeyCode::Esc {
-        return Act::Nothing;
-    }
+    let span = match key.code {
+        KeyCode::Esc => return Act::Nothing,
+        KeyCode::Left => span.longer(),
+        KeyCode::Right => span.shorter(),
+        _ => span,
+    };
+    state.screens.push(Screen::Bed { patient: patient.clone(), span });
     let view = state.patient(&patient);
     let (is_here, standby) = (view.is_some(), view.is_some_and(|patient| patient.standby_until.is_some()));
-    let mut bed = Screen::Bed { patient: patient.clone(), span };
-    let over = match key.code {
-        KeyCode::Left | KeyCode::Right => {
-            let span = if key.code == KeyCode::Left { span.longer() } else { span.shorter() };
-            bed = Screen::Bed { patient, span };
-            None
-        }
-        KeyCode::Tab => {
-            state.screens.push(bed);
-            within_ward(state, key.code, now);
-            return Act::Nothing;
-        }
+    match key.code {
+        KeyCode::Left | KeyCode::Right => {}
+        KeyCode::Tab => within_ward(state, key.code, now),
         KeyCode::Up | KeyCode::Down => {
-            let at = state.patients.iter().position(|bed| bed.id == patient);
-            let next = match at {
-                Some(_) => moved(at, state.patients.len(), key.code, 1),
+            let next = match state.patients.iter().position(|bed| bed.id == patient) {
+                Some(at) => moved(Some(at), state.patients.len(), key.code, 1),
                 // Whose bed it was has left.
                 None => state.patients.iter().position(|bed| Some(bed.id.as_str()) == state.chosen_on_ward()),
             };
             let next = next.and_then(|to| state.patients.get(to)).map(|bed| bed.id.clone());
-            state.screens.push(bed);
             if let Some(next) = next.filter(|next| *next != patient) {
                 state.choose(&next);
             }
-            return Act::Nothing;
         }
         KeyCode::Char('t' | 'T' | 'd' | 'D' | 'i' | 'I' | 'o' | 'O' | 'z' | 'Z') if !is_here => {
-            state.screens.push(bed);
             state.say(Tone::Plain, "This patient is not here any more; Esc goes back.", now);
-            return Act::Nothing;
         }
-        KeyCode::Char('t' | 'T') if standby => Some(Screen::ask(Question::Watch { patient })),
-        KeyCode::Char('t' | 'T') => Some(Screen::Until { patient, field: Field::new(16) }),
-        KeyCode::Char('d' | 'D') => Some(Screen::ask(Question::Discharge { patient })),
-        KeyCode::Char('i' | 'I') => Some(steps::edit(state, &patient)),
-        KeyCode::Char('o' | 'O') => Some(steps::observe(state, &patient, now)),
-        KeyCode::Char('z' | 'Z') => {
-            state.screens.push(bed);
-            return asked(state, Ask::LastObserved { patient }, now);
-        }
-        _ => {
-            state.screens.push(bed);
-            return anywhere(state, key, now);
-        }
-    };
-    state.screens.push(bed);
-    state.screens.extend(over);
+        KeyCode::Char('t' | 'T') if standby => state.screens.push(Screen::ask(Question::Watch { patient })),
+        KeyCode::Char('t' | 'T') => state.screens.push(Screen::Until { patient, field: Field::new(16) }),
+        KeyCode::Char('d' | 'D') => state.screens.push(Screen::ask(Question::Discharge { patient })),
+        KeyCode::Char('i' | 'I') => state.screens.push(steps::edit(state, &patient)),
+        KeyCode::Char('o' | 'O') => state.screens.push(steps::observe(state, &patient, now)),
+        KeyCode::Char('z' | 'Z') => return asked(state, Ask::LastObserved { patient }, now),
+        _ => return anywhere(state, key, now),
+    }
     Act::Nothing
 }
 
-fn within_list(
-    state: &mut State,
-    key: KeyEvent,
-    first: usize,
-    stay: impl FnOnce(usize) -> Screen,
-    now: Now,
-) -> Act {
-    match (key.code, moved(Some(first), usize::MAX, key.code, PAGE)) {
-        (KeyCode::Esc | KeyCode::Enter, _) => Act::Nothing,
-        (_, Some(first)) => {
-            state.screens.push(stay(first));
-            Act::Nothing
-        }
-        _ => {
-            state.screens.push(stay(first));
-            anywhere(state, key, now)
-        }
+/// A key that has no meaning of its own in a list.
+fn within_list(state: &mut State, list: Screen, key: KeyEvent, now: Now) -> Act {
+    if matches!(key.code, KeyCode::Esc | KeyCode::Enter) {
+        return Act::Nothing;
     }
+    state.screens.push(list);
+    anywhere(state, key, now)
 }
 
 fn within_messages(state: &mut State, chosen: Option<String>, key: KeyEvent, now: Now) -> Act {
@@ -342,14 +325,12 @@ fn within_messages(state: &mut State, chosen: Option<String>, key: KeyEvent, now
     let at = order.iter().position(|message| Some(message) == chosen.as_ref());
     let message = at.and(chosen);
     if let Some(to) = moved(at, order.len(), key.code, PAGE) {
-        state.screens.push(Screen::Messages { chosen: order.get(to).cloned() });
-        return Act::Nothing;
+        return show(state, [Screen::Messages { chosen: order.get(to).cloned() }]);
     }
     let stay = Screen::Messages { chosen: message.clone() };
     match message {
         Some(message) if key.code == KeyCode::Enter => {
-            state.screens.extend([stay, Screen::Receipts { message, first: 0 }]);
-            Act::Nothing
+            show(state, [stay, Screen::Receipts { message, first: 0 }])
         }
         Some(message) if is_letter(key, 'c') => {
             state.screens.push(stay);
@@ -364,11 +345,7 @@ fn within_messages(state: &mut State, chosen: Option<String>, key: KeyEvent, now
             }
             Act::Nothing
         }
-        _ if matches!(key.code, KeyCode::Esc | KeyCode::Enter) => Act::Nothing,
-        _ => {
-            state.screens.push(stay);
-            anywhere(state, key, now)
-        }
+        _ => within_list(state, stay, key, now),
     }
 }
 
@@ -387,10 +364,9 @@ fn put_away(state: &mut State, message: String, now: Now) {
 fn call_off(state: &mut State, message: &str, now: Now) -> Act {
     let Some(report) = state.message(message) else { return Act::Nothing };
     match state.why_valid(report, now.wall) {
-        Some(why_not) => state.say(Tone::Plain, why_not, now),
-        None => state.screens.push(Screen::ask(Question::CallOff { message: message.to_owned() })),
+        Some(why_not) => hint(state, why_not, now),
+        None => confirm(state, Question::CallOff { message: message.to_owned() }),
     }
-    Act::Nothing
 }
 
 /// Opens the text of a message.
@@ -402,10 +378,9 @@ fn write(state: &mut State, is_emergency: bool, to: Option<Vec<String>>) {
 /// A wish is on its way; what led to it is done. What was typed comes back if the gateway refuses.
 fn asked(state: &mut State, ask: Ask, now: Now) -> Act {
     if ask.can_harm() && !state.calls.list.staff.is_empty() && state.desk.login(&ask).is_none() {
-        answer::who(state, ask);
-        return Act::Nothing;
+        return answer::who(state, ask);
     }
-    state.ends_gateway |= ask == Ask::Stop;
+    state.ends_gateway |= matches!(ask.request(), Some(Request::Stop {}));
     let (stay, done): (Vec<Screen>, Vec<Screen>) = std::mem::take(&mut state.screens)
         .into_iter()
         .partition(|screen| matches!(screen, Screen::Bed { .. } | Screen::Messages { .. } | Screen::Talk(_)));

@@ -1,15 +1,17 @@
 //! Questions before something happens that others notice: what is asked, with its consequences, and what a `y` does.
 
 use crossterm::event::{KeyCode, KeyEvent};
-use gateway_model::{bed::alarm_warnings, discharge, text, text::Tone, time, view::PatientView};
+use gateway_model::{
+    bed::alarm_warnings, discharge, request::operations as op, text, time, view::PatientView,
+};
 use protocol::time::Now;
 
-use super::{Act, PAGE, asked, is_letter, moved, talk};
+use super::{Act, asked, hint, is_letter, talk, warn};
 use crate::{
     ask::Ask,
     messages::life,
     names,
-    screen::{Draft, Question, Screen},
+    screen::{Draft, Question},
     state::State,
     talk::Deed,
 };
@@ -19,12 +21,8 @@ pub(super) const NOBODY: &str = "Not sent: whom you chose is not here any more. 
 /// People who are named one by one.
 const NAMED: usize = 6;
 
-/// The answer to a question. Anything but `y` is a no, and leads back to what was there before; keys that scroll are no answer.
-pub(super) fn decide(state: &mut State, question: Question, first: usize, key: KeyEvent, now: Now) -> Act {
-    if let Some(first) = moved(Some(first), usize::MAX, key.code, PAGE) {
-        state.screens.push(Screen::Ask { question, first });
-        return Act::Nothing;
-    }
+/// The answer to a question. Anything but `y` is a no, and leads back to what was there before; keys that scroll do not get here.
+pub(super) fn decide(state: &mut State, question: Question, key: KeyEvent, now: Now) -> Act {
     // Esc has asked this. As a no it would lead in a circle, and never to the ward.
     let leaves = question == Question::Forget && key.code == KeyCode::Esc;
     if !is_letter(key, 'y') && !leaves {
@@ -41,59 +39,58 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
             Question::Stop => "Monitoring goes on.",
             _ => "Nothing was changed.",
         };
-        state.say(Tone::Plain, said, now);
-        return Act::Nothing;
+        return hint(state, said, now);
     }
     let ask = match question {
-        Question::Stop => Ask::Stop,
+        Question::Stop => Ask::call(op::Stop {}),
         Question::Forget => {
             state.screens.pop();
             return Act::Nothing;
         }
         Question::PutAway { message } => {
             state.put_away.insert(message);
-            state.say(Tone::Plain, "Put away, and still under l.", now);
-            return Act::Nothing;
+            return hint(state, "Put away, and still under l.", now);
         }
-        Question::Again { person } => Ask::Admit(person),
+        Question::Again { person } => Ask::call(op::Admit { patient: None, person }),
         Question::Send(mut draft) => {
             // Somebody who has left would stop it for all.
             let here: Vec<String> = state.meant(&draft).iter().map(|patient| patient.id.clone()).collect();
             if here.is_empty() {
-                state.say(Tone::Warning, NOBODY, now);
-                return Act::Nothing;
+                return warn(state, NOBODY, now);
             }
             if let Some((patient, deed)) = confidential(&draft) {
                 Ask::Talk { patient, deed }
             } else {
                 draft.to = draft.to.map(|_| here);
-                Ask::Send(draft)
+                Ask::send(draft)
             }
         }
         Question::Talk { patient, deed } => Ask::Talk { patient, deed },
         Question::CallOff { message } => {
             let is_emergency = state.message(&message).is_none_or(|report| state.is_of_emergency(report));
-            Ask::CallOff { told: told(state, &message), life: life(is_emergency), message }
+            let text = told(state, &message);
+            Ask::call_off(message, text, life(is_emergency))
         }
-        Question::TakeBack { code } => Ask::CancelOffer { code },
-        Question::Give { device, patient } => Ask::Give { device, patient },
+        Question::TakeBack { code } => Ask::call(op::CancelOffer { code }),
+        Question::Give { device, patient } => Ask::call(op::LegacyAssign { name: device, patient }),
         Question::TakeOff { device, patient } => {
             // Another screen may have given it to somebody else meanwhile.
             let worn = state
                 .wearables_of(&patient)
                 .find(|worn| worn.origin.is_some() && worn.name.as_ref() == Some(&device));
             let Some(device) = worn.map(|worn| worn.id.clone()) else {
-                state.say(Tone::Plain, "Nothing was changed: it is not theirs any more.", now);
-                return Act::Nothing;
+                return hint(state, "Nothing was changed: it is not theirs any more.", now);
             };
-            Ask::TakeOff { device }
+            Ask::call(op::Revoke { kind: "wearable".into(), name: device, lost: false })
         }
-        Question::DisconnectAll => Ask::DisconnectAll,
-        Question::Replace { patient } => Ask::Pair { kind: "patient", patient, replace: true, code: None },
-        Question::Discharge { patient } => Ask::Discharge { patient },
-        Question::Standby { patient, until } => Ask::Standby { patient, until: Some(until) },
-        Question::WithdrawObservation { patient, number, .. } => Ask::WithdrawObservation { patient, number },
-        Question::Watch { patient } => Ask::Standby { patient, until: None },
+        Question::DisconnectAll => Ask::call(op::DisconnectAll {}),
+        Question::Replace { patient } => Ask::pair("patient", patient, true, None),
+        Question::Discharge { patient } => Ask::call(op::Discharge { patient }),
+        Question::Standby { patient, until } => Ask::call(op::Standby { patient, until_ms: Some(until.0) }),
+        Question::WithdrawObservation { patient, number, .. } => {
+            Ask::call(op::WithdrawObservation { patient, number })
+        }
+        Question::Watch { patient } => Ask::call(op::Standby { patient, until_ms: None }),
     };
     asked(state, ask, now)
 }
@@ -150,32 +147,19 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
         ),
         Question::Discharge { patient } => {
             let mut lines = with_alarm(state, patient, now, &[]);
-            let all = discharge::consequences(
-                patient,
-                state.patient(patient),
-                state.wearables_of(patient),
-                &state.messages,
-                now.wall,
-            );
+            let (bed, worn) = (state.patient(patient), state.wearables_of(patient));
+            let all = discharge::consequences(patient, bed, worn, &state.messages, now.wall);
             lines.extend(all.iter().map(|message| message.in_english(now.wall)));
             (format!("Discharge {}? y/N", state.names.get(patient)), lines)
         }
-        Question::Standby { patient, until } => (
-            format!(
-                "No alarms for {} until {}? y/N",
-                state.names.get(patient),
-                time::ahead(*until, now.wall)
-            ),
-            with_alarm(
-                state,
-                patient,
-                now,
-                &[
-                    "Nobody is called to them until then, not even if the heart stops.",
-                    "Their own screen does not say so: tell them.",
-                ],
-            ),
-        ),
+        Question::Standby { patient, until } => {
+            let (name, until) = (state.names.get(patient), time::ahead(*until, now.wall));
+            let lines = [
+                "Nobody is called to them until then, not even if the heart stops.",
+                "Their own screen does not say so: tell them.",
+            ];
+            (format!("No alarms for {name} until {until}? y/N"), with_alarm(state, patient, now, &lines))
+        }
         Question::WithdrawObservation { patient, said, .. } => (
             format!("Withdraw the last observation of {}? y/N", state.names.get(patient)),
             vec![said.clone(), "It counts no more, and stays in the record as a mistake.".into()],
@@ -278,10 +262,8 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
         absent.into_iter().partition(|patient| patient.has_computer);
     if !off.is_empty() {
         let since = |patient: &PatientView| match &patient.since {
-            Some(since) => {
-                format!("{} (since {})", state.names.get(&patient.id), time::shortly(since, now.wall))
-            }
-            None => state.names.get(&patient.id).to_owned(),
+            Some(since) => format!("{} (since {})", name(patient), time::shortly(since, now.wall)),
+            None => name(patient),
         };
         let life = if draft.is_emergency { "24 h" } else { "7 days" };
         let off = named(&off, since);
@@ -291,10 +273,9 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
         let without = named(&without, |patient| placed(state, patient));
         lines.push(format!("No computer, so tell them yourself: {without}"));
     }
-    let gone: Vec<&str> =
-        draft.to.iter().flatten().map(String::as_str).filter(|id| !state.names.is_here(id)).collect();
+    let gone = draft.to.iter().flatten().filter(|id| !state.names.is_here(id));
+    let gone: Vec<&str> = gone.map(|id| state.names.get(id)).collect();
     if !gone.is_empty() {
-        let gone: Vec<&str> = gone.into_iter().map(|id| state.names.get(id)).collect();
         lines.push(format!("Not here any more, so they are left out: {}", gone.join(", ")));
     }
     if text::is_longer_than_a_screen(&draft.text) {

@@ -1,13 +1,12 @@
 //! The steps that lead to a wish: choosing by letters, choosing patients, and typing.
 
-use std::collections::BTreeSet;
-
 use alarms::Condition;
 use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::{
     bed::Sign,
     news2::Part,
     person::Details,
+    request::operations as op,
     text,
     text::Tone,
     time,
@@ -18,7 +17,7 @@ use protocol::{
     time::Now,
 };
 
-use super::{Act, answer, asked, legacy, open, question, talk};
+use super::{Act, answer, asked, confirm, hint, legacy, open, question, show, talk, warn};
 use crate::{
     ask::Ask,
     field::Field,
@@ -31,7 +30,7 @@ use crate::{
 const CODE: usize = 11;
 
 /// A key while a step is taken. What stays is put back.
-pub(super) fn within(state: &mut State, step: Screen, key: KeyEvent, now: Now) -> Act {
+pub(super) fn within(state: &mut State, mut step: Screen, key: KeyEvent, now: Now) -> Act {
     if key.code == KeyCode::Esc {
         let is_typed = match &step {
             Screen::Write { field, .. } => !field.text().is_empty(),
@@ -43,14 +42,19 @@ pub(super) fn within(state: &mut State, step: Screen, key: KeyEvent, now: Now) -
         }
         return Act::Nothing;
     }
+    if let Screen::Until { field, .. } | Screen::Prompt { field, .. } | Screen::Pin { field, .. } = &mut step
+        && key.code != KeyCode::Enter
+    {
+        field.press(key);
+        return show(state, [step]);
+    }
     match step {
         Screen::Menu(menu) => decide(state, menu, key, now),
         Screen::Pick(picker) => choose(state, picker, key, now),
         Screen::OldDevices { devices, chosen } => legacy::choose(state, devices, chosen, key, now),
         Screen::Form(form) => fill(state, form, key, now),
         Screen::Write { draft, field } if key.code == KeyCode::Tab => {
-            state.screens.extend([Screen::Write { draft, field }, Screen::Menu(Menu::Whom)]);
-            Act::Nothing
+            show(state, [Screen::Write { draft, field }, Screen::Menu(Menu::Whom)])
         }
         Screen::Write { mut draft, mut field } => {
             let has_readers = !state.meant(&draft).is_empty();
@@ -66,16 +70,12 @@ pub(super) fn within(state: &mut State, step: Screen, key: KeyEvent, now: Now) -
             field.text().clone_into(&mut draft.text);
             let question = is_done.then(|| Screen::ask(Question::Send(draft.clone())));
             state.screens.push(Screen::Write { draft, field });
-            state.screens.extend(question);
-            Act::Nothing
+            show(state, question)
         }
-        Screen::Until { patient, mut field } => {
-            if key.code != KeyCode::Enter {
-                field.press(key);
-            } else if let Some(until) = time::until(field.text(), now.wall) {
+        Screen::Until { patient, field } => {
+            if let Some(until) = time::until(field.text(), now.wall) {
                 let question = Question::Standby { patient: patient.clone(), until };
-                state.screens.extend([Screen::Until { patient, field }, Screen::ask(question)]);
-                return Act::Nothing;
+                return show(state, [Screen::Until { patient, field }, Screen::ask(question)]);
             } else if let Ok(number) = field.text().parse::<u32>() {
                 let said = format!(
                     "{number} may be a time or how long: type 14:30, or {number} h, or {number} min."
@@ -84,17 +84,16 @@ pub(super) fn within(state: &mut State, step: Screen, key: KeyEvent, now: Now) -
             } else {
                 state.say(Tone::Plain, "Type a time such as 14:30, or how long: 2 h, 30 min.", now);
             }
-            state.screens.push(Screen::Until { patient, field });
-            Act::Nothing
+            show(state, [Screen::Until { patient, field }])
         }
-        Screen::Prompt { patient, what, field } => talk::prompted(state, patient, what, field, key, now),
+        Screen::Prompt { patient, what, field } => talk::prompted(state, patient, what, field, now),
         Screen::Code { patient, field } => type_code(state, patient, field, key, now),
         Screen::Who { ask, names, chosen } => answer::choose(state, ask, names, chosen, key, now),
-        Screen::Pin { ask, name, field } => answer::type_pin(state, ask, name, field, key, now),
-        other => {
-            state.screens.push(other);
-            Act::Nothing
+        Screen::Pin { ask, name, field } if !field.text().is_empty() => {
+            state.desk.prove(ask.clone(), name, field.text().to_owned());
+            asked(state, ask, now)
         }
+        other => show(state, [other]),
     }
 }
 
@@ -127,15 +126,11 @@ pub(crate) fn choices(menu: &Menu, state: &State) -> Vec<(char, String)> {
 
 fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
     let choices = choices(&menu, state);
-    let letter = match key.code {
-        KeyCode::Char(letter) => letter.to_ascii_lowercase(),
-        _ => ' ',
-    };
+    let letter = key.code.as_char().unwrap_or(' ').to_ascii_lowercase();
     if !choices.iter().any(|(choice, _)| *choice == letter) {
         let letters: Vec<String> = choices.iter().map(|(choice, _)| choice.to_string()).collect();
         state.screens.push(Screen::Menu(menu));
-        state.say(Tone::Plain, format!("Press {}, or Esc to go back.", letters.join(" or ")), now);
-        return Act::Nothing;
+        return hint(state, format!("Press {}, or Esc to go back.", letters.join(" or ")), now);
     }
     // Esc leads back here from all but what is done at once.
     state.screens.push(Screen::Menu(menu.clone()));
@@ -145,10 +140,7 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
             return talk::decide(state, letter, now);
         }
         (Menu::Whom, 'a') => address(state, None),
-        (Menu::Whom, 'c') => {
-            let chosen = state.chosen().map(|patient| vec![patient.id.clone()]);
-            address(state, chosen);
-        }
+        (Menu::Whom, 'c') => address(state, state.chosen().map(|patient| vec![patient.id.clone()])),
         (Menu::Whom, _) => state.screens.push(pick(state, Purpose::Write)),
         (Menu::New, 'p') => state.screens.push(Screen::Form(form(About::Newcomer, Details::default()))),
         (Menu::New, 'g') => legacy::open(state, now),
@@ -163,10 +155,9 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
         (Menu::New, _) => state.screens.push(pick(state, Purpose::Connect)),
         (Menu::Connect { patient }, 'c') => {
             if state.patient(&patient).is_some_and(|patient| patient.has_computer) {
-                state.screens.push(Screen::ask(Question::Replace { patient }));
-                return Act::Nothing;
+                return confirm(state, Question::Replace { patient });
             }
-            return asked(state, Ask::Pair { kind: "patient", patient, replace: false, code: None }, now);
+            return asked(state, Ask::pair("patient", patient, false, None), now);
         }
         // No choice by letters comes between: who sees a code on the device types it at once.
         (Menu::Connect { patient }, _) => {
@@ -190,7 +181,7 @@ fn address(state: &mut State, whom: Option<Vec<String>>) {
 /// A list of patients to choose from; it begins at the one that is open or chosen.
 pub(super) fn pick(state: &State, purpose: Purpose) -> Screen {
     let chosen = state.chosen().or_else(|| state.patients.first()).map(|patient| patient.id.clone());
-    Screen::Pick(Picker { purpose, field: Field::new(64), chosen, marked: BTreeSet::new() })
+    Screen::pick(purpose, chosen)
 }
 
 /// Patients whose name, room or id has all these words in it, whatever their case.
@@ -214,12 +205,10 @@ fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act
             return Act::Nothing;
         }
         (KeyCode::Enter, Purpose::Connect, Some(patient)) => {
-            state.screens.extend([Screen::Pick(picker), Screen::Menu(Menu::Connect { patient })]);
-            return Act::Nothing;
+            return show(state, [Screen::Pick(picker), Screen::Menu(Menu::Connect { patient })]);
         }
         (KeyCode::Enter, Purpose::Give { device }, Some(patient)) => {
-            state.screens.extend([Screen::Pick(picker), Screen::ask(Question::Give { device, patient })]);
-            return Act::Nothing;
+            return show(state, [Screen::Pick(picker), Screen::ask(Question::Give { device, patient })]);
         }
         (KeyCode::Enter, Purpose::Write, _) if !picker.marked.is_empty() => {
             address(state, Some(picker.marked.into_iter().collect()));
@@ -253,8 +242,7 @@ fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act
             }
         }
     }
-    state.screens.push(Screen::Pick(picker));
-    Act::Nothing
+    show(state, [Screen::Pick(picker)])
 }
 
 /// What the clinic knows of a patient, to be changed.
@@ -284,12 +272,9 @@ pub(super) fn observe(state: &State, patient: &str, now: Now) -> Screen {
     let is_by_hand = |bed: &PatientView| {
         let is_of_device =
             |part: &PartView| matches!(part.part, Part::Respiration | Part::SpO2 | Part::Pulse);
+        let mut parts = bed.news2.iter().flat_map(|score| &score.parts);
         bed.needs.iter().any(|need| matches!(need.condition, Condition::Observed(_)))
-            || bed
-                .news2
-                .iter()
-                .flat_map(|score| &score.parts)
-                .any(|part| part.by.is_some() && is_of_device(part))
+            || parts.any(|part| part.by.is_some() && is_of_device(part))
     };
     let bed = bed.filter(|bed| !is_by_hand(bed.patient));
     let is_measured = |sign| bed.as_ref().is_some_and(|bed| bed.number(sign).value.is_some());
@@ -343,20 +328,20 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
             let person = Details { name: next(), room: next(), phone: next(), born: next(), notes: next() };
             let is_new = form.about == About::Newcomer;
             if is_new && is_here(state, &person) {
-                state.screens.extend([Screen::Form(form), Screen::ask(Question::Again { person })]);
-                return Act::Nothing;
+                return show(state, [Screen::Form(form), Screen::ask(Question::Again { person })]);
             }
             if person.name.is_some() || !is_new && person != Details::default() {
                 let ask = match form.about.clone() {
-                    About::Newcomer => Ask::Admit(person),
-                    About::Patient(patient) | About::Observed(patient) => Ask::Edit { patient, person },
+                    About::Newcomer => Ask::call(op::Admit { patient: None, person }),
+                    About::Patient(patient) | About::Observed(patient) => {
+                        Ask::call(op::EditPatient { patient, person })
+                    }
                 };
                 state.screens.push(Screen::Form(form));
                 return asked(state, ask, now);
             }
             if !is_new {
-                state.say(Tone::Plain, "Nothing was changed.", now);
-                return Act::Nothing;
+                return hint(state, "Nothing was changed.", now);
             }
             form.at = 0;
             state.say(Tone::Plain, "Type at least a name, or Esc to leave.", now);
@@ -369,8 +354,7 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
             }
         }
     }
-    state.screens.push(Screen::Form(form));
-    Act::Nothing
+    show(state, [Screen::Form(form)])
 }
 
 /// Whether a line of an observation cannot be understood, or be true.
@@ -393,13 +377,12 @@ fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
     form.at = wrong.unwrap_or(form.at);
     state.screens.push(Screen::Form(form));
     if typed.iter().all(String::is_empty) {
-        state.say(Tone::Plain, "Type what you observed, or Esc to leave; what you did not stays empty.", now);
-    } else if let Err(why) = observed::typed(&typed) {
-        state.say(Tone::Warning, format!("{}.", text::begin(&why)), now);
-    } else {
-        return asked(state, Ask::Observe { patient, typed }, now);
+        return hint(state, "Type what you observed, or Esc to leave; what you did not stays empty.", now);
     }
-    Act::Nothing
+    match observed::typed(&typed) {
+        Ok(observation) => asked(state, Ask::call(op::Observe { patient, observation }), now),
+        Err(why) => warn(state, format!("{}.", text::begin(&why)), now),
+    }
 }
 
 /// Whether there is a patient with this name in this room.
@@ -415,12 +398,12 @@ fn is_here(state: &State, person: &Details) -> bool {
 fn type_code(state: &mut State, patient: String, mut field: Field, key: KeyEvent, now: Now) -> Act {
     match key.code {
         KeyCode::Enter if field.text().is_empty() => {
-            return asked(state, Ask::Pair { kind: "wearable", patient, replace: false, code: None }, now);
+            return asked(state, Ask::pair("wearable", patient, false, None), now);
         }
         KeyCode::Enter => match field.text().parse::<PairingCode>() {
             Ok(code) => {
                 let code = Some(code.to_string());
-                let ask = Ask::Pair { kind: "wearable", patient: patient.clone(), replace: false, code };
+                let ask = Ask::pair("wearable", patient.clone(), false, code);
                 state.screens.push(Screen::Code { patient, field });
                 return asked(state, ask, now);
             }
@@ -439,6 +422,5 @@ fn type_code(state: &mut State, patient: String, mut field: Field, key: KeyEvent
         }
         _ => _ = field.press(key),
     }
-    state.screens.push(Screen::Code { patient, field });
-    Act::Nothing
+    show(state, [Screen::Code { patient, field }])
 }

@@ -4,7 +4,7 @@ use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::{text, text::Tone, view::MessageView};
 use protocol::time::Now;
 
-use super::{Act, PAGE, anywhere, asked};
+use super::{Act, PAGE, anywhere, asked, confirm, hint, show};
 use crate::{
     ask::Ask,
     field::Field,
@@ -17,8 +17,7 @@ use crate::{
 /// Opens the conversation of the chosen bed.
 pub(super) fn open(state: &mut State, now: Now) -> Act {
     let Some(patient) = state.chosen().map(|patient| patient.id.clone()) else {
-        state.say(Tone::Plain, "Nobody is chosen: Esc goes back to the ward.", now);
-        return Act::Nothing;
+        return hint(state, "Nobody is chosen: Esc goes back to the ward.", now);
     };
     asked(state, Ask::Talk { patient, deed: Deed::Open { at: now.mono, reason: None } }, now)
 }
@@ -53,17 +52,15 @@ pub(super) fn within(state: &mut State, mut talk: Box<Talk>, key: KeyEvent, now:
     let (patient, is_given) = (talk.patient.clone(), talk.shown.is_some());
     state.screens.push(Screen::Talk(talk));
     match key.code {
-        KeyCode::Esc => state.screens.push(Screen::ask(Question::Forget)),
-        KeyCode::Tab => state.screens.push(Screen::Menu(Menu::Talk)),
-        KeyCode::Enter if !is_given => {}
+        KeyCode::Esc => confirm(state, Question::Forget),
+        KeyCode::Tab => show(state, [Screen::Menu(Menu::Talk)]),
+        KeyCode::Enter if !is_given => Act::Nothing,
         KeyCode::Enter if is_typed => {
-            let question = state.writing().map(|deed| Screen::ask(Question::Talk { patient, deed }));
-            state.screens.extend(question);
+            show(state, state.writing().map(|deed| Screen::ask(Question::Talk { patient, deed })))
         }
-        KeyCode::Enter => state.say(Tone::Plain, "Type a message; Tab shows what else can be done.", now),
-        _ => {}
+        KeyCode::Enter => hint(state, "Type a message; Tab shows what else can be done.", now),
+        _ => Act::Nothing,
     }
-    Act::Nothing
 }
 
 fn has_file(message: &MessageView) -> bool {
@@ -105,24 +102,11 @@ pub(super) fn decide(state: &mut State, letter: char, now: Now) -> Act {
         'n' => Screen::ask(Question::Talk { patient: talk.patient.clone(), deed: Deed::NeedsNoAnswer }),
         _ => return anywhere(state, KeyCode::Char(letter).into(), now),
     };
-    state.screens.push(next);
-    Act::Nothing
+    show(state, [next])
 }
 
-/// A key in a line of its own.
-pub(super) fn prompted(
-    state: &mut State,
-    patient: String,
-    what: Prompt,
-    mut field: Field,
-    key: KeyEvent,
-    now: Now,
-) -> Act {
-    if key.code != KeyCode::Enter {
-        field.press(key);
-        state.screens.push(Screen::Prompt { patient, what, field });
-        return Act::Nothing;
-    }
+/// Submits a prompt.
+pub(super) fn prompted(state: &mut State, patient: String, what: Prompt, field: Field, now: Now) -> Act {
     let typed = Some(field.text().to_owned()).filter(|typed| !typed.is_empty());
     let numbered = state.talk().zip(field.text().parse().ok());
     let numbered = numbered.and_then(|(talk, number)| Some((talk, talk.message(number)?)));
@@ -153,10 +137,9 @@ pub(super) fn prompted(
         state.screens.push(Screen::Prompt { patient, what, field });
     }
     match next {
-        Ok(next) => state.screens.push(next),
-        Err(why) => state.say(Tone::Plain, why, now),
+        Ok(next) => show(state, [next]),
+        Err(why) => hint(state, why, now),
     }
-    Act::Nothing
 }
 
 /// What is asked before it is done, and what one should know.

@@ -74,7 +74,7 @@ impl State {
 
     /// Takes an answer in; as [`Self::see`].
     pub(crate) fn hear(&mut self, answer: Answer, now: Now) -> Option<usize> {
-        self.heard = now.mono;
+        self.contact.any = now.mono;
         match answer {
             Answer::Listed(lists) => return self.listed(lists, now),
             Answer::NotListed(why) => self.trouble = Some(time::localised(&why, now.wall)),
@@ -145,31 +145,25 @@ impl State {
             Answer::Observed(score) => {
                 let name = self.names.get(&score.patient);
                 let (tone, said) = match score.total {
-                    _ if score.child => (Tone::Plain, format!("{name}: recorded. Children get no score.")),
+                    _ if score.child => (Tone::Plain, "recorded. Children get no score".into()),
                     Some(total) if score.risk > Risk::Low => {
-                        (Tone::Warning, format!("{name}: NEWS2 {total}. {}.", text::begin(&score.response)))
+                        (Tone::Warning, format!("NEWS2 {total}. {}", text::begin(&score.response)))
                     }
-                    Some(total) => (Tone::Good, format!("{name}: NEWS2 {total}, as it should be.")),
+                    Some(total) => (Tone::Good, format!("NEWS2 {total}, as it should be")),
                     None => {
                         let missing: Vec<&str> = score.missing.iter().map(|part| part.said()).collect();
-                        (
-                            Tone::Plain,
-                            format!("{name}: written down. NEWS2 still needs: {}.", missing.join(", ")),
-                        )
+                        (Tone::Plain, format!("written down. NEWS2 still needs: {}", missing.join(", ")))
                     }
                 };
-                self.say(tone, said + " A mistake? z withdraws it.", now);
+                self.say(tone, format!("{name}: {said}. A mistake? z withdraws it."), now);
             }
             Answer::LastObserved { patient, last } => {
                 let said =
                     format!("{}, {}: {}", time::shortly(&last.time, now.wall), last.by, last.observation);
                 let question =
                     Question::WithdrawObservation { patient, number: last.number, said: harmless(&said) };
-                self.lead_to(
-                    Screen::ask(question),
-                    "Nothing was withdrawn; z in the bed asks again.".into(),
-                    now,
-                );
+                let said = "Nothing was withdrawn; z in the bed asks again.";
+                self.lead_to(Screen::ask(question), said.into(), now);
             }
             Answer::Withdrawn => self.say(Tone::Good, "The observation is withdrawn.", now),
             Answer::Taken(alarm) => {
@@ -202,7 +196,7 @@ impl State {
                 self.say(Tone::Good, said, now);
             }
             Answer::Talked(Talked::Done(said)) => self.say(Tone::Good, said, now),
-            Answer::Stopping | Answer::Talked(_) => {}
+            Answer::Done | Answer::Talked(_) => {}
             Answer::Refused(why) | Answer::Unproven(why) => {
                 self.ends_gateway = false;
                 self.refuse(&why, now);

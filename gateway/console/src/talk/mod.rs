@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// An open conversation.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Talk {
     pub(crate) patient: String,
     /// Who has opened it; absent: nobody has a PIN here.
@@ -80,18 +80,7 @@ impl Prompt {
 impl Talk {
     /// It is on the screen before its messages are: what somebody types meanwhile must not be taken for keys.
     pub(crate) fn opening(patient: String, reader: Option<String>, deed: Deed) -> Self {
-        Self {
-            patient,
-            reader,
-            shown: None,
-            field: Field::new(MAX_TEXT),
-            file: None,
-            up: 0,
-            is_stale: false,
-            wants_earlier: false,
-            awaits: Some(deed),
-            told: BTreeMap::new(),
-        }
+        Self { patient, reader, field: Field::new(MAX_TEXT), awaits: Some(deed), ..Self::default() }
     }
 
     /// The oldest first.

@@ -37,7 +37,7 @@ fn staffed() -> State {
 }
 
 fn take(alarm: u64, name: Option<&str>) -> Act {
-    Act::Ask(Ask::Take { alarm, name: name.map(str::to_owned) })
+    Act::Ask(Ask::call(op::TakeAlarm { alarm, name: name.map(str::to_owned) }))
 }
 
 fn taken(mut list: AlarmList, alarm: u64) -> AlarmList {
@@ -89,10 +89,14 @@ fn in_a_clinic_without_staff_one_key_takes_an_alarm_passes_it_on_or_silences_all
     assert_eq!(keys(&mut state, "a"), take(3, None));
     assert_eq!(keys(&mut state, "r"), Act::Nothing);
     assert!(notice(&state).contains("gateway staff add"), "there is nobody to pass it on to");
-    assert_eq!(keys(&mut state, "s"), Act::Ask(Ask::Silence(LONGEST_SILENCE)));
+    assert_eq!(keys(&mut state, "s"), Act::Ask(Ask::call(op::Silence { time_ms: millis(LONGEST_SILENCE) })));
     let silent = AlarmList { silent_ms: Some(114_000), sound: None, ..state.calls.list.clone() };
     tell(&mut state, silent);
-    assert_eq!(keys(&mut state, "s"), Act::Ask(Ask::Silence(Duration::ZERO)), "again: there is sound");
+    assert_eq!(
+        keys(&mut state, "s"),
+        Act::Ask(Ask::call(op::Silence { time_ms: 0 })),
+        "again: there is sound"
+    );
     assert_eq!(keys(&mut three(), "a"), Act::Nothing);
 }
 
@@ -174,15 +178,15 @@ fn what_can_harm_is_done_by_somebody_whom_the_gateway_knows() {
         !state.ends_gateway
             && matches!(state.screens.last(), Some(Screen::Who { names, .. }) if names.len() == 3)
     );
-    assert_eq!(keys(&mut state, "34071\n"), Act::Ask(Ask::Stop), "a technician");
-    assert!(state.ends_gateway && state.desk.login(&Ask::Stop).is_some());
+    assert_eq!(keys(&mut state, "34071\n"), Act::Ask(Ask::call(op::Stop {})), "a technician");
+    assert!(state.ends_gateway && state.desk.login(&Ask::call(op::Stop {})).is_some());
     for steps in ["3y", "\ndy", "\nt2 h\ny"] {
         let mut state = staffed();
         assert_eq!(keys(&mut state, steps), Act::Nothing);
         assert!(matches!(state.screens.last(), Some(Screen::Who { .. })), "{steps}");
     }
     assert!(
-        matches!(keys(&mut staffed(), "eFire\ny"), Act::Ask(Ask::Send(_))),
+        matches!(keys(&mut staffed(), "eFire\ny"), Act::Ask(ask) if ask.text() == Some("Fire")),
         "an emergency waits for no PIN"
     );
 }
@@ -223,7 +227,10 @@ fn a_taken_alarm_is_given_back_at_its_bed_while_another_one_has_the_line() {
     assert_eq!(notice(&state), "Nobody has taken an alarm of the chosen bed.");
     key(&mut state, KeyCode::End);
     for steps in ["bb", "\nb\n"] {
-        assert_eq!(keys(&mut state, steps), Act::Ask(Ask::Pass { alarm: 3, name: Some("Ann".into()) }));
+        assert_eq!(
+            keys(&mut state, steps),
+            Act::Ask(Ask::call(op::PassAlarm { alarm: 3, name: Some("Ann".into()) }))
+        );
         assert_eq!(state.in_line().map(|alarm| alarm.alarm), Some(1));
     }
 }

@@ -21,7 +21,11 @@ fn a_message_goes_to_all_the_chosen_bed_or_several() {
     let sent = |steps: &str| {
         let mut state = three();
         match keys(&mut state, steps) {
-            Act::Ask(Ask::Send(Draft { is_emergency, to, text })) => (is_emergency, to, text),
+            Act::Ask(ref ask)
+                if let Some(Request::Alert { message, to, text, cancels: None, .. }) = ask.request() =>
+            {
+                (!message, to.clone(), text.clone())
+            }
             Act::Ask(Ask::Talk { patient, deed: Deed::Write { text, .. } }) => {
                 (false, Some(vec![patient]), format!("confidential: {text}"))
             }
@@ -72,7 +76,7 @@ fn a_call_off_shows_what_it_calls_off_and_happens_once() {
     assert!(question(&state).1.contains("Leave the building"));
     let told = "Called off: \"Leave the building\"".to_owned();
     assert!(question(&state).1.contains(&told));
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::CallOff { message: "alert-1".into(), told, life: LIFE }));
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call_off("alert-1".into(), told, LIFE)));
     state.messages[0].cancelled_by = Some("alert-2".into());
     keys(&mut state, "lc");
     assert_eq!(notice(&state), "It was called off already.");
@@ -110,9 +114,9 @@ fn a_new_message_does_not_shift_what_is_called_off() {
     keys(&mut state, "l");
     state.hear(listed(&["ice", "fire"]), START);
     keys(&mut state, "c");
-    assert!(matches!(keys(&mut state, "y"), Act::Ask(Ask::CallOff { message, .. }) if message == "fire"));
+    assert!(matches!(sent(keys(&mut state, "y")), Request::Alert { cancels: Some(id), .. } if id == "fire"));
     key(&mut state, KeyCode::Up);
-    assert!(matches!(keys(&mut state, "cy"), Act::Ask(Ask::CallOff { message, .. }) if message == "ice"));
+    assert!(matches!(sent(keys(&mut state, "cy")), Request::Alert { cancels: Some(id), .. } if id == "ice"));
 }
 
 #[test]
@@ -132,7 +136,7 @@ fn a_message_to_several_goes_to_those_who_are_still_here() {
     assert!(text.contains("left out: Ben Carr (P002)"), "{text}");
     let to = Some(vec!["P003".to_owned()]);
     let fire = Draft { is_emergency: true, to, text: "Fire".into() };
-    assert_eq!(key(&mut state, KeyCode::Char('y')), Act::Ask(Ask::Send(fire)));
+    assert_eq!(key(&mut state, KeyCode::Char('y')), Act::Ask(Ask::send(fire)));
     keys(&mut state, "/cem\nmTea\n");
     let patients = left(&state, "P003");
     state.see(picture(patients, Vec::new()), START);
@@ -209,5 +213,6 @@ fn a_message_matters_for_a_week_and_an_emergency_for_a_day() {
     }
     state.messages = vec![AlertReport { kind: AlertKind::Message, ..report(1, &["P002"]) }];
     state.screens.clear();
-    assert!(matches!(keys(&mut state, "lcy"), Act::Ask(Ask::CallOff { life: MESSAGE_LIFE, .. })));
+    let Request::Alert { cancels: Some(_), expires_ms, .. } = sent(keys(&mut state, "lcy")) else { panic!() };
+    assert_eq!(expires_ms, millis(MESSAGE_LIFE));
 }

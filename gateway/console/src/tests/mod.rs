@@ -19,6 +19,7 @@ use gateway_model::{
     },
     journal::{Client, Happening, Heart, Step},
     person::Details,
+    request::{Request, operations as op},
     text::Tone,
     time,
     view::{AlertKind, AlertReport, EntryView, PatientView, PersonView, WearableView, Without},
@@ -32,8 +33,8 @@ use protocol::{
 };
 
 use super::{
-    ask::{Answer, Ask, Lists},
-    fixtures::{hear, key, keys, lists, state, ward},
+    ask::{Answer, Ask, Lists, millis},
+    fixtures::{hear, key, keys, lists, sent, state, ward},
     input,
     input::Act,
     messages::life,
@@ -183,7 +184,7 @@ fn closing_the_view_ends_nothing_and_ending_the_gateway_needs_a_yes() {
     assert!(text.contains("nobody is watched over"));
     assert_eq!(key(&mut state, KeyCode::Enter), Act::Nothing);
     assert_eq!(notice(&state), "Monitoring goes on.");
-    assert_eq!(keys(&mut state, "4y"), Act::Ask(Ask::Stop));
+    assert_eq!(keys(&mut state, "4y"), Act::Ask(Ask::call(op::Stop {})));
     assert!(state.ends_gateway);
     state.hear(Answer::Refused("not allowed".into()), START);
     assert!(!state.ends_gateway, "if it ends now, nobody here wanted that");
@@ -206,7 +207,7 @@ fn disconnecting_all_needs_a_yes() {
     assert_eq!(keys(&mut state, "3n"), Act::Nothing);
     keys(&mut state, "3");
     assert!(question(&state).1.contains("NO emergencies"));
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::DisconnectAll));
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call(op::DisconnectAll {})));
 }
 
 #[test]

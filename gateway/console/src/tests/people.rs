@@ -14,13 +14,13 @@ fn a_new_patient_is_entered_and_then_offered_a_code() {
     };
     assert_eq!(
         keys(&mut state, " Dora Eng \n4\n\n"),
-        Act::Ask(Ask::Admit(details(Some("Dora Eng"), Some("4"))))
+        Act::Ask(Ask::call(op::Admit { patient: None, person: details(Some("Dora Eng"), Some("4")) }))
     );
     let person = PersonView { id: "P004".into(), name: Some("Dora Eng".into()), ..PersonView::default() };
     state.hear(Answer::Admitted(person), START);
     let pair = |kind, code: Option<&str>| {
         let code = code.map(str::to_owned);
-        Act::Ask(Ask::Pair { kind, patient: "P004".into(), replace: false, code })
+        Act::Ask(Ask::pair(kind, "P004".into(), false, code))
     };
     assert_eq!(keys(&mut state, "d\n"), pair("wearable", None), "a device alone is fine");
     // Who is here is found in the list.
@@ -36,7 +36,7 @@ fn another_computer_takes_the_place_of_the_first_only_after_a_yes() {
     let mut state = three();
     keys(&mut state, "ncanna\nc");
     assert_eq!(question(&state).0, "Another computer for Anna Berg? y/N");
-    let pair = Ask::Pair { kind: "patient", patient: "P001".into(), replace: true, code: None };
+    let pair = Ask::pair("patient", "P001".into(), true, None);
     assert_eq!(keys(&mut state, "y"), Act::Ask(pair));
 }
 
@@ -58,7 +58,11 @@ fn what_is_observed_at_a_bed_is_typed_line_by_line_and_understood_before_it_is_s
     // The cursor is where the fault is.
     key(&mut state, KeyCode::Backspace);
     let typed = ["120/80", "a", "no", "", "", "", ""].map(str::to_owned);
-    assert_eq!(keys(&mut state, "a\nno\n\n\n\n\n"), Act::Ask(Ask::Observe { patient: "P002".into(), typed }));
+    let observation = crate::observed::typed(&typed).unwrap();
+    assert_eq!(
+        keys(&mut state, "a\nno\n\n\n\n\n"),
+        Act::Ask(Ask::call(op::Observe { patient: "P002".into(), observation }))
+    );
     // What devices say now is not asked for.
     let mut state = ward();
     keys(&mut state, "\no");
@@ -75,10 +79,10 @@ fn what_was_not_touched_in_a_form_is_not_sent() {
     let mut state = three();
     assert_eq!(
         keys(&mut state, "\ni\n3\n\n\n\n"),
-        Act::Ask(Ask::Edit {
+        Act::Ask(Ask::call(op::EditPatient {
             patient: "P002".into(),
             person: Details { room: Some("23".into()), ..Details::default() },
-        })
+        }))
     );
 }
 
@@ -90,7 +94,7 @@ fn a_code_that_is_hidden_still_works_until_it_is_taken_back() {
     assert_eq!(key(&mut state, KeyCode::Esc), Act::Nothing);
     assert!(state.screens.is_empty() && state.offered.len() == 1);
     assert_eq!(keys(&mut state, "xn"), Act::Nothing);
-    assert_eq!(keys(&mut state, "xy"), Act::Ask(Ask::CancelOffer { code: "FYE-VGV-MVB".into() }));
+    assert_eq!(keys(&mut state, "xy"), Act::Ask(Ask::call(op::CancelOffer { code: "FYE-VGV-MVB".into() })));
     state.hear(Answer::OfferCancelled { code: "FYE-VGV-MVB".into() }, START);
     assert_eq!(notice(&state), "The code FYE-VGV-MVB no longer works.");
     state.hear(offered(), START);
@@ -137,12 +141,12 @@ fn standby_and_discharge_are_asked_about() {
     keys(&mut state, "t2 h\n");
     let title = question(&state).0;
     assert!(title.starts_with("No alarms for Ben Carr until ") && title.ends_with(" (2 h)? y/N"), "{title}");
-    let until = Some(after(7_200).wall);
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::Standby { patient: "P002".into(), until }));
+    let until_ms = Some(after(7_200).wall.0);
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call(op::Standby { patient: "P002".into(), until_ms })));
     keys(&mut state, "d");
     let (title, text) = question(&state);
     assert!(title == "Discharge Ben Carr? y/N" && text.contains("Monitoring ends"), "{title} {text}");
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::Discharge { patient: "P002".into() }));
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call(op::Discharge { patient: "P002".into() })));
 }
 
 #[test]
@@ -169,8 +173,8 @@ fn the_same_name_in_the_same_room_is_admitted_twice_only_after_a_yes() {
     let mut state = three();
     keys(&mut state, "npanna berg\n12\n\n");
     assert_eq!(question(&state).0, "Admit a second anna berg in room 12? y/N");
-    assert!(matches!(keys(&mut state, "y"), Act::Ask(Ask::Admit(_))));
-    assert!(matches!(keys(&mut state, "npAnna Berg\n4\n\n"), Act::Ask(Ask::Admit(_))), "another room");
+    assert!(matches!(sent(keys(&mut state, "y")), Request::Admit { .. }));
+    assert!(matches!(sent(keys(&mut state, "npAnna Berg\n4\n\n")), Request::Admit { .. }), "another room");
 }
 
 #[test]
@@ -241,5 +245,5 @@ fn the_last_observation_is_shown_before_it_is_withdrawn() {
         Answer::LastObserved { patient: patient.clone(), last: serde_json::from_value(last).unwrap() };
     state.answered(&Ask::LastObserved { patient: patient.clone() }, answer, START);
     assert!(format!("{:?}", state.screens).contains("Ann: blood pressure 70"));
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::WithdrawObservation { patient, number: 7 }));
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call(op::WithdrawObservation { patient, number: 7 })));
 }

@@ -192,7 +192,7 @@ fn an_alarm_is_taken_without_losing_what_is_typed_and_never_by_a_letter_of_it() 
     state.read_line(protocol::time::Monotonic(0));
     assert!(matches!(deed(keys(&mut state, "c")), Deed::Open { .. }));
     assert_eq!(keys(&mut state, "a"), Act::Nothing, "also before the messages are there");
-    assert!(matches!(keys(&mut state, "\ta"), Act::Ask(Ask::Take { .. })));
+    assert!(matches!(sent(keys(&mut state, "\ta")), Request::TakeAlarm { .. }));
     assert!(matches!(state.screens.as_slice(), [Screen::Talk(talk)] if talk.field.text() == "a"));
 }
 

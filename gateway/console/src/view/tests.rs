@@ -16,6 +16,7 @@ use gateway_model::{
     },
     journal::Happening,
     news2::{Part, Risk},
+    request::{Request, operations as op},
     storage::StoreHealth,
     text::Tone,
     view::{
@@ -29,7 +30,7 @@ use ratatui::{Terminal, backend::TestBackend, buffer::Buffer, style::Color};
 use super::*;
 use crate::{
     ask::{Answer, Ask},
-    fixtures::{hear, key, keys, lists, state, ward},
+    fixtures::{hear, key, keys, lists, sent, state, ward},
     input::Act,
     screen,
 };

@@ -96,7 +96,7 @@ fn in_a_bed_with_a_lesser_alarm_a_worse_one_elsewhere_is_still_seen() {
 #[test]
 fn w_shows_how_often_alarms_called_somebody_and_how_soon_somebody_came() {
     let mut ward = ward();
-    assert_eq!(keys(&mut ward, "w"), Act::Ask(Ask::Shifts));
+    assert_eq!(keys(&mut ward, "w"), Act::Ask(Ask::call(op::Shifts {})));
     let calls = CallsView { alarms: 12, urgent: 3, unanswered: 1, taken_after_ms: Some(34_000) };
     let shifts = ShiftsView {
         total: calls,
@@ -173,7 +173,7 @@ fn a_discharged_patients_alarm_shows_name_and_time_and_can_be_accepted() {
     ward.read_line(protocol::time::Monotonic(0));
     let banner = format!("Patient Z: at {} NO HEARTBEAT, discharged", time::clock(START.wall));
     assert_shows(&drawn(&mut ward, (80, 24), START), &[&banner]);
-    assert_eq!(keys(&mut ward, "a"), Act::Ask(Ask::Take { alarm: 1, name: None }));
+    assert_eq!(keys(&mut ward, "a"), Act::Ask(Ask::call(op::TakeAlarm { alarm: 1, name: None })));
 }
 
 #[test]

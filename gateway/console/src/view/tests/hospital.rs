@@ -73,7 +73,7 @@ fn beds_without_a_name_are_told_apart_in_their_order_and_are_named_on_the_ward()
     let screen = drawn(&mut state, (80, 24), START);
     assert_eq!(["h_1_p_11", "h_2_p_11", "patient_2", "patient_12"].map(|id| row(&screen, id)), [3, 4, 5, 6]);
     assert_eq!(screen.matches("no name yet").count(), 4, "{screen}");
-    let Act::Ask(Ask::Edit { patient, person }) = keys(&mut state, "iName A\n\n\n\n\n") else {
+    let Request::EditPatient { patient, person } = sent(keys(&mut state, "iName A\n\n\n\n\n")) else {
         panic!("no edit")
     };
     assert_eq!((patient.as_str(), person.name.as_deref()), (ids[3], Some("Name A")));

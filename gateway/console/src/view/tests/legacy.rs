@@ -80,10 +80,16 @@ fn an_old_device_is_given_only_to_somebody_who_was_chosen_and_is_taken_back() {
     assert_shows(&drawn(&mut state, (80, 24), START), &["Who wears box2?"]);
     keys(&mut state, "p002\n");
     assert_shows(&drawn(&mut state, (80, 24), START), &["Give box2 to Name B (room 2)? y/N"]);
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::Give { device: "box2".into(), patient: "P002".into() }));
+    assert_eq!(
+        keys(&mut state, "y"),
+        Act::Ask(Ask::call(op::LegacyAssign { name: "box2".into(), patient: "P002".into() }))
+    );
     keys(&mut state, "g");
     key(&mut state, crossterm::event::KeyCode::Down);
-    assert_eq!(keys(&mut state, "\ny"), Act::Ask(Ask::TakeOff { device: OLD.into() }));
+    assert_eq!(
+        keys(&mut state, "\ny"),
+        Act::Ask(Ask::call(op::Revoke { kind: "wearable".into(), name: OLD.into(), lost: false }))
+    );
     state.calls.list.staff.insert("Nurse A".into(), Role::Nurse);
     assert_eq!(keys(&mut state, "g\np002\ny"), Act::Nothing);
     assert!(matches!(state.screens.last(), Some(Screen::Who { .. })));
