@@ -11,21 +11,25 @@ use host::text::columns;
 use protocol::time::{Now, UnixMillis};
 use ratatui::{
     Frame,
-    layout::{Constraint, Layout, Rect},
+    layout::{
+        Constraint::{Fill, Length},
+        Layout, Rect,
+    },
     style::Style,
     text::{Line, Span},
     widgets::Paragraph,
 };
 
 use super::{
+    Context,
     below::{draw_happened, past, past_signs, titled},
     chart,
-    fit::{Row, cut, pad, shorten},
+    fit::{Row, cells, cut, pad, shorten},
     glyphs, legacy,
     palette::{Palette, strong},
     ward::fitting,
 };
-use crate::{screen, state::State};
+use crate::{ask::millis, screen, state::State};
 
 /// Lines of what needs somebody and of the large numbers.
 pub(super) const NUMBERS: u16 = 5;
@@ -36,11 +40,10 @@ const HAPPENED: u16 = 2;
 pub(super) fn draw(
     frame: &mut Frame<'_>,
     area: Rect,
-    state: &State,
     (patient, span): (&str, screen::Span),
-    palette: Palette,
-    now: Now,
+    cx: Context<'_>,
 ) {
+    let Context { state, palette, now } = cx;
     let Some(view) = state.patient(patient) else {
         let said = "  This patient is not here any more; Esc goes back.";
         return frame.render_widget(Line::styled(said, strong()), area);
@@ -49,7 +52,7 @@ pub(super) fn draw(
     let spare = area.height.saturating_sub(20);
     let height = if spare >= 10 { 2 } else { 1 };
     let further = further(&bed, area.width.into());
-    let more = u16::try_from(further.len()).unwrap_or(u16::MAX).min(area.height.saturating_sub(NUMBERS));
+    let more = cells(further.len()).min(area.height.saturating_sub(NUMBERS));
     let worn = || state.wearables_of(patient);
     let has_no_signals = worn().all(|wearable| wearable.brokered);
     let (ecg, pulse) =
@@ -60,48 +63,35 @@ pub(super) fn draw(
     let width = if state.is_wide { area.width / 2 - 1 } else { area.width };
     let mut known = details(state, view, now, usize::from(width));
     // How to reach somebody matters more than the last of the four lines of the past.
-    let needed = u16::try_from(known.len()).unwrap_or(u16::MAX).min(4) + HAPPENED;
+    let needed = cells(known.len()).min(4) + HAPPENED;
     let left = area.height.saturating_sub(NUMBERS + more + ecg + pulse + 1 + lines);
     let is_tight = !state.is_wide && needed > left;
     let trend = 1 + if is_tight { lines.min(3) } else { lines };
     let ecg = if is_tight && needed > left + 1 { ecg.saturating_sub(1) } else { ecg };
     let trend = trend.min(area.height.saturating_sub(NUMBERS + more + ecg + pulse));
-    let [words, numbers, more, ecg, pulse, trend, rest] = Layout::vertical([
-        Constraint::Length(1),
-        Constraint::Length(NUMBERS - 1),
-        Constraint::Length(more),
-        Constraint::Length(ecg),
-        Constraint::Length(pulse),
-        Constraint::Length(trend),
-        Constraint::Fill(1),
-    ])
-    .areas(area);
-    draw_words(frame, words, &bed, palette, now);
+    let heights = [1, NUMBERS - 1, more, ecg, pulse, trend].into_iter().map(Length).chain([Fill(1)]);
+    let [words, numbers, more, ecg, pulse, trend, rest] = Layout::vertical(heights).areas(area);
+    draw_words(frame, words, &bed, cx);
     draw_numbers(frame, numbers, &bed, palette);
     frame.render_widget(Paragraph::new(further), more);
-    draw_signals(frame, [ecg, pulse], state, &bed, palette);
-    let length = u64::try_from(span.length().as_millis()).unwrap_or(u64::MAX);
+    draw_signals(frame, [ecg, pulse], &bed, cx);
+    let length = millis(span.length());
     let begin = rfc3339(UnixMillis(now.wall.0.saturating_sub(length)));
     let begin = time::shortly(&begin, now.wall);
     let block = titled(&format!("{}, from {begin}", span.label()), palette)
         .title(Line::from(" Left longer, Right shorter ").right_aligned());
     let inner = block.inner(trend);
     frame.render_widget(block, trend);
-    frame.render_widget(
-        Paragraph::new(past(state, patient, span, inner, usize::from(height), palette)),
-        inner,
-    );
-    let columns = if state.is_wide {
-        Layout::horizontal([Constraint::Fill(1), Constraint::Fill(1)]).spacing(2).split(rest)
+    frame.render_widget(Paragraph::new(past(patient, span, inner, usize::from(height), cx)), inner);
+    let [beside, happened] = if state.is_wide {
+        Layout::horizontal([Fill(1), Fill(1)]).spacing(2).areas(rest)
     } else {
         shorten(&mut known, usize::from(rest.height.saturating_sub(HAPPENED)), "i: all", usize::from(width));
-        let lines = u16::try_from(known.len()).unwrap_or(u16::MAX);
-        Layout::vertical([Constraint::Length(lines), Constraint::Fill(1)]).split(rest)
+        let lines = cells(known.len());
+        Layout::vertical([Length(lines), Fill(1)]).areas(rest)
     };
-    if let [beside, happened] = columns.as_ref() {
-        frame.render_widget(Paragraph::new(known), *beside);
-        draw_happened(frame, *happened, state, Some(patient), palette, now);
-    }
+    frame.render_widget(Paragraph::new(known), beside);
+    draw_happened(frame, happened, Some(patient), cx);
 }
 
 /// The rhythm, the notes on monitoring and the values that have no large number, none parted from its name or unit; then the anomaly score.
@@ -126,19 +116,14 @@ fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
 }
 
 /// ECG and pulse; an old device has their place, or half of it beside another wearable.
-fn draw_signals(
-    frame: &mut Frame<'_>,
-    [ecg, pulse]: [Rect; 2],
-    state: &State,
-    bed: &Bed<'_>,
-    palette: Palette,
-) {
+fn draw_signals(frame: &mut Frame<'_>, [ecg, pulse]: [Rect; 2], bed: &Bed<'_>, cx: Context<'_>) {
+    let Context { state, palette, .. } = cx;
     let mut width = ecg.width;
     if let Some(old) = state.old_device() {
         let is_alone = state.wearables_of(&bed.patient.id).all(WearableView::only_sends);
         width = if is_alone { 0 } else { width / 2 };
         let area = Rect::new(ecg.x + width, ecg.y, ecg.width - width, ecg.height + pulse.height);
-        legacy::sent(frame, area, state, (bed, old), palette);
+        legacy::sent(frame, area, (bed, old), cx);
         width = width.saturating_sub(1);
     }
     if width > 0 {
@@ -147,9 +132,9 @@ fn draw_signals(
     }
 }
 
-fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette, now: Now) {
-    let style = bed.priority().map_or_else(Style::new, |priority| palette.priority(priority));
-    let (all, width) = (bed.words(now.wall), usize::from(area.width).saturating_sub(2));
+fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, cx: Context<'_>) {
+    let style = bed.priority().map_or_else(Style::new, |priority| cx.palette.priority(priority));
+    let (all, width) = (bed.words(cx.now.wall), usize::from(area.width).saturating_sub(2));
     let words = all.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
     let words = if columns(&words) <= width { words } else { fitting(&all, width) };
     let words = match bed.origin().filter(|_| words.is_empty() && bed.has_only_temperature()) {
@@ -165,7 +150,7 @@ fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette
 }
 
 fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette) {
-    let columns = Layout::horizontal([Constraint::Fill(1); 4]).split(area);
+    let columns = Layout::horizontal([Fill(1); 4]).split(area);
     for (sign, area) in Sign::ALL.into_iter().zip(columns.iter()) {
         let number = bed.number(sign);
         let label = match (number.is_pulse, number.is_plausible) {
@@ -188,10 +173,8 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
         };
         let mut lines = vec![Line::styled(format!("  {mark}{label}"), above)];
         if let (None, Some(why)) = (&number.value, &number.why_not) {
-            lines.extend([
-                Line::styled("  --", strong()),
-                Line::styled(format!("  {why}"), palette.warning()),
-            ]);
+            lines.push(Line::styled("  --", strong()));
+            lines.push(Line::styled(format!("  {why}"), palette.warning()));
         } else if number.value.is_none() && bed.has_only_temperature() {
             let said = if area.width >= 14 { "  not measured" } else { "  none" };
             lines.extend([Line::default(), Line::raw(said)]);
@@ -255,11 +238,8 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
         let battery = battery.map_or_else(String::new, |percent| format!(", battery {percent} %{charging}"));
         let origin = wearable.origin.as_ref().map_or_else(String::new, |origin| format!(", {origin}"));
         let is_on = if wearable.connected { "on" } else { "OFF" };
-        lines.extend(said(
-            "device",
-            &format!("{name} {is_on}{}{battery}{origin}", since(&wearable.since)),
-            width,
-        ));
+        let text = format!("{name} {is_on}{}{battery}{origin}", since(&wearable.since));
+        lines.extend(said("device", &text, width));
     }
     let computer = match (patient.connected, patient.has_computer) {
         (true, _) => format!("on{}", since(&patient.since)),
@@ -272,5 +252,5 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
 }
 
 fn said(label: &str, text: &str, width: usize) -> Vec<Line<'static>> {
-    Row::after(vec![Span::styled(format!("  {} ", pad(label, 8)), strong())], text, Style::new()).lines(width)
+    Row::labelled(format!("  {} ", pad(label, 8)), text).lines(width)
 }

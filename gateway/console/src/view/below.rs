@@ -9,19 +9,22 @@ use gateway_model::{
     view::{LegacyStatus, PatientView},
 };
 use host::text::{columns, wrap};
-use protocol::time::Now;
 use ratatui::{
     Frame,
-    layout::{Constraint, Layout, Rect},
+    layout::{
+        Constraint::{Fill, Length},
+        Layout, Rect,
+    },
     style::Style,
     text::{Line, Span},
     widgets::{Block, Borders, Paragraph},
 };
 
 use super::{
+    Context,
     bed::equipment,
     chart,
-    fit::{Row, called, cut, pad, shorten},
+    fit::{Row, called, cells, cut, pad, shorten},
     palette::{Palette, strong},
 };
 use crate::{
@@ -36,42 +39,34 @@ const WORRIES: usize = 3;
 const TALL: u16 = 14;
 
 /// Draws all that there is room for.
-pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let width = usize::from(area.width);
     let about =
-        state.about.iter().flat_map(|said| Row::after(vec![Span::raw(" ")], said, strong()).lines(width));
-    let worries: Vec<Line<'_>> = worries(state, palette, width, now).into_iter().chain(about).collect();
-    let [above, area] =
-        Layout::vertical([Constraint::Length(rows(worries.len())), Constraint::Fill(1)]).areas(area);
+        cx.state.about.iter().flat_map(|said| Row::after(vec![Span::raw(" ")], said, strong()).lines(width));
+    let worries: Vec<Line<'_>> = worries(width, cx).into_iter().chain(about).collect();
+    let [above, area] = Layout::vertical([Length(cells(worries.len())), Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(worries), above);
-    let (left, right) = if state.is_wide {
-        let [left, right] =
-            Layout::horizontal([Constraint::Fill(1), Constraint::Fill(1)]).spacing(2).areas(area);
-        (left, right)
+    let [left, right] = if cx.state.is_wide {
+        Layout::horizontal([Fill(1), Fill(1)]).spacing(2).areas(area)
     } else {
         let lines = if area.height >= 14 { 5 } else { 3 };
         let lines = if area.height >= 5 { lines } else { 0 };
-        let [above, below] = Layout::vertical([Constraint::Length(lines), Constraint::Fill(1)]).areas(area);
-        (above, below)
+        Layout::vertical([Length(lines), Fill(1)]).areas(area)
     };
-    draw_chosen(frame, left, state, palette, now);
-    let said = said(state, palette, now, right);
+    draw_chosen(frame, left, cx);
+    let said = said(right, cx);
     // What happened has two lines at least, or none: a title alone says nothing.
-    let needed = if said.is_empty() { 0 } else { rows(said.len()) + 1 };
+    let needed = if said.is_empty() { 0 } else { cells(said.len()) + 1 };
     let height = if needed + 2 > right.height && right.height < 8 {
         right.height
     } else {
         needed.min(right.height.saturating_sub(3))
     };
-    let [above, below] = Layout::vertical([Constraint::Length(height), Constraint::Fill(1)]).areas(right);
-    frame.render_widget(Paragraph::new(said).block(titled("Messages", palette)), above);
+    let [above, below] = Layout::vertical([Length(height), Fill(1)]).areas(right);
+    frame.render_widget(Paragraph::new(said).block(titled("Messages", cx.palette)), above);
     if below.height > 1 {
-        draw_happened(frame, below, state, None, palette, now);
+        draw_happened(frame, below, None, cx);
     }
-}
-
-fn rows(count: usize) -> u16 {
-    u16::try_from(count).unwrap_or(u16::MAX)
 }
 
 /// A line with a title in it.
@@ -82,9 +77,10 @@ pub(super) fn titled(title: &str, palette: Palette) -> Block<'static> {
 }
 
 /// What is wrong with the gateway itself. It takes its lines from what is below the beds: they stay where they are.
-fn worries(state: &State, palette: Palette, width: usize, now: Now) -> Vec<Line<'static>> {
+fn worries(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
     /// For so long after a start the screen says what the last run could not record. `gateway status` always does.
     const LOSS_SHOWN_MS: u64 = 3_600_000;
+    let Context { state, palette, now } = cx;
     let Some(status) = &state.status else { return Vec::new() };
     let mut status = status.clone();
     status.left_unrecorded = status.left_unrecorded.filter(|_| status.uptime_ms < LOSS_SHOWN_MS);
@@ -114,7 +110,8 @@ fn for_nurses(legacy: &mut LegacyStatus) -> Vec<String> {
     waiting.into_iter().chain(refused).collect()
 }
 
-fn draw_chosen(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
+fn draw_chosen(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
+    let Context { state, palette, now } = cx;
     let Some(patient) = state.chosen() else { return };
     const OPENS: &str = " Enter opens ";
     // The line around it, and what follows the name.
@@ -131,7 +128,7 @@ fn draw_chosen(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palett
         height = (room / Sign::ALL.len()).clamp(1, 3);
         lines.push(Line::default());
     }
-    lines.extend(past(state, &patient.id, screen::Span::Hour, inner, height, palette));
+    lines.extend(past(&patient.id, screen::Span::Hour, inner, height, cx));
     frame.render_widget(Paragraph::new(lines), inner);
 }
 
@@ -148,20 +145,19 @@ pub(super) fn past_signs(state: &State, patient: &str, span: screen::Span) -> Ve
 
 /// The signs over a time, with what is usual; `height`: lines for each.
 pub(super) fn past(
-    state: &State,
     patient: &str,
     span: screen::Span,
     area: Rect,
     height: usize,
-    palette: Palette,
+    cx: Context<'_>,
 ) -> Vec<Line<'static>> {
     const USUAL: usize = 20;
-    let Some(trend) = state.trends.get(patient, span) else {
-        return vec![Line::styled("  not known yet", palette.faint())];
+    let Some(trend) = cx.state.trends.get(patient, span) else {
+        return vec![Line::styled("  not known yet", cx.palette.faint())];
     };
     let width = usize::from(area.width).saturating_sub(7 + USUAL);
     let mut lines = Vec::new();
-    for sign in past_signs(state, patient, span) {
+    for sign in past_signs(cx.state, patient, span) {
         let points = points(trend, sign.quantity());
         let middles = middles(points);
         let said = |value: f32| sign.said(value.into());
@@ -179,16 +175,14 @@ pub(super) fn past(
             Some((low, high)) => format!("{word} {low} to {high}{mark}"),
         };
         let is_skin =
-            state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).number(sign).is_skin);
+            cx.state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).number(sign).is_skin);
         let label = if is_skin { "SKIN" } else { sign.label() };
         let bars = match height {
             1 => vec![chart::bars(&middles, sign, width)],
             height => chart::ranges(points, sign, width, height),
         };
         for (row, bar) in bars.into_iter().enumerate() {
-            let is_last = row + 1 == height;
-            let label = if is_last { label } else { "" };
-            let usual = if is_last { usual.as_str() } else { "" };
+            let (label, usual) = if row + 1 == height { (label, usual.as_str()) } else { ("", "") };
             lines.push(Line::from(format!("  {} {bar} {usual}", pad(label, 4))));
         }
     }
@@ -196,7 +190,8 @@ pub(super) fn past(
 }
 
 /// Messages that somebody should still read with who has not, emergencies first; then the last others.
-fn said(state: &State, palette: Palette, now: Now, area: Rect) -> Vec<Line<'static>> {
+fn said(area: Rect, cx: Context<'_>) -> Vec<Line<'static>> {
+    let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
     // What is cut off below would not say that there are more.
     let most = if area.height > 3 { 2 } else { 1 };
@@ -257,14 +252,8 @@ fn not_yet<'a>(
 }
 
 /// The last events, newest first; of one patient, or of all.
-pub(super) fn draw_happened(
-    frame: &mut Frame<'_>,
-    area: Rect,
-    state: &State,
-    patient: Option<&str>,
-    palette: Palette,
-    now: Now,
-) {
+pub(super) fn draw_happened(frame: &mut Frame<'_>, area: Rect, patient: Option<&str>, cx: Context<'_>) {
+    let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
     let is_about = |id: &str| patient.is_none_or(|patient| patient == id);
     let entries = state.log.newest_first().filter(|entry| match entry.patient() {

@@ -67,6 +67,11 @@ fn fitting<'a>(cells: impl Iterator<Item = &'a str>, mut room: usize) -> Vec<&'a
     cells.take_while(fits).collect()
 }
 
+/// A count of lines or columns, as the layout takes it.
+pub(super) fn cells(count: usize) -> u16 {
+    u16::try_from(count).unwrap_or(u16::MAX)
+}
+
 /// A text cut or filled up to exactly `width` columns.
 pub(super) fn pad(text: &str, width: usize) -> String {
     let text = cut(text, width);
@@ -85,6 +90,21 @@ pub(super) struct Row {
 impl Row {
     pub(super) fn new(text: impl Into<String>, style: Style) -> Self {
         Self::after(Vec::new(), text, style)
+    }
+
+    pub(super) fn plain(text: impl Into<String>) -> Self {
+        Self::new(text, Style::new())
+    }
+
+    /// A text after a label in bold.
+    pub(super) fn labelled(label: String, text: impl Into<String>) -> Self {
+        Self::after(vec![Span::styled(label, strong())], text, Style::new())
+    }
+
+    /// An entry of a list to choose from. It is never wrapped.
+    pub(super) fn choice(text: String, is_chosen: bool) -> Self {
+        let style = if is_chosen { marked() } else { Style::new() };
+        Self::after(vec![Span::styled(text, style)], "", style)
     }
 
     pub(super) fn after(before: Vec<Span<'static>>, text: impl Into<String>, style: Style) -> Self {
@@ -113,12 +133,9 @@ impl Row {
         let mut rows =
             wrap(&self.text, width.saturating_sub(indent)).into_iter().map(|row| self.styled(&row));
         let first = if is_below { None } else { rows.next() };
-        let first: Vec<Span<'_>> = self.before.iter().cloned().chain(first.into_iter().flatten()).collect();
-        let below = rows.map(|row| {
-            let spans = std::iter::once(Span::raw(" ".repeat(indent))).chain(row);
-            Line::from(spans.collect::<Vec<_>>())
-        });
-        std::iter::once(Line::from(first)).chain(below).collect()
+        let first: Line<'_> = self.before.iter().cloned().chain(first.into_iter().flatten()).collect();
+        let below = rows.map(|row| std::iter::once(Span::raw(" ".repeat(indent))).chain(row).collect());
+        std::iter::once(first).chain(below).collect()
     }
 
     fn styled(&self, row: &str) -> Vec<Span<'static>> {

@@ -9,9 +9,10 @@ use ratatui::{
 };
 
 use super::{
-    fit::{Row, cut, shorten},
+    Context,
+    fit::{Row, cells, cut, shorten},
     line,
-    palette::{Palette, marked, strong},
+    palette::{marked, strong},
 };
 use crate::{
     screen::{Offered, Picker, Purpose, Question, Screen},
@@ -19,21 +20,14 @@ use crate::{
 };
 
 /// Draws it; `has_keys`: whether the line at the top says with which keys an alarm is answered.
-pub(super) fn draw(
-    frame: &mut Frame<'_>,
-    area: Rect,
-    state: &State,
-    has_keys: bool,
-    palette: Palette,
-    now: Now,
-) {
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Context<'_>) {
+    let Context { state, palette, now } = cx;
     let [above, last] = Layout::vertical([Constraint::Fill(1), Constraint::Length(1)]).areas(area);
     let corner = corner(state, now, usize::from(area.width));
     let row = if above.height > 0 { above } else { last };
     let mut room = row.width;
     let mut spans = vec![Span::raw(" ")];
-    let is_free = matches!(state.screens.last(), None | Some(Screen::Bed { .. }));
-    let is_free = is_free || matches!(state.screens.last(), Some(Screen::Talk(_)));
+    let is_free = matches!(state.screens.last(), None | Some(Screen::Bed { .. } | Screen::Talk(_)));
     let answers = if is_free && !has_keys { line::keys(state, now) } else { Vec::new() };
     let give_back = state.held().filter(|_| is_free && !state.is_typing()).map(|_| ("b", "give back"));
     for (key, meaning) in answers.into_iter().chain(give_back).chain(keys(state, now)) {
@@ -53,7 +47,7 @@ pub(super) fn draw(
         frame.render_widget(Line::styled(cut(&said, usize::from(above.width)), style), above);
     }
     if let Some(corner) = corner {
-        room = room.saturating_sub(u16::try_from(Span::raw(&corner).width()).unwrap_or(u16::MAX));
+        room = room.saturating_sub(cells(Span::raw(&corner).width()));
         let place = Rect { x: row.x + room, width: row.width - room, ..row };
         frame.render_widget(Clear, place);
         frame.render_widget(Line::styled(corner, marked()), place);
@@ -73,7 +67,7 @@ pub(super) fn draw(
     let wishes = wishes.iter().take(2).flat_map(|said| fitting(said, palette.warning().patch(strong()), 2));
     let lines: Vec<Line<'_>> = notice.chain(wishes).collect();
     if !lines.is_empty() {
-        let height = u16::try_from(lines.len()).unwrap_or(u16::MAX).min(row.bottom());
+        let height = cells(lines.len()).min(row.bottom());
         let place = Rect { x: row.x, y: row.bottom() - height, width: room, height };
         frame.render_widget(Clear, place);
         frame.render_widget(Clear, Rect { height: height.saturating_sub(1), width: row.width, ..place });
@@ -106,10 +100,7 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
             talk,
         ],
         Some(Screen::Bed { patient, .. })
-            if state
-                .calls
-                .untaken()
-                .any(|alarm| alarm.patient.as_deref().is_some_and(|id| id != patient)) =>
+            if state.calls.untaken().filter_map(|alarm| alarm.patient.as_ref()).any(|id| id != patient) =>
         {
             vec![back, ("Tab", "to the ALARM"), ("m", "message"), ("e", "emergency to all"), ("?", "help")]
         }
@@ -165,11 +156,10 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         Some(Screen::Talk(_)) => {
             vec![("Enter", "send"), ("Tab", "files and more"), ("Esc", "close"), ("Up Down", "scroll")]
         }
-        Some(Screen::Until { .. } | Screen::Code { .. } | Screen::Prompt { .. }) => {
+        Some(Screen::Until { .. } | Screen::Code { .. } | Screen::Prompt { .. } | Screen::Pin { .. }) => {
             vec![("Enter", "go on"), back]
         }
         Some(Screen::Who { .. }) => vec![("Enter", "the marked one"), ("Up Down", "choose"), back],
-        Some(Screen::Pin { .. }) => vec![("Enter", "go on"), back],
         Some(Screen::Offered { .. }) => vec![("Esc", "hide, it still works"), ("x", "take the code back")],
     }
 }

@@ -11,10 +11,10 @@ use ratatui::{
 };
 
 use super::{
+    Context,
     below::titled,
     chart,
-    fit::{Row, pad},
-    palette::{Palette, marked},
+    fit::{Row, cells, pad},
     window::{Room, dialog},
 };
 use crate::{screen::OldDevice, state::State};
@@ -23,12 +23,11 @@ use crate::{screen::OldDevice, state::State};
 pub(super) fn sent(
     frame: &mut Frame<'_>,
     area: Rect,
-    state: &State,
     (bed, device): (&Bed<'_>, &WearableView),
-    palette: Palette,
+    cx: Context<'_>,
 ) {
     let origin = bed.origin().or(device.origin.as_deref()).unwrap_or_default();
-    let block = titled(&format!("pulse signal, {origin}"), palette);
+    let block = titled(&format!("pulse signal, {origin}"), cx.palette);
     let inner = block.inner(area);
     frame.render_widget(block, area);
     let value = |known: KnownQuantity| {
@@ -45,9 +44,9 @@ pub(super) fn sent(
     ];
     let values = values.into_iter().flatten().collect::<Vec<_>>().join(", ");
     let values = Row::after(vec![Span::raw("  ")], values, Style::new()).lines(inner.width.into());
-    let lines = u16::try_from(values.len()).unwrap_or(u16::MAX);
+    let lines = cells(values.len());
     let [wave, below] = Layout::vertical([Constraint::Fill(1), Constraint::Length(lines)]).areas(inner);
-    chart::wave(frame, wave, "", &state.waves.old, palette);
+    chart::wave(frame, wave, "", &cx.state.waves.old, cx.palette);
     frame.render_widget(Paragraph::new(values), below);
 }
 
@@ -63,12 +62,7 @@ pub(super) fn list(
     let widest = devices.iter().map(|device| device.name.len()).max().unwrap_or_default();
     let rows = devices.iter().enumerate().skip(chosen / most * most).take(most).map(|(at, device)| {
         let whose = device.patient.as_ref().map_or("sends, and is nobody's", |id| state.names.get(id));
-        let style = if at == chosen { marked() } else { Style::new() };
-        Row::after(
-            vec![Span::styled(format!("{}  {}", pad(&device.name, widest), pad(whose, 28)), style)],
-            "",
-            style,
-        )
+        Row::choice(format!("{}  {}", pad(&device.name, widest), pad(whose, 28)), at == chosen)
     });
     let title = format!("Old devices: {} of {}", chosen + 1, devices.len());
     dialog(frame, room, &title, &rows.collect::<Vec<_>>(), 0)

@@ -12,8 +12,9 @@ use ratatui::{
 };
 
 use super::{
+    Context,
     fit::{called, cut, ends},
-    palette::{Palette, mark, strong},
+    palette::{mark, strong},
 };
 use crate::{screen::Screen, state::State};
 
@@ -34,7 +35,8 @@ pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)>
 const WHO: usize = 18;
 
 /// Draws it; whether it had room for the keys.
-pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) -> bool {
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
+    let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
     if let Some(silence) = state.silence(now.mono) {
         let said = format!(" THE GATEWAY HAS NOT ANSWERED FOR {}: what you see is old", Readable(silence));

@@ -12,8 +12,9 @@ use ratatui::{
 };
 
 use super::{
+    Context,
     fit::{Row, cut, ends, pad},
-    palette::{Palette, marked, strong},
+    palette::{marked, strong},
     window::{Room, list},
 };
 use crate::{names, shifts, state::State};
@@ -65,17 +66,13 @@ const KEYS: [&[(&str, &str)]; 2] = [
 /// Columns of names in a list.
 const NAME: usize = 28;
 
-fn plain(text: impl Into<String>) -> Row {
-    Row::new(text, Style::new())
-}
-
 /// Every key.
 pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
     /// Columns of the first half.
     const HALF: usize = 38;
     let row = |(key, said): &(&str, &str)| match *key {
         "" => Row::new(*said, strong()),
-        key => Row::after(vec![Span::styled(format!(" {key:<12}"), strong())], *said, Style::new()),
+        key => Row::labelled(format!(" {key:<12}"), *said),
     };
     let [left, right] = KEYS;
     let rows: Vec<Row> = if usize::from(room.whole.width) < 2 * HALF + 4 {
@@ -97,7 +94,7 @@ pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
 /// Patients' computers.
 pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
     if state.patients.is_empty() {
-        let said = plain("There is no patient here: press n to admit one.");
+        let said = Row::plain("There is no patient here: press n to admit one.");
         return list(frame, room, "Patients' computers", &[said], 0);
     }
     let id = state.patients.iter().map(|patient| patient.id.len()).max().unwrap_or_default();
@@ -133,7 +130,7 @@ pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: 
     };
     let mut rows: Vec<Row> = state.refusals.iter().map(row).collect();
     if rows.is_empty() {
-        rows.push(plain("Nothing was refused since the gateway started."));
+        rows.push(Row::plain("Nothing was refused since the gateway started."));
     }
     list(frame, room, "Refused, the newest first", &rows, first)
 }
@@ -141,23 +138,17 @@ pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: 
 /// How often alarms called somebody in the last days.
 pub(super) fn shifts(frame: &mut Frame<'_>, room: Room, state: &State, first: usize) -> usize {
     let rows: Vec<Row> = match &state.shifts {
-        Some(view) => shifts::shifts(view).into_iter().map(plain).collect(),
-        None => vec![plain("The gateway counts; a moment.")],
+        Some(view) => shifts::shifts(view).into_iter().map(Row::plain).collect(),
+        None => vec![Row::plain("The gateway counts; a moment.")],
     };
     list(frame, room, "Alarms that called somebody, by shift", &rows, first)
 }
 
 /// All messages.
-pub(super) fn messages(
-    frame: &mut Frame<'_>,
-    room: Room,
-    state: &State,
-    chosen: Option<&str>,
-    palette: Palette,
-    now: Now,
-) -> usize {
+pub(super) fn messages(frame: &mut Frame<'_>, room: Room, chosen: Option<&str>, cx: Context<'_>) -> usize {
+    let Context { state, palette, now } = cx;
     if state.messages.is_empty() {
-        let said = plain("No message was sent yet; press m to write one.");
+        let said = Row::plain("No message was sent yet; press m to write one.");
         return list(frame, room, "Messages", &[said], 0);
     }
     let order = state.in_order(now);
@@ -187,12 +178,11 @@ pub(super) fn messages(
 pub(super) fn receipts(
     frame: &mut Frame<'_>,
     room: Room,
-    state: &State,
     report: &AlertReport,
     first: usize,
-    palette: Palette,
-    now: Now,
+    cx: Context<'_>,
 ) -> usize {
+    let Context { state, palette, now } = cx;
     let mut rows = vec![Row::new(state.progress(report, now.wall), strong())];
     let unread: Vec<(&PatientView, String)> = state.unread(report, now.wall).collect();
     let places: Vec<String> =
@@ -204,7 +194,7 @@ pub(super) fn receipts(
     let width = usize::from(room.whole.width);
     let place = widest(&mut places.iter().map(String::as_str), width / 7);
     let name = widest(&mut unread.iter().map(|(patient, _)| state.names.get(&patient.id)), width / 4);
-    rows.extend((!unread.is_empty()).then(|| plain("Not yet:")));
+    rows.extend((!unread.is_empty()).then(|| Row::plain("Not yet:")));
     rows.extend(unread.iter().zip(&places).map(|((patient, why), at)| {
         let person = state.people.iter().find(|person| person.id == patient.id);
         let phone = person.and_then(|person| person.phone.as_ref());
@@ -219,12 +209,12 @@ pub(super) fn receipts(
         Row::after(before, format!("{why}{phone}"), Style::new())
     }));
     let read: Vec<&str> = report.read.iter().map(|id| state.names.get(id)).collect();
-    rows.extend((!read.is_empty()).then(|| plain(format!("Read by: {}", read.join(", ")))));
+    rows.extend((!read.is_empty()).then(|| Row::plain(format!("Read by: {}", read.join(", ")))));
     let [sent, until] = [&report.created, &report.expires].map(|time| time::moment_of(time, now.wall));
     rows.extend([
         Row::default(),
-        plain(format!("Sent {sent}; who comes back later gets it until {until}.")),
-        plain(text::quoted(&report.text)),
+        Row::plain(format!("Sent {sent}; who comes back later gets it until {until}.")),
+        Row::plain(text::quoted(&report.text)),
     ]);
     let title = cut(&state.title(report), usize::from(room.whole.width.saturating_sub(4)));
     list(frame, room, &title, &rows, first)

@@ -18,7 +18,7 @@ mod tests;
 mod ward;
 mod window;
 
-use std::{ops::Range, rc::Rc};
+use std::ops::Range;
 
 use alarms::Priority;
 use gateway_model::{bed::Rank, text, time, view::PatientView};
@@ -26,14 +26,17 @@ use host::text::harmless;
 use protocol::time::Now;
 use ratatui::{
     Frame,
-    layout::{Alignment, Constraint, Flex, Layout, Rect},
+    layout::{
+        Constraint::{Fill, Length},
+        Flex, Layout, Rect,
+    },
     text::{Line, Span},
     widgets::{Block, Clear, Paragraph, Wrap},
 };
 
 pub(crate) use self::palette::Palette;
 use self::{
-    fit::cut,
+    fit::{cells, cut},
     palette::{marked, strong},
     window::Room,
 };
@@ -48,6 +51,14 @@ pub(crate) struct Drawn {
     pub(crate) beds: Range<usize>,
 }
 
+/// What every part of a frame is drawn from.
+#[derive(Clone, Copy)]
+struct Context<'a> {
+    state: &'a State,
+    palette: Palette,
+    now: Now,
+}
+
 /// Draws everything.
 pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: Now) -> Drawn {
     let area = frame.area();
@@ -55,50 +66,44 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
         draw_gone(frame, area, state, now);
         return Drawn::default();
     }
+    let cx = Context { state, palette, now };
     let foot = if state.is_small { 1 } else { 2 };
-    let [head, alarm, middle, foot] = Layout::vertical([
-        Constraint::Length(1),
-        Constraint::Length(1),
-        Constraint::Fill(1),
-        Constraint::Length(foot),
-    ])
-    .areas(area);
-    draw_head(frame, head, state, palette, now);
-    let has_keys = line::draw(frame, alarm, state, palette, now);
+    let [head, alarm, middle, foot] =
+        Layout::vertical([Length(1), Length(1), Fill(1), Length(foot)]).areas(area);
+    draw_head(frame, head, cx);
+    let has_keys = line::draw(frame, alarm, cx);
     let mut drawn = Drawn { last: 0, beds: state.seen.clone() };
     // Windows lie below the beds, or below the numbers of the opened one, if there is room.
-    let hides_nobody = if let Some(open) = state.open_bed() {
-        bed::draw(frame, middle, state, open, palette, now);
-        Layout::vertical([Constraint::Length(bed::NUMBERS), Constraint::Fill(1)]).split(middle)
+    let [_, free] = if let Some(open) = state.open_bed() {
+        bed::draw(frame, middle, open, cx);
+        Layout::vertical([Length(bed::NUMBERS), Fill(1)]).areas(middle)
     } else {
-        let areas = ward_areas(middle, state);
-        if let [beds, below] = areas.as_ref() {
-            drawn.beds = ward::draw(frame, *beds, state, palette, now);
-            if !state.is_small {
-                below::draw(frame, *below, state, palette, now);
-            }
+        let [beds, below] = ward_areas(middle, state);
+        drawn.beds = ward::draw(frame, beds, cx);
+        if !state.is_small {
+            below::draw(frame, below, cx);
         }
-        areas
+        [beds, below]
     };
-    if let (Some(screen), Some(free)) = (state.screens.last(), hides_nobody.last()) {
-        let room = Room { whole: middle, free: *free };
+    if let Some(screen) = state.screens.last() {
+        let room = Room { whole: middle, free };
         // What is asked about a conversation lies over it.
         if let Some(open) = state.talk().filter(|_| !matches!(screen, Screen::Talk(_))) {
-            talk::draw(frame, room, open, state, palette, now);
+            talk::draw(frame, room, open, cx);
         }
-        drawn.last = over::draw(frame, room, screen, state, palette, now);
+        drawn.last = over::draw(frame, room, screen, cx);
     }
-    foot::draw(frame, foot, state, has_keys, palette, now);
+    foot::draw(frame, foot, has_keys, cx);
     drawn
 }
 
 /// For the beds, and for what is below them. How many lines the beds have goes by their number and the screen alone: nothing that
 /// happens moves them.
-fn ward_areas(area: Rect, state: &State) -> Rc<[Rect]> {
-    let beds = u16::try_from(state.patients.len()).unwrap_or(u16::MAX).max(2).saturating_add(1);
+fn ward_areas(area: Rect, state: &State) -> [Rect; 2] {
+    let beds = cells(state.patients.len()).max(2).saturating_add(1);
     let most = if state.is_small { area.height } else { area.height - area.height * 3 / 10 };
     let beds = if state.is_small { most } else { beds.min(most) };
-    Layout::vertical([Constraint::Length(beds), Constraint::Fill(1)]).split(area)
+    Layout::vertical([Length(beds), Fill(1)]).areas(area)
 }
 
 fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
@@ -120,17 +125,16 @@ fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
     ];
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out()).map(Line::from);
     lines.splice(5..5, second.into_iter().chain(unsent));
-    let height = u16::try_from(lines.len() + 3).unwrap_or(u16::MAX);
-    let [middle] = Layout::vertical([Constraint::Length(height)]).flex(Flex::Center).areas(area);
+    let height = cells(lines.len() + 3);
+    let [middle] = Layout::vertical([Length(height)]).flex(Flex::Center).areas(area);
     frame.render_widget(Clear, area);
-    frame.render_widget(
-        Paragraph::new(lines).alignment(Alignment::Center).wrap(Wrap { trim: true }).block(Block::bordered()),
-        middle,
-    );
+    let page = Paragraph::new(lines).centered().wrap(Wrap { trim: true }).block(Block::bordered());
+    frame.render_widget(page, middle);
 }
 
 /// Whose ward or bed it is, how many need somebody, and the clock.
-fn draw_head(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
+fn draw_head(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
+    let Context { state, palette, now } = cx;
     let is_low = |patient: &&PatientView| state.bed(patient, now).rank() == Rank::Low;
     let open = state.open_bed().and_then(|(patient, _)| state.patient(patient));
     let (title, more) = match (open, &state.status) {
@@ -153,12 +157,10 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette,
             worst.map_or_else(|| palette.priority(Priority::High), |worst| palette.ground(worst.priority));
         parts.push(Span::styled(format!(" {count} "), style));
     }
-    match state.patients.iter().filter(is_low).count() {
-        0 => {}
-        count => {
-            let said = if state.is_small { format!("{count} !") } else { format!("{count} to look at") };
-            parts.push(Span::styled(said, palette.priority(Priority::Low)));
-        }
+    let count = state.patients.iter().filter(is_low).count();
+    if count > 0 {
+        let said = if state.is_small { format!("{count} !") } else { format!("{count} to look at") };
+        parts.push(Span::styled(said, palette.priority(Priority::Low)));
     }
     let is_simulated = match open {
         Some(patient) => state.bed(patient, now).is_simulated(),

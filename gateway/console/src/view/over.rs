@@ -1,18 +1,17 @@
 //! What lies over the ward or an opened bed: questions, typing, choosing, the code of an offer; and lists.
 
-use protocol::time::Now;
-use ratatui::{Frame, style::Style, text::Span};
+use ratatui::{Frame, text::Span};
 
 use super::{
+    Context,
     fit::{Row, pad},
     foot::left,
     glyphs, legacy, lists,
-    palette::{Palette, marked, strong},
+    palette::strong,
     talk,
     window::{Room, dialog},
 };
 use crate::{
-    ask::Ask,
     field::Field,
     input::{choices, matching, whom, wording},
     names,
@@ -22,15 +21,8 @@ use crate::{
 };
 
 /// Draws it; returns how far it can be scrolled.
-pub(super) fn draw(
-    frame: &mut Frame<'_>,
-    room: Room,
-    screen: &Screen,
-    state: &State,
-    palette: Palette,
-    now: Now,
-) -> usize {
-    let plain = |said: String| Row::new(said, Style::new());
+pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Context<'_>) -> usize {
+    let Context { state, palette, now } = cx;
     let typing = |frame: &mut Frame<'_>, title: &str, field: &Field, hint: &str| {
         let said =
             vec![Row::typed(String::new(), field, true), Row::default(), Row::new(hint, palette.faint())];
@@ -42,14 +34,14 @@ pub(super) fn draw(
         Screen::Refusals { first } => lists::refusals(frame, room, state, *first, now),
         Screen::Shifts { first } => lists::shifts(frame, room, state, *first),
         Screen::Help { first } => lists::help(frame, room, *first),
-        Screen::Messages { chosen } => lists::messages(frame, room, state, chosen.as_deref(), palette, now),
+        Screen::Messages { chosen } => lists::messages(frame, room, chosen.as_deref(), cx),
         Screen::Receipts { message, first } => match state.message(message) {
-            Some(report) => lists::receipts(frame, room, state, report, *first, palette, now),
-            None => dialog(frame, room, "Message", &[plain("It is no longer listed.".into())], 0),
+            Some(report) => lists::receipts(frame, room, report, *first, cx),
+            None => dialog(frame, room, "Message", &[Row::plain("It is no longer listed.")], 0),
         },
         Screen::Ask { question, first } => {
             let (title, lines) = wording(question, state, now);
-            dialog(frame, room, &title, &lines.into_iter().map(plain).collect::<Vec<_>>(), *first)
+            dialog(frame, room, &title, &lines.into_iter().map(Row::plain).collect::<Vec<_>>(), *first)
         }
         Screen::Write { draft, field } => {
             let (what, hint) = if draft.is_emergency {
@@ -61,7 +53,7 @@ pub(super) fn draw(
             };
             typing(frame, &format!("{what} to {}", whom(draft, state)), field, hint)
         }
-        Screen::Talk(open) => talk::draw(frame, room, open, state, palette, now),
+        Screen::Talk(open) => talk::draw(frame, room, open, cx),
         Screen::Prompt { patient, what, field } => {
             let (title, hint) = what.wording(state.names.get(patient));
             typing(frame, &title, field, hint)
@@ -73,20 +65,16 @@ pub(super) fn draw(
                 Menu::New => "What is new?".into(),
                 Menu::Connect { patient } => format!("What does {} get?", state.names.get(patient)),
             };
-            let choice = |(key, said): (char, String)| {
-                Row::after(vec![Span::styled(format!("{key}  "), strong())], said, Style::new())
-            };
+            let choice = |(key, said): (char, String)| Row::labelled(format!("{key}  "), said);
             let mut rows: Vec<Row> = choices(menu, state).into_iter().map(choice).collect();
             if matches!(menu, Menu::Connect { .. }) {
-                rows.push(Row::new(
-                    "Both? One after the other: n, then c leads here again.",
-                    palette.faint(),
-                ));
+                let hint = "Both? One after the other: n, then c leads here again.";
+                rows.push(Row::new(hint, palette.faint()));
             }
             dialog(frame, room, &title, &rows, 0)
         }
         Screen::OldDevices { devices, chosen } => legacy::list(frame, room, state, devices, *chosen),
-        Screen::Pick(picker) => draw_picker(frame, room, picker, state, palette),
+        Screen::Pick(picker) => draw_picker(frame, room, picker, cx),
         Screen::Form(form) => draw_form(frame, room, form, state),
         Screen::Until { patient, field } => {
             let hint = "A time such as 14:30, or how long: 2 h, 30 min. Until then only their call for help is an alarm.";
@@ -97,7 +85,13 @@ pub(super) fn draw(
             let hint = "Nine letters and digits; dashes come by themselves. If it shows none, just press Enter: this screen then shows a code to type into the device.";
             typing(frame, &title, field, hint)
         }
-        Screen::Who { ask, names, chosen } => draw_who(frame, room, state, ask, names, *chosen),
+        Screen::Who { ask, names, chosen } => {
+            let rows = names.iter().enumerate().map(|(at, name)| {
+                let (number, about) = (pad(&(at + 1).to_string(), 2), state.calls.about(name));
+                Row::choice(format!("{number}  {}  {about}", pad(name, 28)), Some(at) == *chosen)
+            });
+            dialog(frame, room, &state.who_wants(ask), &rows.collect::<Vec<_>>(), 0)
+        }
         Screen::Pin { name, field, .. } => {
             let (before, after) = field.around_cursor();
             let hidden = |text: &str| "*".repeat(text.chars().count());
@@ -105,34 +99,17 @@ pub(super) fn draw(
             typing(frame, &format!("PIN of {name}"), &hidden, "Nobody else can read it here.")
         }
         Screen::Offered { code } => match state.offered.iter().find(|offered| offered.offer.code == *code) {
-            Some(offered) => offer(frame, room, offered, state, palette, now),
+            Some(offered) => offer(frame, room, offered, cx),
             None => {
                 let said = "It was used, typed wrong too often, or taken back. Press n for a new one.";
-                dialog(frame, room, "This code no longer works", &[plain(said.into())], 0)
+                dialog(frame, room, "This code no longer works", &[Row::plain(said)], 0)
             }
         },
     }
 }
 
-fn draw_who(
-    frame: &mut Frame<'_>,
-    room: Room,
-    state: &State,
-    ask: &Ask,
-    names: &[String],
-    chosen: Option<usize>,
-) -> usize {
-    let rows = names.iter().enumerate().map(|(at, name)| {
-        let said =
-            format!("{}  {}  {}", pad(&(at + 1).to_string(), 2), pad(name, 28), state.calls.about(name));
-        let style = if Some(at) == chosen { marked() } else { Style::new() };
-        Row::after(vec![Span::styled(said, style)], "", style)
-    });
-    dialog(frame, room, &state.who_wants(ask), &rows.collect::<Vec<_>>(), 0)
-}
-
-fn draw_picker(frame: &mut Frame<'_>, room: Room, picker: &Picker, state: &State, palette: Palette) -> usize {
-    let found = matching(state, picker.field.text());
+fn draw_picker(frame: &mut Frame<'_>, room: Room, picker: &Picker, cx: Context<'_>) -> usize {
+    let found = matching(cx.state, picker.field.text());
     let chosen = found.iter().position(|patient| Some(&patient.id) == picker.chosen.as_ref());
     let most = room.lines().saturating_sub(6).clamp(1, 16);
     let first = chosen.unwrap_or_default() / most * most;
@@ -154,14 +131,13 @@ fn draw_picker(frame: &mut Frame<'_>, room: Room, picker: &Picker, state: &State
         let id = if name == patient.id { "" } else { &patient.id };
         let place = names::room(patient).unwrap_or_default();
         let said = format!("{mark}{}  {}  {}", pad(&name, 28), pad(id, 8), pad(&place, 12));
-        let style = if Some(at) == chosen { marked() } else { Style::new() };
-        Row::after(vec![Span::styled(said, style)], "", style)
+        Row::choice(said, Some(at) == chosen)
     }));
     if found.is_empty() {
-        rows.push(Row::new("nobody", palette.faint()));
+        rows.push(Row::new("nobody", cx.palette.faint()));
     } else if found.len() > most {
         let said = format!("{} of {}", chosen.unwrap_or_default() + 1, found.len());
-        rows.push(Row::new(said, palette.faint()));
+        rows.push(Row::new(said, cx.palette.faint()));
     }
     dialog(frame, room, &title, &rows, 0)
 }
@@ -177,22 +153,14 @@ fn draw_form(frame: &mut Frame<'_>, room: Room, form: &Form, state: &State) -> u
     dialog(frame, room, &title, &rows.collect::<Vec<_>>(), 0)
 }
 
-fn offer(
-    frame: &mut Frame<'_>,
-    room: Room,
-    offered: &Offered,
-    state: &State,
-    palette: Palette,
-    now: Now,
-) -> usize {
+fn offer(frame: &mut Frame<'_>, room: Room, offered: &Offered, cx: Context<'_>) -> usize {
     let Offered { offer, is_shown_here, .. } = offered;
     let is_computer = offer.kind == "patient";
-    let name = state.names.get(&offer.patient);
-    let plain = |said: String| Row::new(said, Style::new());
+    let name = cx.state.names.get(&offer.patient);
     let mut rows = Vec::new();
     if *is_shown_here && room.whole.width >= 74 && room.whole.height >= 16 {
         let large = glyphs::code(&offer.code).into_iter();
-        rows.extend(large.map(|line| Row::after(vec![Span::styled(line, strong())], "", Style::new())));
+        rows.extend(large.map(|line| Row::labelled(line, "")));
         rows.push(Row::default());
     }
     if *is_shown_here {
@@ -202,18 +170,18 @@ fn offer(
         rows.push(Row::new(said, strong()));
     }
     rows.push(Row::default());
-    if let Some(status) = state.status.as_ref().filter(|_| *is_shown_here) {
+    if let Some(status) = cx.state.status.as_ref().filter(|_| *is_shown_here) {
         let whereto =
             if is_computer { "Type on the patient's computer:" } else { "Type where the device runs:" };
-        rows.push(plain(whereto.into()));
+        rows.push(Row::plain(whereto));
         rows.push(Row::after(vec![Span::raw("  ")], short_line(status, offer), strong()));
         let reached = if is_computer { &status.patients_address } else { &status.wearables_address };
         let hint = reached.is_none().then(|| only_here(&status.doctor));
-        rows.extend(hint.map(|hint| Row::after(vec![Span::raw("  ")], hint, palette.faint())));
+        rows.extend(hint.map(|hint| Row::after(vec![Span::raw("  ")], hint, cx.palette.faint())));
         rows.push(Row::default());
     }
     let tries = if offer.tries_left == 1 { "1 try".into() } else { format!("{} tries", offer.tries_left) };
-    rows.push(plain(format!("It works for {} min and {tries}.", left(offered, now))));
+    rows.push(Row::plain(format!("It works for {} min and {tries}.", left(offered, cx.now))));
     let what = if is_computer { "computer" } else { "device" };
     dialog(frame, room, &format!("A {what} for {name}"), &rows, 0)
 }

@@ -35,7 +35,7 @@ impl Palette {
         match tone {
             Tone::Plain => Style::new(),
             Tone::Good => strong(),
-            Tone::Warning => self.coloured(Color::Yellow),
+            Tone::Warning => self.warning(),
             Tone::Severe => self.severe(),
         }
     }

@@ -5,7 +5,6 @@ use gateway_model::{
     text,
     view::{Computer, MessageKind, MessageView},
 };
-use protocol::time::Now;
 use ratatui::{
     Frame,
     layout::{Constraint, Layout, Rect},
@@ -15,11 +14,12 @@ use ratatui::{
 };
 
 use super::{
-    fit::{Row, cut, ends},
-    palette::{Palette, strong},
+    Context,
+    fit::{Row, cells, cut, ends},
+    palette::strong,
     window::Room,
 };
-use crate::{input::placed, said, state::State, talk::Talk};
+use crate::{input::placed, said, talk::Talk};
 
 /// Lines that it should have: where fewer are free, it lies over the beds.
 const LEAST: u16 = 18;
@@ -28,14 +28,8 @@ const TYPED: usize = 3;
 const INDENT: &str = "   ";
 
 /// Draws it; returns how far it can be scrolled up.
-pub(super) fn draw(
-    frame: &mut Frame<'_>,
-    room: Room,
-    talk: &Talk,
-    state: &State,
-    palette: Palette,
-    now: Now,
-) -> usize {
+pub(super) fn draw(frame: &mut Frame<'_>, room: Room, talk: &Talk, cx: Context<'_>) -> usize {
+    let Context { state, palette, .. } = cx;
     let place = if room.free.height >= LEAST { room.free } else { room.whole };
     let name = state.names.get(&talk.patient);
     let whose = state.patient(&talk.patient).map_or_else(|| name.to_owned(), |bed| placed(state, bed));
@@ -45,8 +39,8 @@ pub(super) fn draw(
     frame.render_widget(Clear, place);
     frame.render_widget(block, place);
     let width = usize::from(inner.width);
-    let below = below(talk, state, width, palette);
-    let height = u16::try_from(below.len()).unwrap_or(u16::MAX);
+    let below = below(talk, width, cx);
+    let height = cells(below.len());
     let [messages, typing] = Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(inner);
     frame.render_widget(Paragraph::new(below), typing);
     let height = usize::from(messages.height);
@@ -56,7 +50,7 @@ pub(super) fn draw(
     while lines.len() <= talk.up.saturating_add(height)
         && let Some(message) = earlier.next()
     {
-        lines.extend(of_message(message, name, width, palette, now).into_iter().rev());
+        lines.extend(of_message(message, name, width, cx).into_iter().rev());
     }
     let last = lines.len().saturating_sub(height);
     let up = talk.up.min(last);
@@ -79,27 +73,22 @@ pub(super) fn draw(
     last
 }
 
-fn of_message(
-    message: &MessageView,
-    name: &str,
-    width: usize,
-    palette: Palette,
-    now: Now,
-) -> Vec<Line<'static>> {
+fn of_message(message: &MessageView, name: &str, width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
     let style = match message {
-        MessageView { kind: MessageKind::EmergencyAccess, .. } => palette.warning(),
-        MessageView { waits: true, .. } => palette.priority(Priority::Low).patch(strong()),
+        MessageView { kind: MessageKind::EmergencyAccess, .. } => cx.palette.warning(),
+        MessageView { waits: true, .. } => cx.palette.priority(Priority::Low).patch(strong()),
         MessageView { by: None, .. } => strong(),
         _ => Style::new(),
     };
-    let mut lines = Row::new(said::heading(message, name, now.wall), style).lines(width);
+    let mut lines = Row::new(said::heading(message, name, cx.now.wall), style).lines(width);
     let body = said::body(message, width.saturating_sub(INDENT.len()));
     lines.extend(body.iter().map(|row| Line::from(format!("{INDENT}{row}"))));
     lines
 }
 
 /// A rule with what one should know before writing, the file, and what is typed.
-fn below(talk: &Talk, state: &State, width: usize, palette: Palette) -> Vec<Line<'static>> {
+fn below(talk: &Talk, width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
+    let Context { state, palette, .. } = cx;
     let (said, style) = match state.computer(&talk.patient) {
         _ if talk.up > 0 && talk.is_stale => ("End: there is news below".into(), palette.warning()),
         _ if talk.up > 0 => ("End: back to the last message".into(), Style::new()),

@@ -8,7 +8,7 @@ use gateway_model::{
     view::{PatientView, Without},
 };
 use host::text::columns;
-use protocol::{time::Now, vitals::KnownQuantity};
+use protocol::vitals::KnownQuantity;
 use ratatui::{
     Frame,
     layout::{Alignment, Rect},
@@ -18,9 +18,9 @@ use ratatui::{
 };
 
 use super::{
-    chart,
+    Context, chart,
     fit::{called, cut, ends, pad},
-    palette::{Palette, mark, marked, strong},
+    palette::{mark, marked, strong},
 };
 use crate::{
     screen,
@@ -50,6 +50,7 @@ const PRESSURE: usize = 8;
 const BESIDE: (usize, usize) = (20, 10);
 
 /// Which columns there are, and how wide.
+#[derive(Default)]
 struct Columns {
     name: usize,
     room: usize,
@@ -75,20 +76,17 @@ impl Columns {
         let is_narrow = width < 60;
         let beds = || state.patients.iter().map(|patient| Bed::new(patient, Duration::ZERO));
         let mut found = Self {
-            name: 0,
-            room: 0,
             signs: if is_narrow { &[Sign::Heart, Sign::Oxygen] } else { &Sign::ALL },
             has_age: !is_narrow,
             has_trend: state.is_wide,
             has_score: !is_narrow && state.patients.iter().any(|patient| patient.news2.is_some()),
-            has_pressure: false,
-            has_anomaly: false,
             is_mixed: state.is_partly_simulated(),
             has_insecure: !is_narrow
                 && (state.wearables.iter().any(|wearable| wearable.origin.is_some())
                     || beds().any(|bed| bed.origin().is_some())),
             has_skin: !is_narrow && beds().any(|bed| bed.has(KnownQuantity::SKIN_TEMPERATURE)),
             has_body: beds().any(|bed| bed.has(KnownQuantity::BODY_TEMPERATURE)),
+            ..Self::default()
         };
         let has_rooms = state.patients.iter().any(|patient| patient.room.is_some());
         let free = usize::from(width).saturating_sub(BESIDE.0 + BESIDE.1 + if has_rooms { 5 } else { 0 });
@@ -142,13 +140,8 @@ fn labels(beds: &[&PatientView], width: usize) -> Vec<String> {
 }
 
 /// Draws the beds; which of them there was room for.
-pub(super) fn draw(
-    frame: &mut Frame<'_>,
-    area: Rect,
-    state: &State,
-    palette: Palette,
-    now: Now,
-) -> Range<usize> {
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> Range<usize> {
+    let Context { state, palette, now } = cx;
     let order = state.order();
     if order.is_empty() {
         draw_empty(frame, area, state);
@@ -175,13 +168,13 @@ pub(super) fn draw(
         has_pulse |= bed.number(Sign::Heart).is_pulse;
         has_spot |= columns.has_pressure && bed.pressure_cell().ends_with('@');
         let is_chosen = Some(patient.id.as_str()) == chosen;
-        lines.push(line(&bed, name, is_chosen, &columns, state, palette, now, area.width));
+        lines.push(line(&bed, name, is_chosen, &columns, area.width, cx));
     }
     if !state.is_small {
         lines.insert(0, title(&columns, has_pulse, has_spot, area.width).style(palette.faint()));
     }
     if order.len() > room {
-        lines.push(elsewhere(state, &order, &seen, palette, now, area.width));
+        lines.push(elsewhere(&order, &seen, area.width, cx));
     }
     frame.render_widget(Paragraph::new(lines), area);
     seen
@@ -235,17 +228,15 @@ fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line
     Line::from(format!("{said}{explained:>room$}"))
 }
 
-#[expect(clippy::too_many_arguments, reason = "one line of one table; a struct would only carry them here")]
 fn line(
     bed: &Bed<'_>,
     name: &str,
     is_chosen: bool,
     columns: &Columns,
-    state: &State,
-    palette: Palette,
-    now: Now,
     width: u16,
+    cx: Context<'_>,
 ) -> Line<'static> {
+    let Context { state, palette, now } = cx;
     let priority = bed.priority();
     let asks = bed.patient.question_since.as_ref().map(|_| Priority::Low);
     let style = priority.or(asks).map_or_else(Style::new, |priority| palette.priority(priority));
@@ -266,12 +257,10 @@ fn line(
         Span::styled(pad(name, columns.name), chosen),
         Span::raw(" "),
     ];
-    let mut rest = String::new();
     if columns.room > 0 {
         let room = ends(bed.patient.room.as_deref().unwrap_or_default(), columns.room);
-        rest += &format!("{} ", pad(&room, columns.room));
+        spans.push(Span::raw(format!("{} ", pad(&room, columns.room))));
     }
-    spans.push(Span::raw(std::mem::take(&mut rest)));
     for sign in columns.signs {
         let number = bed.number(*sign);
         let short = match &number.value {
@@ -284,6 +273,7 @@ fn line(
         let style = bed.alarm_of(*sign).map_or(calm, |priority| palette.priority(priority));
         spans.push(Span::styled(format!("{short:>SIGN$}"), style));
     }
+    let mut rest = String::new();
     if columns.has_pressure {
         rest += &format!("{:>PRESSURE$}", bed.pressure_cell());
     }
@@ -381,14 +371,8 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
 }
 
 /// Which beds are shown, and who of the others has an alarm.
-fn elsewhere(
-    state: &State,
-    order: &[&PatientView],
-    seen: &Range<usize>,
-    palette: Palette,
-    now: Now,
-    width: u16,
-) -> Line<'static> {
+fn elsewhere(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: Context<'_>) -> Line<'static> {
+    let Context { state, palette, now } = cx;
     let hidden = order.iter().enumerate().filter(|(at, _)| !seen.contains(at)).map(|(_, patient)| patient);
     let hidden: Vec<&&PatientView> = hidden.collect();
     let of = |rank| hidden.iter().filter(move |patient| state.bed(patient, now).rank() == rank);

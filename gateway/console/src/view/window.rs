@@ -10,7 +10,10 @@ use ratatui::{
     widgets::{Block, Clear, Padding, Paragraph},
 };
 
-use super::{fit::Row, palette::strong};
+use super::{
+    fit::{Row, cells},
+    palette::strong,
+};
 
 /// Lines that a list should have: where fewer are free, it lies over beds.
 const LIST: u16 = 10;
@@ -32,7 +35,7 @@ impl Room {
     }
 
     fn for_list(self, lines: usize) -> Rect {
-        let height = rows(lines.min(self.lines()) + 2).min(self.whole.height);
+        let height = cells(lines.min(self.lines()) + 2).min(self.whole.height);
         // Upwards from the foot: the first beds stay in sight.
         Rect { y: self.whole.bottom() - height, height, ..self.whole }
     }
@@ -46,10 +49,6 @@ impl Room {
     }
 }
 
-fn rows(count: usize) -> u16 {
-    u16::try_from(count).unwrap_or(u16::MAX)
-}
-
 /// Lines over the whole width. How far they can be scrolled.
 pub(super) fn list(frame: &mut Frame<'_>, room: Room, title: &str, rows: &[Row], first: usize) -> usize {
     let width = usize::from(room.whole.width.saturating_sub(4));
@@ -60,7 +59,7 @@ pub(super) fn list(frame: &mut Frame<'_>, room: Room, title: &str, rows: &[Row],
 /// A box as large as its words. How far it can be scrolled.
 pub(super) fn dialog(frame: &mut Frame<'_>, room: Room, title: &str, said: &[Row], first: usize) -> usize {
     let longest = said.iter().map(Row::width).max().unwrap_or_default().max(columns(title));
-    let width = rows(longest + 4).clamp(44, 84).min(room.whole.width);
+    let width = cells(longest + 4).clamp(44, 84).min(room.whole.width);
     let inner = usize::from(width.saturating_sub(4));
     // A title that is cut would hide what is asked.
     let (title, above) = if columns(title) > inner {
@@ -70,8 +69,8 @@ pub(super) fn dialog(frame: &mut Frame<'_>, room: Room, title: &str, said: &[Row
     };
     let lines: Vec<Line<'_>> = above.iter().chain(said).flat_map(|row| row.lines(inner)).collect();
     // Words need the room more than air does.
-    let air = u16::from(rows(lines.len() + 4) <= room.whole.height);
-    let place = room.for_dialog(width, rows(lines.len() + 2).saturating_add(2 * air));
+    let air = u16::from(cells(lines.len() + 4) <= room.whole.height);
+    let place = room.for_dialog(width, cells(lines.len() + 2).saturating_add(2 * air));
     window(frame, place, title, lines, first, Padding::symmetric(1, air))
 }
 
@@ -98,6 +97,6 @@ fn window(
         block = block.title_bottom(Line::styled(said, Style::new()).alignment(Alignment::Right));
     }
     frame.render_widget(Clear, place);
-    frame.render_widget(Paragraph::new(lines).scroll((rows(first), 0)).block(block), place);
+    frame.render_widget(Paragraph::new(lines).scroll((cells(first), 0)).block(block), place);
     last
 }
