@@ -28,6 +28,8 @@ use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Serialize};
 
+use crate::error;
+
 /// Default port for patients.
 pub const PATIENTS_PORT: u16 = 7300;
 /// Default port for wearables.
@@ -186,7 +188,7 @@ impl ConfigFile {
     /// # Errors
     /// A [`Stop`] with [`Exit::Configuration`] that names the place.
     pub fn read(path: &Path) -> Result<Self, Stop> {
-        let wrong = |why: String| Stop::new(Exit::Configuration, format!("{}: {why}", path.display()));
+        let wrong = |why: String| error::in_file(Exit::Configuration, path, why);
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
         let mut read: Self = toml::from_str(&text).map_err(|error| {
             if text.lines().any(|line| line.trim() == "[mqtt]") {
@@ -196,25 +198,34 @@ impl ConfigFile {
                 return wrong("write [[webhook]], with two brackets, once for each".into());
             }
             // Somebody may have written a broker's password into the line, and this goes to a log.
-            match error.span().and_then(|span| text.get(..span.start)).filter(|before| {
-                ["mqtt", "[central]", "[score]", "telegram", "ntfy", "mail", "webhook"]
-                    .iter()
-                    .any(|table| before.contains(table))
-            }) {
+            let tables = ["mqtt", "[central]", "[score]", "telegram", "ntfy", "mail", "webhook"];
+            let before = error.span().and_then(|span| text.get(..span.start));
+            match before.filter(|before| tables.iter().any(|table| before.contains(table))) {
                 Some(before) => wrong(format!("line {}: {}", before.split('\n').count(), error.message())),
                 None => wrong(error.to_string()),
             }
         })?;
         // A service starts in another folder than whoever wrote this.
-        let keys = read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys);
-        let keys = keys.chain(read.score.iter_mut().map(|score| &mut score.hs256_secret_file));
-        let keys = keys.chain(read.metrics.iter_mut().flat_map(|metrics| &mut metrics.token_file));
-        let keys = keys.chain(read.central.iter_mut().flat_map(CentralSettings::files));
-        for named in keys.chain(read.mqtt.iter_mut().flatten().flat_map(MqttSettings::files)) {
+        for named in read.files() {
             *named = path.with_file_name("").join(&named);
         }
-        read.find_channel_files(path);
         Ok(read)
+    }
+
+    /// The files that its tables name.
+    fn files(&mut self) -> Vec<&mut PathBuf> {
+        let mut files = Vec::new();
+        files.extend(self.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys));
+        files.extend(self.score.iter_mut().map(|score| &mut score.hs256_secret_file));
+        files.extend(self.metrics.iter_mut().flat_map(|metrics| &mut metrics.token_file));
+        files.extend(self.central.iter_mut().flat_map(CentralSettings::files));
+        files.extend(self.mqtt.iter_mut().flatten().flat_map(MqttSettings::files));
+        files.extend(self.telegram.iter_mut().flat_map(|one| one.ca.iter_mut().chain([&mut one.token_file])));
+        files.extend(self.ntfy.iter_mut().flat_map(|one| one.ca.iter_mut().chain(&mut one.token_file)));
+        files.extend(self.mail.iter_mut().flat_map(|one| one.ca.iter_mut().chain(&mut one.password_file)));
+        let webhooks = self.webhook.iter_mut().flatten();
+        files.extend(webhooks.flat_map(|one| one.ca.iter_mut().chain([&mut one.secret_file])));
+        files
     }
 
     /// Puts the file's settings over the defaults.
@@ -223,11 +234,8 @@ impl ConfigFile {
     /// A [`Stop`] with [`Exit::Configuration`].
     pub fn apply(&self, config: &mut Config) -> Result<(), Stop> {
         let duration = |name: &str, text: &Option<String>, default: Duration| {
-            let given = text.as_deref().map(parse_duration).transpose();
-            given.map_or_else(
-                |why| Err(Stop::new(Exit::Configuration, format!("{name}: {why}"))),
-                |given| Ok(given.unwrap_or(default)),
-            )
+            let parsed = text.as_deref().map_or(Ok(default), parse_duration);
+            parsed.map_err(|why| error::configuration(format!("{name}: {why}")))
         };
         config.clock_tolerance = duration("clock_tolerance", &self.clock_tolerance, config.clock_tolerance)?;
         config.keep.all = duration("thin_vitals_after", &self.thin_vitals_after, config.keep.all)?;
@@ -240,30 +248,24 @@ impl ConfigFile {
         config.secret_file = self.secret_file.clone().or_else(|| config.secret_file.take());
         config.require_post_quantum = self.require_post_quantum.unwrap_or(config.require_post_quantum);
         if let Some(address) = &self.address {
-            config.address = Some(parse_reached(address).map_err(|why| Stop::new(Exit::Configuration, why))?);
+            config.address = Some(parse_reached(address).map_err(error::configuration)?);
         }
         config.mdns = self.mdns.unwrap_or(config.mdns);
         if let Some(text) = &self.code_lifetime {
-            config.code_lifetime = parse_lifetime(text)
-                .map_err(|why| Stop::new(Exit::Configuration, format!("code_lifetime: {why}")))?;
+            config.code_lifetime =
+                parse_lifetime(text).map_err(|why| error::configuration(format!("code_lifetime: {why}")))?;
         }
         config.profile = self.profile.or(config.profile);
         config.score = self.score.clone().or_else(|| config.score.take());
-        if let Some(legacy) = &self.legacy {
-            config.legacy.clone_from(legacy);
-        }
-        if let Some(metrics) = &self.metrics {
-            config.metrics.clone_from(metrics);
-        }
-        if let Some(mqtt) = &self.mqtt {
-            config.mqtt.clone_from(mqtt);
-        }
+        overlay(&mut config.legacy, &self.legacy);
+        overlay(&mut config.metrics, &self.metrics);
+        overlay(&mut config.mqtt, &self.mqtt);
         config.central = self.central.clone().or_else(|| config.central.take());
         let channels = &mut config.channels;
         channels.telegram = self.telegram.clone().or_else(|| channels.telegram.take());
         channels.ntfy = self.ntfy.clone().or_else(|| channels.ntfy.take());
         channels.mail = self.mail.clone().or_else(|| channels.mail.take());
-        self.webhook.iter().for_each(|webhooks| channels.webhooks.clone_from(webhooks));
+        overlay(&mut channels.webhooks, &self.webhook);
         Ok(())
     }
 }
@@ -286,18 +288,9 @@ pub fn parse_reached(text: &str) -> Result<String, String> {
     ))
 }
 
-impl ConfigFile {
-    /// They lie beside the settings file at `path`.
-    pub(crate) fn find_channel_files(&mut self, path: &Path) {
-        let telegram =
-            self.telegram.iter_mut().flat_map(|one| one.ca.iter_mut().chain([&mut one.token_file]));
-        let ntfy = self.ntfy.iter_mut().flat_map(|one| one.ca.iter_mut().chain(&mut one.token_file));
-        let mail = self.mail.iter_mut().flat_map(|one| one.ca.iter_mut().chain(&mut one.password_file));
-        let webhooks =
-            self.webhook.iter_mut().flatten().flat_map(|one| one.ca.iter_mut().chain([&mut one.secret_file]));
-        for named in telegram.chain(ntfy).chain(mail).chain(webhooks) {
-            *named = path.with_file_name("").join(&named);
-        }
+fn overlay<T: Clone>(setting: &mut T, given: &Option<T>) {
+    if let Some(given) = given {
+        setting.clone_from(given);
     }
 }
 

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use gateway_model::settings::Profile;
-use host::{
-    exit::{Exit, Stop},
-    file,
-};
+use host::{exit::Stop, file};
 use toml::de::DeTable;
 
-use crate::config::{Config, MAX_FILE};
+use crate::{
+    config::{Config, MAX_FILE},
+    error,
+};
 
 /// Names all at once that is unfit in the settings file at `path`.
 pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
@@ -35,10 +35,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
             line_of(&text, table, number, key).map(|line| format!(", line {line}")).unwrap_or_default();
         format!("\n  {}{line}: {key}: {mend}", path.display())
     });
-    Err(Stop::new(
-        Exit::Configuration,
-        format!("the profile production refuses:{}", lines.collect::<String>()),
-    ))
+    Err(error::configuration(format!("the profile production refuses:{}", lines.collect::<String>())))
 }
 
 /// `number`: which of several tables of that name.

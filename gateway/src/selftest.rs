@@ -1,7 +1,12 @@
 //! `gateway selftest`: the known answers of every primitive, one line for each suite as it is done, then what one
 //! operation of each costs on this machine. It needs no gateway and no data folder.
 
-use std::{collections::BTreeMap, hint::black_box, io, io::Write, time::Duration};
+use std::{
+    collections::BTreeMap,
+    hint::black_box,
+    io::{self, Write},
+    time::Duration,
+};
 
 use crypto::{
     AeadKey, Prk, Secret, elgamal, exchange, identity, mac,
@@ -16,6 +21,8 @@ use host::{
     exit::{Exit, Stop, written},
 };
 use serde::Serialize;
+
+use crate::error;
 
 /// What `--json` prints.
 #[derive(Debug, Serialize)]
@@ -79,10 +86,9 @@ pub(crate) fn run(json: bool, is_wide: bool) -> Result<Exit, Stop> {
     } else {
         let report = check(SUITES, is_wide, &mut out)?;
         let exit = report.verdict()?;
-        say(
-            &mut out,
-            &format!("\nAll {} answers are right: this program may be used on this machine.", report.run),
-        )?;
+        let summary =
+            format!("\nAll {} answers are right: this program may be used on this machine.", report.run);
+        say(&mut out, &summary)?;
         Ok(exit)
     }
 }
@@ -94,25 +100,24 @@ fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report
     let sizes = |sizes| if is_wide { sizes } else { "" };
     let heads = ["PRIMITIVE", "VECTORS", "RUN", "SKIP", "MS", "USED FOR", sizes("BYTES")];
     say(out, &row(widths, heads))?;
-    let suites: Vec<_> = suites
-        .iter()
-        .map(|suite| {
-            let report = SuiteReport::of(suite, &clock);
-            let (run, skipped) = match &report.failure {
-                None => (report.run.to_string(), report.skipped.values().sum::<usize>().to_string()),
-                Some(_) => ("WRONG".into(), "-".into()),
-            };
-            let ms = format!("{:.1}", report.ms);
-            let cells = [suite.name, suite.origin, &run, &skipped, &ms, suite.used_for, sizes(suite.sizes)];
-            say(out, &row(widths, cells)).map(|()| report)
-        })
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut results = Vec::new();
+    for suite in suites {
+        let report = SuiteReport::of(suite, &clock);
+        let (run, skipped) = match &report.failure {
+            None => (report.run.to_string(), report.skipped.values().sum::<usize>().to_string()),
+            Some(_) => ("WRONG".into(), "-".into()),
+        };
+        let ms = format!("{:.1}", report.ms);
+        let cells = [suite.name, suite.origin, &run, &skipped, &ms, suite.used_for, sizes(suite.sizes)];
+        say(out, &row(widths, cells))?;
+        results.push(report);
+    }
     let mut report = Report {
-        passed: suites.iter().all(|suite| suite.failure.is_none()),
-        run: suites.iter().map(|suite| suite.run).sum(),
-        skipped: suites.iter().flat_map(|suite| suite.skipped.values()).sum(),
+        passed: results.iter().all(|suite| suite.failure.is_none()),
+        run: results.iter().map(|suite| suite.run).sum(),
+        skipped: results.iter().flat_map(|suite| suite.skipped.values()).sum(),
         ms: rounded(clock.elapsed().as_secs_f64() * 1e3),
-        suites,
+        suites: results,
         operations: Vec::new(),
     };
     let [run, skipped, ms] =
@@ -163,8 +168,7 @@ impl Report {
         if wrong.is_empty() {
             return Ok(Exit::Done);
         }
-        let said = format!("this program computes wrongly here; do not use it: {}", wrong.join("; "));
-        Err(Stop::new(Exit::Failed, said))
+        Err(error::failed(format!("this program computes wrongly here; do not use it: {}", wrong.join("; "))))
     }
 }
 

@@ -64,14 +64,8 @@ pub(crate) async fn log_in(push: Push, clock: Clock) -> anyhow::Result<ClientLin
     let Push { granted, configuration, .. } = push;
     let stream = TcpStream::connect(configuration.address()).await?;
     let terms = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::Unsynced);
-    let endpoint = ClientEndpoint::connect(
-        granted.identity.into(),
-        granted.gateway,
-        None,
-        terms,
-        clock.now(),
-        &mut system_rng(),
-    )?;
+    let (identity, gateway) = (granted.identity.into(), granted.gateway);
+    let endpoint = ClientEndpoint::connect(identity, gateway, None, terms, clock.now(), &mut system_rng())?;
     let mut link = ClientLink::new(stream, endpoint, clock);
     match link.next_event().await? {
         Event::Established { .. } => Ok(link),

@@ -2,10 +2,9 @@
 
 use std::{
     collections::VecDeque,
-    fs,
-    fs::File,
-    io,
-    io::{BufReader, BufWriter},
+    fmt::Display,
+    fs::{self, File},
+    io::{self, BufReader, BufWriter},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
@@ -16,8 +15,8 @@ use gateway_model::{
 };
 use gateway_reports::{
     audit::{
-        Found, HeadView, PAGE, Page, file,
-        file::Export,
+        Found, HeadView, PAGE, Page,
+        file::{self, Export},
         verify::{Judge, Verdict, Was},
     },
     proof::Fingerprint,
@@ -27,6 +26,7 @@ use host::exit::{Exit, Stop};
 use protocol::time::UnixMillis;
 
 use super::source::Source;
+use crate::error;
 
 /// Opens a file of the audit.
 ///
@@ -34,11 +34,11 @@ use super::source::Source;
 /// A [`Stop`] that names it.
 pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
     // It is read from both ends, and a pipe would wait for ever.
-    if !fs::metadata(path).map_err(|error| failed(path, &error))?.is_file() {
-        return Err(failed(path, &"that is no file"));
+    if !fs::metadata(path).map_err(|error| failed(path, error))?.is_file() {
+        return Err(failed(path, "that is no file"));
     }
-    let file = File::open(path).map_err(|error| failed(path, &error))?;
-    Export::open(BufReader::new(file)).map_err(|error| failed(path, &error))
+    let file = File::open(path).map_err(|error| failed(path, error))?;
+    Export::open(BufReader::new(file)).map_err(|error| failed(path, error))
 }
 
 /// Verifies a file by itself.
@@ -46,7 +46,7 @@ pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
 /// # Errors
 /// A [`Stop`] that names it, if it cannot even be read.
 pub fn verify_file(path: &Path) -> Result<Verdict, Stop> {
-    open(path)?.verify().map_err(|error| failed(path, &error))
+    open(path)?.verify().map_err(|error| failed(path, error))
 }
 
 /// Verifies a file, and that it continues each of these earlier ones.
@@ -61,7 +61,7 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
         let kept = open(earlier)?;
         let (name, end) = (earlier.display(), kept.head.size);
         if kept.head.gateway != export.head.gateway {
-            return Err(failed(earlier, &"it is of another gateway"));
+            return Err(failed(earlier, "it is of another gateway"));
         }
         // An export with --until is short in all honesty, so neither of these is a finding.
         if end > size {
@@ -69,13 +69,13 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
                 "NOT PROVED: it ends with row {size}, and {name} only with row {end}. Name the later file first; if this is it, and \
                  it was exported without --until, rows were cut off or lost in a restore"
             );
-            return Err(failed(path, &said));
+            return Err(failed(path, said));
         }
         if end < after {
             let said = format!(
                 "NOT PROVED: it begins after row {after}, and {name} ends with row {end}. Verify each against the export that has the rows between"
             );
-            return Err(failed(path, &said));
+            return Err(failed(path, said));
         }
         let key = other_key(&kept, &export);
         let mut along = Along::new(earlier, kept)?;
@@ -86,7 +86,7 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
         files.push(along);
     }
     let mut judge = export.judge(heads);
-    while let Some(place) = export.next_place().map_err(|error| failed(path, &error))? {
+    while let Some(place) = export.next_place().map_err(|error| failed(path, error))? {
         judge_up_to(&mut judge, &mut files, Some(&place), 0)?;
     }
     judge_up_to(&mut judge, &mut files, None, 0)?;
@@ -106,7 +106,7 @@ pub fn other_key(earlier: &Export<BufReader<File>>, later: &Export<BufReader<Fil
 /// A [`Stop`] that names it.
 pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<Found, Stop> {
     let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
-    while let Some((n, row)) = export.find(|row| filter.fits(row)).map_err(|error| failed(path, &error))? {
+    while let Some((n, row)) = export.find(|row| filter.fits(row)).map_err(|error| failed(path, error))? {
         // One of a later release, or one that was made unreadable, is shown as it is.
         let happening = serde_json::from_str(&row.text).unwrap_or_else(|_| Happening::Audited {
             what: "UNREADABLE ROW".to_owned(),
@@ -122,8 +122,8 @@ pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<Found, Sto
     Ok(Found { rows: rows.into(), before })
 }
 
-fn failed(path: &Path, error: &dyn std::fmt::Display) -> Stop {
-    Stop::new(Exit::Failed, format!("{}: {error}", path.display()))
+fn failed(path: &Path, error: impl Display) -> Stop {
+    error::in_file(Exit::Failed, path, error)
 }
 
 /// A file that is read along with the journal.
@@ -141,10 +141,8 @@ impl<'a> Along<'a> {
     /// At its first row. Only a file that is sound can tell on another.
     fn new(path: &'a Path, export: Export<BufReader<File>>) -> Result<Self, Stop> {
         if !verify_file(path)?.findings.is_empty() {
-            return Err(failed(
-                path,
-                &"this file itself was changed or damaged; `gateway audit verify FILE` says where",
-            ));
+            let why = "this file itself was changed or damaged; `gateway audit verify FILE` says where";
+            return Err(failed(path, why));
         }
         let mut along = Self { path, export, next: None };
         along.advance()?;
@@ -156,7 +154,7 @@ impl<'a> Along<'a> {
     }
 
     fn advance(&mut self) -> Result<(), Stop> {
-        self.next = self.export.next_row().map_err(|error| failed(self.path, &error))?;
+        self.next = self.export.next_row().map_err(|error| failed(self.path, error))?;
         Ok(())
     }
 }
@@ -201,12 +199,12 @@ impl Source {
         for path in against {
             let export = open(path)?;
             if export.head.gateway != own.head.gateway {
-                return Err(failed(path, &"this gateway has not signed it; give a file of its own"));
+                return Err(failed(path, "this gateway has not signed it; give a file of its own"));
             }
             if !own.keys.contains(&hex::encode(export.key.to_bytes())) {
                 let said = "it names this gateway, under a key that this gateway does not know. Either the file is forged, or the gateway \
                             WAS PUT BACK to a copy from before its keys were rotated, and lacks all since then";
-                return Err(failed(path, &said));
+                return Err(failed(path, said));
             }
             let along = Along::new(path, export)?;
             heads.push((along.export.head.clone(), along.witness()));
@@ -242,8 +240,8 @@ impl Source {
         // Never over another one: that may be all that is left of its rows.
         let made = File::options().create_new(true).write(true).mode(0o600).open(path);
         let made = made.map_err(|error| match error.kind() {
-            io::ErrorKind::AlreadyExists => failed(path, &"it is there already; choose another name"),
-            _ => failed(path, &error),
+            io::ErrorKind::AlreadyExists => failed(path, "it is there already; choose another name"),
+            _ => failed(path, error),
         })?;
         let written = self.write(BufWriter::new(made), path, until, is_bare).await;
         if written.is_err() {
@@ -259,7 +257,7 @@ impl Source {
         until: Option<UnixMillis>,
         is_bare: bool,
     ) -> Result<(), Stop> {
-        let disk = |error: io::Error| failed(path, &error);
+        let disk = |error: io::Error| failed(path, error);
         let HeadView { head, archived, .. } = self.ask(Request::AuditHead { size: None }).await?;
         let mut last = if is_bare { head.size } else { archived };
         let before: HeadView = self.ask(Request::AuditHead { size: Some(last) }).await?;
@@ -280,12 +278,9 @@ impl Source {
         }
         let HeadView { head, key, .. } = self.ask(Request::AuditHead { size: Some(last) }).await?;
         file::end(&mut to, head, key).map_err(disk)?;
-        to.into_inner()
-            .map_err(io::IntoInnerError::into_error)
-            .and_then(|file| file.sync_all())
-            .map_err(disk)?;
-        std::path::absolute(path)
-            .and_then(|path| File::open(path.with_file_name(""))?.sync_all())
-            .map_err(disk)
+        let file = to.into_inner().map_err(|error| disk(error.into_error()))?;
+        file.sync_all().map_err(disk)?;
+        let folder = std::path::absolute(path).map_err(disk)?.with_file_name("");
+        File::open(folder).and_then(|folder| folder.sync_all()).map_err(disk)
     }
 }

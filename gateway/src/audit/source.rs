@@ -4,14 +4,16 @@ use std::path::{Path, PathBuf};
 
 use gateway_console::client::{Client, Target};
 use gateway_model::{request::Request, settings::DATABASE};
-use gateway_store::{Store, keyfile};
+use gateway_store::{Store, StoreError, keyfile};
 use host::{
-    Clock, datadir,
-    datadir::DataDir,
+    Clock,
+    datadir::{self, DataDir},
     exit::{Exit, Stop},
 };
 use protocol::id::{DoctorId, GatewayId};
 use serde::de::DeserializeOwned;
+
+use crate::error;
 
 /// Who answers.
 #[derive(Debug)]
@@ -37,15 +39,13 @@ impl Source {
         if datadir::is_in_use(&folder) {
             return Ok(None);
         }
-        let failed = |error: gateway_store::StoreError| {
-            Stop::new(Exit::Failed, format!("{}: {error}", folder.display()))
-        };
+        let failed = |error: StoreError| error::in_file(Exit::Failed, &folder, error);
         let data_dir = DataDir::open(&folder)?;
         let (key, database) =
             (keyfile::unlock(&data_dir, secret_of(&folder)?.as_ref())?.key, data_dir.path().join(DATABASE));
         let open = |doctor: &DoctorId| Store::open(&database, &key, doctor);
         let store = match open(&target.id.clone().map_or_else(any_doctor, Ok)?) {
-            Err(gateway_store::StoreError::OtherDoctor(found)) if target.id.is_none() => open(&found),
+            Err(StoreError::OtherDoctor(found)) if target.id.is_none() => open(&found),
             opened => opened,
         };
         let store = store.map_err(failed)?;
@@ -58,14 +58,11 @@ impl Source {
     /// # Errors
     /// The gateway's.
     pub async fn ask<T: DeserializeOwned>(&mut self, request: Request) -> Result<T, Stop> {
-        let failed = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());
         match self {
             Self::Running(client) => client.ask(&request).await,
             Self::Stopped(store, gateway, _) => {
-                let answer =
-                    gateway_reports::audit::answer(request, store, *gateway, Clock::start().now().wall).await;
-                serde_json::from_value(answer.map_err(|error| failed(&error))?)
-                    .map_err(|error| failed(&error))
+                let answer = super::answer(request, store, *gateway, Clock::start().now().wall).await;
+                serde_json::from_value(answer.map_err(error::failed)?).map_err(error::failed)
             }
         }
     }
@@ -73,7 +70,7 @@ impl Source {
 
 /// A database says whose it is when it is opened as somebody else's.
 fn any_doctor() -> Result<DoctorId, Stop> {
-    "D001".parse().map_err(|_| Stop::new(Exit::Usage, "say with --id whose gateway it is"))
+    "D001".parse().map_err(|_| error::usage("say with --id whose gateway it is"))
 }
 
 fn folder_of(target: &Target) -> Option<PathBuf> {
