@@ -1,5 +1,7 @@
 //! Puts a gateway together and takes it apart in order: lock, key, store, identity, ports, control socket; and back.
 
+mod integrations;
+
 use std::{
     net::SocketAddr,
     path::Path,
@@ -12,13 +14,10 @@ use gateway_api::Api;
 use gateway_ingest::{
     context::Context,
     legacy::{LegacyPort, settings::SOCKETS_EACH},
-    listener::Port,
+    listener::{Port, serve_wearables},
     tls,
 };
-use gateway_integrations::{
-    metrics::MetricsPort,
-    mqtt::{Bridge, Subscriber, settings::Brokers},
-};
+use gateway_integrations::{metrics::MetricsPort, mqtt::Bridge};
 pub use gateway_model::settings::{DATABASE, Facts};
 use gateway_model::{
     actor::By,
@@ -37,7 +36,7 @@ use gateway_web::Pages;
 use host::{
     Boxed, Clock,
     datadir::{DataDir, advice},
-    exit::{Exit, Stop},
+    exit::Stop,
     nearby,
 };
 use protocol::{credential::ClientKind, replay::ReplayCache, time::UnixMillis};
@@ -47,7 +46,8 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{config::Config, simulated_device::simulate};
+use self::integrations::Integrations;
+use crate::{config::Config, error, replication, simulated_device::simulate};
 
 /// How soon what cannot be recorded is noted.
 const NOTE_INTERVAL: Duration = Duration::from_millis(100);
@@ -101,19 +101,7 @@ impl Gateway {
     /// A [`Stop`] with the exit code where the cause is the user's to mend.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
-            let brokers = Brokers::of(&config.mqtt)?;
-            #[cfg(feature = "central")]
-            let centre =
-                config.central.as_ref().map(gateway_integrations::central::Centre::of).transpose()?;
-            #[cfg(not(feature = "central"))]
-            if config.central.is_some() {
-                let why = "this gateway was built without it; take the one of: cargo build --release";
-                return Err(gateway_integrations::central_settings::CentralSettings::refusal(why).into());
-            }
-            #[cfg(feature = "chat")]
-            let channels = gateway_integrations::channels::Channels::of(&config.channels)?;
-            #[cfg(not(feature = "chat"))]
-            config.channels.refuse()?;
+            let integrations = Integrations::validate(config)?;
             let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
             let legacy_places = config.legacy.places(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
@@ -147,24 +135,13 @@ impl Gateway {
             });
 
             // Before any port: a new bridge begins with the first sample of this start.
-            brokers.import_keys(&ward).await?;
-            let subscriber = |subscription| Subscriber::new(&ward, subscription, &identity.tls_key);
-            let subscribers: Vec<_> = brokers.subscriptions.into_iter().map(subscriber).collect();
-            let mut bridges = Vec::new();
-            for broker in brokers.publishing {
-                bridges.push(Bridge::open(&ward, broker).await?);
-            }
-
-            #[cfg(feature = "chat")]
-            let channels = channels.open(&ward).await?;
+            let integrations = integrations.open(&ward, &identity.tls_key).await?;
 
             tables.await?;
             // Before any port: the second machine may have taken over meanwhile.
             let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());
-            let (primary, own) = (
-                Arc::default(),
-                (crate::replication::inherited(config), crate::replication::equipment(config)),
-            );
+            let primary = Arc::default();
+            let own = (replication::inherited(config), replication::equipment(config));
             let second = Box::pin(gateway_replication::keep(&ward, &primary, own)).await?;
             keep(&mut tasks, &dead, "the care of the second machine", second);
             let (patients, patients_address) = bind(config.listen).await?;
@@ -215,15 +192,12 @@ impl Gateway {
                 stopping: api.stopping(),
                 web: api.served().borrow().url(),
                 legacy: legacy.as_ref().map(|port| port.address),
-                bridges,
+                bridges: Vec::new(),
                 first_events,
                 data_dir,
             };
             gateway.keep("the patients' port", patients.serve(Arc::clone(&context), closed.clone()));
-            gateway.keep(
-                "the wearables' port",
-                gateway_ingest::listener::serve_wearables(wearables, context, closed),
-            );
+            gateway.keep("the wearables' port", serve_wearables(wearables, context, closed));
             if config.mdns && config.announced {
                 let announced =
                     keep_announced(Arc::clone(&gateway.ward), patients_address, wearables_address);
@@ -235,15 +209,7 @@ impl Gateway {
             if let Some(metrics) = metrics {
                 gateway.keep("the port for metrics", metrics.serve());
             }
-            gateway.spawn_mqtt(subscribers);
-            #[cfg(feature = "central")]
-            if let Some(centre) = centre {
-                gateway.keep("the bridge to the centre", centre.bridge(&gateway.ward));
-            }
-            #[cfg(feature = "chat")]
-            if !config.channels.is_empty() {
-                gateway.keep("the channels to phones", channels.run(Arc::clone(&api)));
-            }
+            integrations.spawn(&mut gateway, &api, config);
 
             gateway.keep("the control socket", control.serve());
             if let Some(pages) = pages {
@@ -266,7 +232,7 @@ impl Gateway {
         async move {
             let name = dead.wait_for(Option::is_some).await.ok().and_then(|dead| *dead);
             let name = name.unwrap_or("the gateway");
-            Stop::new(Exit::Failed, format!("{name} died, so the gateway ends; start it again"))
+            error::failed(format!("{name} died, so the gateway ends; start it again"))
         }
     }
 
@@ -374,18 +340,6 @@ impl Gateway {
         self.keep("the backup", async move { copying.run().await });
         self.keep("a thread of the store", async move { threads.ended().await });
     }
-    fn spawn_mqtt(&mut self, subscribers: Vec<Subscriber>) {
-        for bridge in self.bridges.clone() {
-            self.keep("an MQTT bridge", bridge.run());
-        }
-        if !subscribers.is_empty() {
-            let ward = Arc::clone(&self.ward);
-            self.keep("the care of the hospital's devices", async move { ward.mqtt().run_upkeep().await });
-        }
-        for subscriber in subscribers {
-            self.keep("an MQTT subscriber", subscriber.run());
-        }
-    }
 }
 
 /// A backup that is open for verbs until this is dropped: its lists can be read. It serves no patient and no wearable.
@@ -488,10 +442,9 @@ fn refuse_long_path(folder: &Path) -> Result<(), Stop> {
     if length <= LONGEST {
         return Ok(());
     }
-    let said = format!(
+    Err(error::configuration(format!(
         "the path of the data folder has {length} bytes, and its database can have at most {LONGEST}; choose a shorter --data-dir"
-    );
-    Err(Stop::new(Exit::Configuration, said))
+    )))
 }
 
 async fn identity(
@@ -520,10 +473,9 @@ async fn identity(
 
 async fn bind(address: SocketAddr) -> anyhow::Result<(TcpListener, SocketAddr)> {
     let refused = |error: std::io::Error| {
-        let message = format!(
+        error::unavailable(format!(
             "cannot listen on {address}: {error}; is another gateway running? Choose another address with --listen and --wearable-listen"
-        );
-        Stop::new(Exit::Unavailable, message)
+        ))
     };
     let listener = TcpListener::bind(address).await.map_err(refused)?;
     let actual = listener.local_addr()?;
@@ -543,13 +495,15 @@ async fn open_store(config: &Config) -> anyhow::Result<(DataDir, Store, &'static
     let (secret, protection) = (key.key, key.protection);
 
     let opened = tokio::task::spawn_blocking(move || Store::open(&path, &secret, &doctor)).await?;
-    let store = opened
-        .map_err(|error| Stop::new(Exit::Configuration, format!("{error}{}", advice(data_dir.path()))))?;
+    let store =
+        opened.map_err(|error| error::configuration(format!("{error}{}", advice(data_dir.path()))))?;
     Ok((data_dir, store.keeping(config.keep), protection))
 }
 
 #[cfg(test)]
 mod tests {
+    use host::exit::Exit;
+
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]

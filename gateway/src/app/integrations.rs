@@ -1,0 +1,89 @@
+//! Starts the MQTT, central server and notification integrations in three steps: validate, open, spawn.
+
+use std::sync::Arc;
+
+use gateway_api::Api;
+#[cfg(feature = "central")]
+use gateway_integrations::central::Centre;
+#[cfg(feature = "chat")]
+use gateway_integrations::channels::Channels;
+use gateway_integrations::mqtt::{Bridge, Subscriber, settings::Brokers};
+use gateway_ward::Ward;
+use host::exit::Stop;
+
+use super::Gateway;
+use crate::config::Config;
+
+pub(super) struct Integrations {
+    /// [`Self::open`] turns these into `bridges` and `subscribers`.
+    brokers: Brokers,
+    bridges: Vec<Arc<Bridge>>,
+    subscribers: Vec<Subscriber>,
+    #[cfg(feature = "central")]
+    central: Option<Centre>,
+    #[cfg(feature = "chat")]
+    channels: Channels,
+}
+
+impl Integrations {
+    /// Checks their configuration, without touching the data directory.
+    pub(super) fn validate(config: &Config) -> Result<Self, Stop> {
+        let brokers = Brokers::of(&config.mqtt)?;
+        #[cfg(not(feature = "central"))]
+        if config.central.is_some() {
+            let why = "this gateway was built without it; take the one of: cargo build --release";
+            return Err(gateway_integrations::central_settings::CentralSettings::refusal(why));
+        }
+        let integrations = Self {
+            brokers,
+            bridges: Vec::new(),
+            subscribers: Vec::new(),
+            #[cfg(feature = "central")]
+            central: config.central.as_ref().map(Centre::of).transpose()?,
+            #[cfg(feature = "chat")]
+            channels: Channels::of(&config.channels)?,
+        };
+        #[cfg(not(feature = "chat"))]
+        config.channels.refuse()?;
+        Ok(integrations)
+    }
+
+    /// Loads their stored state.
+    pub(super) async fn open(mut self, ward: &Arc<Ward>, tls_key: &[u8]) -> anyhow::Result<Self> {
+        self.brokers.import_keys(ward).await?;
+        for subscription in self.brokers.subscriptions.drain(..) {
+            self.subscribers.push(Subscriber::new(ward, subscription, tls_key));
+        }
+        for broker in self.brokers.publishing.drain(..) {
+            self.bridges.push(Bridge::open(ward, broker).await?);
+        }
+        #[cfg(feature = "chat")]
+        {
+            self.channels = self.channels.open(ward).await?;
+        }
+        Ok(self)
+    }
+
+    /// Runs them as tasks of the gateway.
+    pub(super) fn spawn(self, gateway: &mut Gateway, api: &Arc<Api>, config: &Config) {
+        for bridge in self.bridges {
+            gateway.bridges.push(Arc::clone(&bridge));
+            gateway.keep("an MQTT bridge", bridge.run());
+        }
+        if !self.subscribers.is_empty() {
+            let ward = Arc::clone(&api.ward);
+            gateway.keep("the care of the hospital's devices", async move { ward.mqtt().run_upkeep().await });
+        }
+        for subscriber in self.subscribers {
+            gateway.keep("an MQTT subscriber", subscriber.run());
+        }
+        #[cfg(feature = "central")]
+        if let Some(central) = self.central {
+            gateway.keep("the bridge to the centre", central.bridge(&api.ward));
+        }
+        if !config.channels.is_empty() {
+            #[cfg(feature = "chat")]
+            gateway.keep("the channels to phones", self.channels.run(Arc::clone(api)));
+        }
+    }
+}
