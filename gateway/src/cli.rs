@@ -52,13 +52,14 @@ mod web;
 mod whom;
 
 use std::{
-    io,
-    io::{IsTerminal, Write},
+    fmt::Display,
+    io::{self, IsTerminal, Write},
     path::PathBuf,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use clap::{Args, Parser};
@@ -69,11 +70,11 @@ use gateway_model::{
     request::{Operation, Request},
 };
 use host::{
-    exit::{Exit, Stop, written},
-    plain,
-    plain::Form,
+    Clock,
+    exit::{Stop, written},
+    plain::{self, Form},
 };
-use protocol::id::DoctorId;
+use protocol::{id::DoctorId, time::UnixMillis};
 use serde::{Serialize, de::DeserializeOwned};
 
 pub use self::{
@@ -99,6 +100,7 @@ pub use self::{
     verb::Verb,
     wearables::FirmwareVerb,
 };
+use crate::error;
 
 /// The clinic's gateway: devices send it vitals, it raises alarms, and emergencies go out with proof of who received
 /// them. Not a medical device.
@@ -165,10 +167,7 @@ impl Common {
         if self.who.is_none() {
             return Ok(self.target());
         }
-        Err(Stop::new(
-            Exit::Usage,
-            "--as is for verbs; the screen itself asks who you are where that matters",
-        ))
+        Err(error::usage("--as is for verbs; the screen itself asks who you are where that matters"))
     }
 
     /// Connects to it, as who asks.
@@ -189,23 +188,48 @@ impl Common {
         self.ask(&operation.into()).await
     }
 
-    async fn print<T: DeserializeOwned + Serialize>(
+    /// Runs an operation and prints its response, as JSON or as the text that `render` returns.
+    async fn print<O: Operation>(
+        &self,
+        operation: O,
+        render: impl FnOnce(&O::Response) -> String,
+    ) -> Result<(), Stop> {
+        self.print_response(&operation.into(), render).await.map(drop)
+    }
+
+    /// As [`Self::print`] for any request. Also returns the response.
+    async fn print_response<T: DeserializeOwned + Serialize>(
         &self,
         request: &Request,
-        people: impl FnOnce(&T) -> String,
+        render: impl FnOnce(&T) -> String,
     ) -> Result<T, Stop> {
-        let reply: T = self.ask(request).await?;
-        if self.json {
-            json(&reply)?;
-        } else {
-            line(people(&reply).trim_end())?;
-        }
-        Ok(reply)
+        let response: T = self.ask(request).await?;
+        if self.json { json(&response) } else { line(render(&response).trim_end()) }?;
+        Ok(response)
+    }
+
+    /// Prints `value` with `--json`, and `text` otherwise.
+    fn output(&self, value: &impl Serialize, text: &str) -> Result<(), Stop> {
+        if self.json { json(value) } else { line(text) }
+    }
+
+    /// The arguments that would start this gateway.
+    fn run_args(&self) -> RunArgs {
+        RunArgs { id: self.id.clone(), data_dir: self.data_dir.clone(), ..RunArgs::default() }
     }
 }
 
-fn done<T>(_: T) -> Exit {
-    Exit::Done
+fn now() -> UnixMillis {
+    Clock::start().now().wall
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Prints a line on standard error. A failed write does not fail the command.
+fn notice(text: impl Display) {
+    writeln!(io::stderr(), "{text}").ok();
 }
 
 /// Prints what came of a request, for people.
@@ -230,7 +254,7 @@ fn progress(said: &str) {
 
 fn answered(text: &str) -> Result<(), Stop> {
     written(writeln!(io::stdout(), "{text}"))
-        .map_err(|error| Stop::new(Exit::InPart, format!("it is done, but {error}")))
+        .map_err(|error| error::partial(format!("it is done, but {error}")))
 }
 
 #[cfg(test)]

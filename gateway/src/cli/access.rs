@@ -1,19 +1,16 @@
 //! Verbs about who was given which patient, and what lists say of those who are somebody else's.
 
-use std::{io, io::Write};
-
 use clap::Subcommand;
 use gateway_console::table::table;
 use gateway_model::{
-    request::Request,
+    request::{Operation, Request, operations as op},
     text::patients,
     time,
     view::{AccessView, GrantView, MemberView, PersonView},
 };
-use host::{Clock, exit::Stop, plain};
-use serde::{Serialize, de::DeserializeOwned};
+use host::{exit::Stop, plain};
 
-use super::{Common, json, line};
+use super::{Common, json, line, notice, now, print::or_dash};
 
 /// What can be done about who sees whom.
 #[derive(Debug, Subcommand)]
@@ -67,26 +64,21 @@ pub enum AccessVerb {
 
 impl AccessVerb {
     pub(super) async fn carry_out(self) -> Result<(), Stop> {
-        match self {
-            Self::List { common } => {
-                common.print(&Request::Access {}, |all: &Vec<AccessView>| list(all)).await.map(drop)
-            }
-            Self::Grant { common, name, patient } => {
-                change(&common, &Request::GrantAccess { name, patient }).await
-            }
-            Self::Revoke { common, name, patient } => {
-                change(&common, &Request::RevokeAccess { name, patient }).await
-            }
-            Self::Open { common, patient } => change(&common, &Request::OpenAccess { patient }).await,
+        let (common, request) = match self {
+            Self::List { common } => return common.print(op::Access {}, |all| list(all)).await,
+            Self::Grant { common, name, patient } => (common, Request::GrantAccess { name, patient }),
+            Self::Revoke { common, name, patient } => (common, Request::RevokeAccess { name, patient }),
+            Self::Open { common, patient } => (common, Request::OpenAccess { patient }),
             Self::Emergency { common, patient, reason } => {
                 let said = |AccessView { patient, .. }: &AccessView| {
                     format!(
                         "you have EMERGENCY ACCESS to {patient} for an hour\nThe patient is told who and why, and the journal has it."
                     )
                 };
-                common.print(&Request::EmergencyAccess { patient, reason }, said).await.map(drop)
+                return common.print(op::EmergencyAccess { patient, reason }, said).await;
             }
-        }
+        };
+        change(&common, &request).await
     }
 }
 
@@ -100,10 +92,7 @@ async fn change(common: &Common, request: &Request) -> Result<(), Stop> {
     let was_of_all = before.iter().all(|one| one.patient != after.patient || one.whole_ward);
     let warnings = warnings(&after, was_of_all, &staff);
     if common.json {
-        for warning in warnings {
-            // It is done all the same.
-            writeln!(io::stderr(), "{}", plain::shown(&warning)).ok();
-        }
+        warnings.iter().for_each(|warning| notice(plain::shown(warning)));
         return json(&after);
     }
     let stands = match (request, after.whole_ward) {
@@ -125,21 +114,22 @@ fn warnings(after: &AccessView, was_of_all: bool, staff: &[MemberView]) -> Vec<S
         grant.emergency_until.is_none()
             && staff.iter().any(|member| member.name == grant.name && member.role.is_clinical())
     };
-    let taken = was_of_all.then(|| {
-        format!(
+    let mut warnings = Vec::new();
+    if was_of_all {
+        warnings.push(format!(
             "{patient} is no longer the whole ward's: all others see the bed only while an alarm calls, and read no messages.\nTo undo that: gateway access open {patient}"
-        )
-    });
-    let unread = (!after.grants.iter().any(reads)).then(|| {
-        format!(
+        ));
+    }
+    if !after.grants.iter().any(reads) {
+        warnings.push(format!(
             "WARNING: no doctor or nurse was given {patient}: nobody but the owner reads their messages now.\nTo mend that: gateway access grant NAME {patient}"
-        )
-    });
-    taken.into_iter().chain(unread).collect()
+        ));
+    }
+    warnings
 }
 
 fn holders(access: &AccessView) -> String {
-    let now = Clock::start().now().wall;
+    let now = now();
     let said = |GrantView { name, emergency_until, .. }: &GrantView| match emergency_until {
         Some(until) => format!("{name} (EMERGENCY, until {})", time::shortly(until, now)),
         None => name.clone(),
@@ -155,9 +145,7 @@ fn list(all: &[AccessView]) -> String {
     if all.is_empty() {
         return "no patient was entered yet; enter one with: gateway patient add \"NAME\" --room 12".into();
     }
-    let row = |one: &AccessView| {
-        [one.patient.clone(), one.name.clone().unwrap_or_else(|| "-".into()), holders(one)]
-    };
+    let row = |one: &AccessView| [one.patient.clone(), or_dash(&one.name), holders(one)];
     table(["PATIENT", "NAME", "WHO HAS ACCESS"], all.iter().map(row))
 }
 
@@ -178,10 +166,10 @@ impl Common {
     }
 
     /// Prints a list about patients. That some are left out is said: "no alarm" must not be taken for the whole ward.
-    pub(super) async fn print_seen<T: DeserializeOwned + Serialize>(
+    pub(super) async fn print_seen<T>(
         &self,
-        request: &Request,
-        people: impl FnOnce(&Vec<T>) -> String,
+        operation: impl Operation<Response = Vec<T>>,
+        people: impl FnOnce(&[T]) -> String,
     ) -> Result<(), Stop> {
         let others = if self.json { 0 } else { self.others_patients().await?.len() };
         let said = |list: &Vec<T>| match others {
@@ -189,7 +177,7 @@ impl Common {
             _ if list.is_empty() => format!("nothing of your patients\n{}", left_out(others)),
             _ => format!("{}\n{}", people(list).trim_end(), left_out(others)),
         };
-        self.print(request, said).await.map(drop)
+        self.print(operation, said).await
     }
 }
 

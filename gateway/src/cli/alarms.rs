@@ -11,24 +11,22 @@ use gateway_api::MOST_ROWS;
 use gateway_console::table::table;
 use gateway_model::{
     request::{Request, operations as op},
-    text::several,
+    text::{alarm_step, several},
     time,
-    view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView, ShiftsView},
+    view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView},
 };
-use host::{
-    command_line::parse_duration,
-    exit::{Exit, Stop},
-};
+use host::{command_line::parse_duration, exit::Stop};
 use protocol::time::Readable;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
 
 use super::{
-    Common, added,
-    added::Added,
+    Common,
+    added::{self, Added},
     ask::{agreed, can_ask, confirm, warn},
-    json, line,
-    print::behind,
+    json, line, millis,
+    print::{behind, duration, name_and_id, or_dash, or_empty},
 };
+use crate::error;
 
 /// What can be done about an alarm.
 #[derive(Debug, Subcommand)]
@@ -154,27 +152,24 @@ impl TypedLimits {
 pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<String>) -> Result<(), Stop> {
     let is_past = past.is_some() || patient.is_some();
     let limit = past.unwrap_or(MOST_ROWS).min(MOST_ROWS - 1) as usize;
-    let said = |list: &Vec<AlarmView>| match list.split_at_checked(limit) {
+    let said = |list: &[AlarmView]| match list.split_at_checked(limit) {
         Some((shown, [_, ..])) if is_past => {
-            format!(
-                "{}\nOnly the last {limit} are shown; there are older alarms.",
-                alarms(shown, true).trim_end()
-            )
+            let table = alarms(shown, true);
+            format!("{}\nOnly the last {limit} are shown; there are older alarms.", table.trim_end())
         }
         _ => alarms(list, is_past),
     };
     // One more shows whether the list is cut.
     let past = past.map(|past| past.saturating_add((!common.json).into()));
     match patient {
-        None => common.print_seen(&Request::Alarms { past, patient }, said).await,
-        Some(_) => common.print(&Request::Alarms { past, patient }, said).await.map(drop),
+        None => common.print_seen(op::Alarms { past, patient }, said).await,
+        Some(_) => common.print(op::Alarms { past, patient }, |list| said(list)).await,
     }
 }
 
 /// How often alarms called somebody, shift by shift.
 pub(super) async fn by_shift(common: &Common) -> Result<(), Stop> {
-    let said = |shifts: &ShiftsView| gateway_console::shifts::shifts(shifts).join("\n");
-    common.print(&Request::Shifts {}, said).await.map(drop)
+    common.print(op::Shifts {}, |shifts| gateway_console::shifts::shifts(shifts).join("\n")).await
 }
 
 /// Alarms as a table; below it what is to be done.
@@ -186,7 +181,6 @@ fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
         let [name, room] = [&alarm.name, &alarm.room].map(|text| text.clone().unwrap_or_default());
         let whose = alarm.patient.clone().unwrap_or_else(|| "gateway".into());
         let who = if name.is_empty() { whose } else { format!("{name} ({whose})") };
-        let lasts = Readable(Duration::from_millis(alarm.for_ms)).to_string();
         let with = alarm.with().or_else(|| alarm.owner.as_ref().map(|owner| format!("{owner} had it")));
         [
             alarm.alarm.to_string(),
@@ -195,8 +189,8 @@ fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
             room,
             alarm.text.clone() + alarm.term(alarms) + &alarm.whence(),
             time::exactly(&alarm.since),
-            lasts,
-            with.unwrap_or_else(|| "-".into()),
+            duration(alarm.for_ms),
+            or_dash(&with),
         ]
     });
     let open =
@@ -217,14 +211,14 @@ pub(super) const fn priority(priority: Priority) -> &'static str {
 pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
     match verb {
         AlarmVerb::Accept { common, alarm } => {
-            let taken: AlarmView = answered(&common, |name| Request::TakeAlarm { alarm, name }).await?;
+            let taken = answered(&common, |name| Request::TakeAlarm { alarm, name }).await?;
             let owner = taken.owner.clone().unwrap_or_default();
-            told(&common, &taken, &format!("{owner} has it: {}", of(&taken)))
+            common.output(&taken, &format!("{owner} has it: {}", of(&taken)))
         }
         AlarmVerb::Reject { common, alarm } => {
-            let passed: AlarmView = answered(&common, |name| Request::PassAlarm { alarm, name }).await?;
+            let passed = answered(&common, |name| Request::PassAlarm { alarm, name }).await?;
             let with = passed.with().unwrap_or_else(|| "passed on".into());
-            told(&common, &passed, &format!("{with}: {}", of(&passed)))
+            common.output(&passed, &format!("{with}: {}", of(&passed)))
         }
         AlarmVerb::Show { common, alarm, csv } => {
             let episode = common.call(op::Alarm { alarm }).await?;
@@ -236,7 +230,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
         AlarmVerb::Times { common, next, all, nobody, no_data, question } => {
             let Added { remind_high, remind_medium, .. } = common.added;
             let mut times = common.call(op::AlarmTimes { times: None }).await?;
-            let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+
             let mut is_new = false;
             for (kept, typed) in [
                 (&mut times.next_ms, next),
@@ -246,16 +240,15 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
                 (&mut times.question_ms, question),
             ] {
                 if let Some(typed) = typed {
-                    (*kept, is_new) = (ms(typed), true);
+                    (*kept, is_new) = (millis(typed), true);
                 }
             }
-            let mut reminders: Result<Reminders, _> =
-                common.call(op::AlarmReminders { reminders: None }).await;
+            let mut reminders = common.call(op::AlarmReminders { reminders: None }).await;
             if remind_high.or(remind_medium).is_some() {
                 let old = reminders?;
                 let new = Reminders {
-                    remind_high_ms: remind_high.map_or(old.remind_high_ms, ms),
-                    remind_medium_ms: remind_medium.map_or(old.remind_medium_ms, ms),
+                    remind_high_ms: remind_high.map_or(old.remind_high_ms, millis),
+                    remind_medium_ms: remind_medium.map_or(old.remind_medium_ms, millis),
                 };
                 reminders = Ok(common.call(op::AlarmReminders { reminders: Some(new) }).await?);
             }
@@ -263,44 +256,35 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
                 times = common.call(op::AlarmTimes { times: Some(times) }).await?;
             }
             let times = AllTimes { times, reminders: reminders.ok() };
-            if common.json { json(&times) } else { line(&said_times(&times)) }
+            common.output(&times, &said_times(&times))
         }
         AlarmVerb::Other(words) => {
             let text = words.first().map(String::as_str).unwrap_or_default();
-            let said = match text.parse::<u64>() {
+            Err(error::usage(match text.parse::<u64>() {
                 Ok(alarm) => format!("say what to do with it: gateway alarm accept | reject | show {alarm}"),
                 Err(_) if text == "list" => "alarms are listed by: gateway alarms".into(),
                 Err(_) => format!(
                     "gateway alarm accept | reject | show N; gateway alarms lists them. Did you mean to send {text:?} to patients? gateway alert {text:?}"
                 ),
-            };
-            Err(Stop::new(Exit::Usage, said))
+            }))
         }
     }
 }
 
 /// Who is asked to take an alarm answers it by name; anybody else shows with a PIN that it is they.
-async fn answered<T: DeserializeOwned>(
-    common: &Common,
-    request: impl Fn(Option<String>) -> Request,
-) -> Result<T, Stop> {
+async fn answered(common: &Common, request: impl Fn(Option<String>) -> Request) -> Result<AlarmView, Stop> {
     let Some(name) = common.who.clone() else { return common.ask(&request(None)).await };
-    let at_once = common.target().connect().await?.ask(&request(Some(name))).await;
-    match at_once {
+    match common.target().connect().await?.ask(&request(Some(name))).await {
         Err(stop) if stop.code() == Some("pin_needed") => common.ask(&request(None)).await,
         done => done,
     }
 }
 
-fn told(common: &Common, alarm: &AlarmView, said: &str) -> Result<(), Stop> {
-    if common.json { json(alarm) } else { line(said) }
-}
-
 /// `Patient D (P004), room 9: NO HEARTBEAT for 7 min`.
 fn of(alarm: &AlarmView) -> String {
     let id = alarm.patient.as_deref().unwrap_or("the gateway");
-    let who = alarm.name.as_ref().map_or_else(|| id.to_owned(), |name| format!("{name} ({id})"));
-    let room = alarm.room.as_ref().map_or_else(String::new, |room| format!(", room {room}"));
+    let who = name_and_id(&alarm.name, id);
+    let room = or_empty(alarm.room.as_ref(), |room| format!(", room {room}"));
     format!("{who}{room}{}: {}", alarm.telephone(), alarm.sentence(Duration::ZERO))
 }
 
@@ -313,24 +297,19 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
         priority(alarm.priority),
         of(alarm),
         time::exactly(&alarm.since),
-        Readable(Duration::from_millis(alarm.for_ms))
+        duration(alarm.for_ms)
     );
     if let Some(worst) = alarm.worst {
         said += &format!(", worst value {worst}");
     }
     for step in history {
-        said += &behind(
-            &format!("\n  {}  ", time::exactly(&step.time)),
-            &gateway_model::text::alarm_step(&step.step),
-        );
+        said += &behind(&format!("\n  {}  ", time::exactly(&step.time)), &alarm_step(&step.step));
     }
     if let Some(EcgView { samples, rate_hz, simulated, onset_s, later, .. }) = ecg {
         let seconds = f64::from(u32::try_from(samples.len()).unwrap_or(u32::MAX)) / rate_hz;
         let simulated = if *simulated { " (SIMULATED)" } else { "" };
-        let before = onset_s
-            .filter(|onset| *onset > 0.0)
-            .map(|onset| format!(", from {onset:.0} s before the alarm"))
-            .unwrap_or_default();
+        let onset = onset_s.filter(|onset| *onset > 0.0);
+        let before = or_empty(onset, |onset| format!(", from {onset:.0} s before the alarm"));
         let more =
             if later.is_empty() { String::new() } else { format!(" ({} more in --json)", later.len()) };
         said += &format!(
@@ -342,11 +321,11 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
 }
 
 fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
-    let ecg = ecg.ok_or_else(|| Stop::new(Exit::Failed, "there is no ECG of this alarm"))?;
+    let ecg = ecg.ok_or_else(|| error::failed("there is no ECG of this alarm"))?;
     let simulated = if ecg.simulated { ",SIMULATED" } else { "" };
     let mut table = format!("seconds,{}{simulated}\n", ecg.unit);
     for (n, sample) in (0_u32..).zip(&ecg.samples) {
-        let value = sample.map_or_else(String::new, |sample| format!("{:.4}", f64::from(sample) * ecg.scale));
+        let value = or_empty(*sample, |sample| format!("{:.4}", f64::from(sample) * ecg.scale));
         table += &format!("{:.4},{value}\n", f64::from(n) / ecg.rate_hz);
     }
     Ok(table)
@@ -362,47 +341,37 @@ struct AllTimes {
 }
 
 fn said_times(AllTimes { times, reminders }: &AllTimes) -> String {
-    let time = |ms: u64| Readable(Duration::from_millis(ms)).to_string();
     let Times { next_ms, all_ms, nobody_ms, unwatched_ms, question_ms } = *times;
+    let computer_lost = Readable(Condition::ComputerLost.held()).to_string();
     let rows = [
-        (time(next_ms), "nobody has answered an alarm: the next person is asked".into()),
-        (time(all_ms), "everybody is asked".into()),
-        (time(nobody_ms), "all screens say that NOBODY ANSWERS".into()),
-        (time(unwatched_ms), "a patient is without monitoring: an alarm of high priority".into()),
-        (time(unwatched_ms / 2), "one vital sign is not measured: an alarm of low priority".into()),
-        (
-            time(unwatched_ms.saturating_mul(2)),
-            "it is still not measured: an alarm of medium priority".into(),
-        ),
-        (time(question_ms), "a patient's message has no answer: an alarm of low priority".into()),
-        ("10 s".into(), "at most, until a device or gateway that is gone is missed".into()),
-        (
-            Readable(Condition::ComputerLost.held()).to_string(),
-            "a patient's computer stays off: an alarm of low priority".into(),
-        ),
-        (Readable(BACK).to_string(), "a value is well back within its limits: it has recovered".into()),
-        (Readable(LONGEST_SILENCE).to_string(), "the longest silence".into()),
+        (duration(next_ms), "nobody has answered an alarm: the next person is asked"),
+        (duration(all_ms), "everybody is asked"),
+        (duration(nobody_ms), "all screens say that NOBODY ANSWERS"),
+        (duration(unwatched_ms), "a patient is without monitoring: an alarm of high priority"),
+        (duration(unwatched_ms / 2), "one vital sign is not measured: an alarm of low priority"),
+        (duration(unwatched_ms.saturating_mul(2)), "it is still not measured: an alarm of medium priority"),
+        (duration(question_ms), "a patient's message has no answer: an alarm of low priority"),
+        ("10 s".into(), "at most, until a device or gateway that is gone is missed"),
+        (computer_lost, "a patient's computer stays off: an alarm of low priority"),
+        (Readable(BACK).to_string(), "a value is well back within its limits: it has recovered"),
+        (Readable(LONGEST_SILENCE).to_string(), "the longest silence"),
     ];
-    let rows = rows.map(|(time, what): (String, String)| [time, what]);
+    let rows = rows.map(|(time, what)| [time, what.to_owned()]);
     let reminders =
         reminders.iter().flat_map(|all| [(all.remind_high_ms, "high"), (all.remind_medium_ms, "medium")]);
     let reminders = reminders.map(|(ms, priority)| {
-        [time(ms), format!("an accepted {priority} alarm lasts: its owner is reminded")]
+        [duration(ms), format!("an accepted {priority} alarm lasts: its owner is reminded")]
     });
     table(["AFTER", "WHAT"], rows.into_iter().chain(reminders))
         + "how long a value is beyond its limit first: gateway limits PATIENT"
 }
 
 pub(super) async fn silence(common: &Common, time: Duration) -> Result<(), Stop> {
-    let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let said = |ms: &u64| match ms {
         0 => "alarms sound again".into(),
-        ms => format!(
-            "no alarm sounds for {}, unless a new urgent one begins",
-            Readable(Duration::from_millis(*ms))
-        ),
+        ms => format!("no alarm sounds for {}, unless a new urgent one begins", duration(*ms)),
     };
-    common.print(&Request::Silence { time_ms }, said).await.map(drop)
+    common.print(op::Silence { time_ms: millis(time) }, said).await
 }
 
 pub(super) async fn limits(common: &Common, patient: String, typed: &TypedLimits) -> Result<(), Stop> {
@@ -417,7 +386,7 @@ pub(super) async fn limits(common: &Common, patient: String, typed: &TypedLimits
         }
     }
     let own = Some(own).filter(|own| !own.is_empty());
-    common.print(&Request::Limits { patient, profile, own }, said_limits).await.map(drop)
+    common.print(op::Limits { patient, profile, own }, said_limits).await
 }
 
 fn risk((sign, rule): (&Sign, &RuleView)) -> Option<String> {
@@ -431,16 +400,16 @@ fn risk((sign, rule): (&Sign, &RuleView)) -> Option<String> {
 
 /// Offers the SpO2 limits that match scale 2 of NEWS2, unless the patient has their own.
 pub(super) async fn offer_scale_2_limits(common: &Common, patient: String) -> Result<(), Stop> {
-    let request = |own| Request::Limits { patient: patient.clone(), profile: None, own };
-    let current = common.ask::<LimitsView>(&request(None)).await;
+    let request = |own| op::Limits { patient: patient.clone(), profile: None, own };
+    let current = common.call(request(None)).await;
     if current.is_ok_and(|view| view.limits.get(&Sign::SpO2).is_some_and(|rule| rule.own)) {
         return Ok(());
     }
     let range = Range { low: Some(Level::of(88.0)), high: Some(Level::of(92.0)) };
     let question =
-        || format!("Set the SpO2 alarm limits to {range} too? Higher values then alarm, also on air.");
-    if can_ask() && !common.json && agreed(false, question).is_ok() {
-        return common.print(&request(Some([(Sign::SpO2, Some(range))].into())), said_limits).await.map(drop);
+        format!("Set the SpO2 alarm limits to {range} too? Higher values then alarm, also on air.");
+    if can_ask() && !common.json && agreed(false, &question).is_ok() {
+        return common.print(request(Some([(Sign::SpO2, Some(range))].into())), said_limits).await;
     }
     warn(&format!(
         "the SpO2 alarm limits are unchanged. To match scale 2: gateway limits {patient} --spo2 {range}"
@@ -449,19 +418,15 @@ pub(super) async fn offer_scale_2_limits(common: &Common, patient: String) -> Re
 }
 
 fn said_limits(view: &LimitsView) -> String {
-    let seconds = |ms: u64| Readable(Duration::from_millis(ms)).to_string();
     let rows = view.limits.iter().map(|(sign, rule)| {
         let RuleView { range, own, held_ms, held_barely_ms, far, held_far_ms, .. } = rule;
-        let far = far.map_or_else(|| "-".into(), |far| format!("{far} for {}", seconds(*held_far_ms)));
-        let own = [own.then_some("own"), rule.risk.map(|_| "RISKY")]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(" ");
+        let far = far.map_or_else(|| "-".into(), |far| format!("{far} for {}", duration(*held_far_ms)));
+        let marks = [own.then_some("own"), rule.risk.map(|_| "RISKY")];
+        let own = marks.into_iter().flatten().collect::<Vec<_>>().join(" ");
         let held = match (*held_ms, *held_barely_ms) {
             (0, _) => "-".into(),
-            (held, barely) if barely > held => format!("{} (barely: {})", seconds(held), seconds(barely)),
-            (held, _) => seconds(held),
+            (held, barely) if barely > held => format!("{} (barely: {})", duration(held), duration(barely)),
+            (held, _) => duration(held),
         };
         [sign.label().into(), range.to_string(), held, far, own]
     });

@@ -1,9 +1,9 @@
 //! The verbs that send something to patients, or call it off, and wait for receipts.
 
-use std::{io, io::Write, time::Duration};
+use std::time::Duration;
 
 use gateway_model::{
-    request::Request,
+    request::operations as op,
     text::{called_off, is_longer_than_a_screen, patients, quoted},
     view::{AlertReport, PersonView},
 };
@@ -14,9 +14,10 @@ use protocol::time::Readable;
 use super::{
     Common,
     ask::{Called, agreed, can_ask, last_alerts, people},
-    line,
+    line, millis, notice,
     print::receipts,
 };
+use crate::error;
 
 /// What to send.
 pub(super) struct Asked {
@@ -33,7 +34,7 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     let Asked { text, is_message, to, cancel, wait, expires, yes } = asked;
     // Nobody shall answer questions about what cannot go out.
     let reached = common.connect().await;
-    reached.map_err(|stop| Stop::new(Stop::exit_of(&stop), format!("NOT SENT: {stop}")))?;
+    reached.map_err(|stop| error::reworded(&stop, format!("NOT SENT: {stop}")))?;
     let to: Option<Vec<String>> =
         (to != "all").then(|| to.split(',').map(|id| id.trim().to_owned()).collect());
     let (cancel, earlier) = match cancel {
@@ -49,7 +50,7 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
             (None, Some(text)) if cancel.is_none() => question(text, to.as_deref(), people(common).await),
             _ => "Call it off?".into(),
         };
-        agreed(false, || question)?;
+        agreed(false, &question)?;
     }
     let call_off =
         || earlier.map_or_else(|| "The earlier alert is called off.".into(), |text| called_off(&text));
@@ -57,20 +58,13 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     if expires > LONGEST_LIFE {
         let longest = Readable(LONGEST_LIFE);
         // It goes out all the same.
-        writeln!(io::stderr(), "who is away gets it within {longest} at most, not {}", Readable(expires))
-            .ok();
+        notice(format!("who is away gets it within {longest} at most, not {}", Readable(expires)));
     }
-    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+
     let is_for_some = to.is_some();
-    let request = Request::Alert {
-        text,
-        to,
-        wait_ms: millis(wait),
-        expires_ms: millis(expires),
-        cancels: cancel,
-        message: is_message,
-    };
-    let report: AlertReport = common.ask(&request).await.map_err(may_be_sent)?;
+    let (wait_ms, expires_ms) = (millis(wait), millis(expires));
+    let request = op::Alert { text, to, wait_ms, expires_ms, cancels: cancel, message: is_message };
+    let report = common.call(request).await.map_err(may_be_sent)?;
     if common.json {
         super::json(&report)?;
     } else {
@@ -97,12 +91,12 @@ fn called_by(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Option<St
         0 => {
             let said =
                 format!("no alert of late has an id that begins with {typed}; `gateway alerts` lists them");
-            Err(Stop::new(Exit::Failed, said))
+            Err(error::failed(said))
         }
         _ => {
             let line = |alert: &AlertReport| format!("\n{}  {}", alert.alert, quoted(&alert.text));
             let listed: String = found.iter().map(line).collect();
-            Err(Stop::new(Exit::Failed, format!("type more of the id; {typed} may be:{listed}")))
+            Err(error::failed(format!("type more of the id; {typed} may be:{listed}")))
         }
     }
 }
@@ -135,11 +129,8 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
 
 /// An alert goes out before its verb is answered.
 fn may_be_sent(stop: Stop) -> Stop {
-    match Stop::exit_of(&stop) {
-        Exit::Unavailable => {
-            let message = format!("{stop}. The alert may have been sent all the same: gateway alerts tells");
-            Stop::new(Exit::Unavailable, message)
-        }
-        _ => stop,
+    if Stop::exit_of(&stop) != Exit::Unavailable {
+        return stop;
     }
+    error::unavailable(format!("{stop}. The alert may have been sent all the same: gateway alerts tells"))
 }

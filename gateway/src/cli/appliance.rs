@@ -10,7 +10,7 @@ use host::{
     control::{Caller, ControlSocket, Desk},
     entropy::system_rng,
     events::EventLines,
-    exit::{Exit, Stop},
+    exit::Stop,
 };
 use provision::{
     hotspot::{Folder, Hotspot, View},
@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{net::unix::UCred, sync::broadcast, task::JoinHandle};
 
-use super::{Common, ask::agreed, json, line};
-use crate::config::Config;
+use super::{Common, ask::agreed};
+use crate::{config::Config, error};
 
 /// Longer than the radio's program may take.
 const PATIENCE: Duration = Duration::from_secs(70);
@@ -104,7 +104,7 @@ impl Desk for Button {
             HotspotVerb::Status => {}
             HotspotVerb::Open => {
                 if let Ok(why) = self.0.press().await {
-                    return Err(Stop::new(Exit::Failed, why));
+                    return Err(error::failed(why));
                 }
             }
             HotspotVerb::Close => {
@@ -119,8 +119,7 @@ impl Desk for Button {
 /// The gateway that is meant, and the folder of its radio.
 async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
     if common.login()?.is_some() {
-        return Err(Stop::new(
-            Exit::Usage,
+        return Err(error::usage(
             "this is for the owner of the machine; ask without --as and without a token",
         ));
     }
@@ -132,7 +131,7 @@ async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
 async fn ask(folder: &Folder, verb: HotspotVerb) -> Result<View, Stop> {
     let none = "this gateway has no hotspot; start it with --appliance, or if it was, see its log";
     let radio = Caller::connect("gateway", folder.path()).await;
-    radio.map_err(|_| Stop::new(Exit::Failed, none))?.request_within(PATIENCE, &verb).await
+    radio.map_err(|_| error::failed(none))?.request_within(PATIENCE, &verb).await
 }
 
 pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Result<(), Stop> {
@@ -140,14 +139,12 @@ pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Re
     let before = ask(&folder, HotspotVerb::Status).await?;
     let has_network = before.network.is_some() && before.url.is_none();
     // Somebody who leans on the button must not take the ward off the air.
-    let cuts_off = verb == HotspotVerb::Open
-        && has_network
-        && status.patients_connected + status.wearables_connected > 0;
-    agreed(yes || !cuts_off, || {
-        "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open it?".into()
-    })?;
+    let has_clients = status.patients_connected + status.wearables_connected > 0;
+    let cuts_off = verb == HotspotVerb::Open && has_network && has_clients;
+    let question = "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open it?";
+    agreed(yes || !cuts_off, question)?;
     let view = ask(&folder, verb).await?;
-    if common.json { json(&view) } else { line(&view.to_string()) }
+    common.output(&view, &view.to_string())
 }
 
 pub(super) async fn label(common: &Common, file: &Path) -> Result<(), Stop> {
@@ -155,24 +152,15 @@ pub(super) async fn label(common: &Common, file: &Path) -> Result<(), Stop> {
     let simulated = ask(&folder, HotspotVerb::Status).await?.simulated;
     // From the disk: no answer has the passphrase.
     let hotspot = &folder.label()?;
-    let label = Label {
-        kind: "gateway",
-        serial: &status.doctor,
-        id: &status.gateway,
-        hardware: "",
-        simulated,
-        hotspot,
-    };
-    let svg = label.svg().ok_or_else(|| Stop::new(Exit::Failed, "this gateway's id fits on no label"))?;
+    let (serial, id) = (&status.doctor, &status.gateway);
+    let label = Label { kind: "gateway", serial, id, hardware: "", simulated, hotspot };
+    let svg = label.svg().ok_or_else(|| error::failed("this gateway's id fits on no label"))?;
     let name = file.display().to_string();
     let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
     made.and_then(|mut file| file.write_all(svg.as_bytes()))
-        .map_err(|why| Stop::new(Exit::Usage, format!("cannot write {name}: {why}; name a new file")))?;
-    if common.json {
-        return json(&json!({ "label": name, "gateway": status.gateway, "hotspot": hotspot.ssid() }));
-    }
-    line(&format!(
-        "The label is in {name}, with the passphrase of {}: print it, then delete the file.",
-        hotspot.ssid()
-    ))
+        .map_err(|why| error::usage(format!("cannot write {name}: {why}; name a new file")))?;
+    let ssid = hotspot.ssid();
+    let text =
+        format!("The label is in {name}, with the passphrase of {ssid}: print it, then delete the file.");
+    common.output(&json!({ "label": name, "gateway": status.gateway, "hotspot": ssid }), &text)
 }

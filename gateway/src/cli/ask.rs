@@ -2,56 +2,49 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io,
-    io::{IsTerminal, Write},
+    io::{self, IsTerminal, Write},
     time::Duration,
 };
 
 use gateway_model::{
     bed::alarm_warnings,
-    request::{Request, operations as op},
+    request::{Operation, operations as op},
     view::{AlarmView, AlertReport, PatientView, PersonView},
 };
-use host::exit::{Exit, Stop};
-use serde::de::DeserializeOwned;
+use host::exit::Stop;
 use tokio::time::timeout;
 
-use super::{Common, wearables::named};
+use super::{Common, notice, wearables::named};
+use crate::error;
 
 /// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
-pub(super) fn agreed(yes: bool, question: impl FnOnce() -> String) -> Result<(), Stop> {
+pub(super) fn agreed(yes: bool, question: &str) -> Result<(), Stop> {
     if yes {
         return Ok(());
     }
     if !can_ask() {
-        let said = format!("nothing was done. {} If so, add --yes", question());
-        return Err(Stop::new(Exit::Usage, said).coded("needs_yes"));
+        return Err(error::usage(format!("nothing was done. {question} If so, add --yes")).coded("needs_yes"));
     }
-    let mut out = io::stdout();
-    let mut answer = String::new();
-    let asked = write!(out, "{} y/N ", question()).and_then(|()| out.flush());
-    let answered = asked.and_then(|()| io::stdin().read_line(&mut answer)).is_ok();
-    if answered && ["y", "yes"].iter().any(|yes| answer.trim().eq_ignore_ascii_case(yes)) {
-        Ok(())
-    } else {
-        Err(Stop::new(Exit::Failed, "nothing was done"))
+    match prompt(&format!("{question} y/N "))?.to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(error::failed("nothing was done")),
     }
 }
 
 /// As [`agreed`], for what a missing flag must not hold up, such as revoking a stolen device: a script has said yes by calling.
-pub(super) fn not_declined(yes: bool, question: impl FnOnce() -> String) -> Result<(), Stop> {
+pub(super) fn not_declined(yes: bool, question: &str) -> Result<(), Stop> {
     agreed(yes || !can_ask(), question)
 }
 
 /// Prints a warning on standard error.
 pub(super) fn warn(text: &str) {
-    writeln!(io::stderr(), "warning: {}", host::plain::shown(text)).ok();
+    notice(format!("warning: {}", host::plain::shown(text)));
 }
 
 /// Prints the warnings. If there are any, a terminal asks the question; a script continues.
 pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<(), Stop> {
     warnings.iter().for_each(|warning| warn(warning));
-    not_declined(yes || warnings.is_empty(), || host::plain::shown(question))
+    not_declined(yes || warnings.is_empty(), &host::plain::shown(question))
 }
 
 /// A patient's open alarms. A caller who may not see alarms gets none.
@@ -75,14 +68,14 @@ pub(super) async fn warn_of_wearers(common: &Common, devices: &[String]) {
     }
 }
 
-/// Asks on a terminal for a text; Enter alone means `usual`.
-pub(super) fn asked_for(question: &str, usual: &str) -> Result<String, Stop> {
+/// Asks on a terminal and returns the trimmed answer. The end of input cancels the command.
+pub(super) fn prompt(question: &str) -> Result<String, Stop> {
     let mut out = io::stdout();
     let mut answer = String::new();
-    let asked = write!(out, "{question} [{usual}]: ").and_then(|()| out.flush());
+    let asked = write!(out, "{question}").and_then(|()| out.flush());
     match asked.and_then(|()| io::stdin().read_line(&mut answer)) {
-        Ok(1..) => Ok(Some(answer.trim()).filter(|typed| !typed.is_empty()).unwrap_or(usual).to_owned()),
-        _ => Err(Stop::new(Exit::Failed, "nothing was done")),
+        Ok(1..) => Ok(answer.trim().to_owned()),
+        _ => Err(error::failed("nothing was done")),
     }
 }
 
@@ -95,7 +88,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Who is a patient here, if the gateway says so at once.
 pub(super) async fn people(common: &Common) -> Option<Vec<PersonView>> {
-    at_once(common, &Request::People { all: false }).await
+    at_once(common, op::People { all: false }).await
 }
 
 /// A further line that names some patients, if there are any. No alarm says that somebody has no device.
@@ -110,10 +103,9 @@ pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> b
 /// The last alerts and messages and all older ones that are still valid, if the gateway says them at once.
 pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
     const LAST: u32 = 200;
-    let mut last: Vec<AlertReport> =
-        at_once(common, &Request::Alerts { limit: LAST }).await.unwrap_or_default();
+    let mut last = at_once(common, op::Alerts { limit: LAST }).await.unwrap_or_default();
     if last.len() >= LAST as usize {
-        let mut older: Vec<AlertReport> = at_once(common, &Request::ValidAlerts {}).await.unwrap_or_default();
+        let mut older = at_once(common, op::ValidAlerts {}).await.unwrap_or_default();
         older.retain(|one| last.iter().all(|known| known.alert != one.alert));
         last.extend(older);
     }
@@ -122,17 +114,13 @@ pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
 
 /// What people call a device of which the gateway says the UUID.
 pub(super) async fn device_names(common: &Common) -> impl Fn(&str) -> String + use<> {
-    let all: BTreeMap<String, String> = if common.json {
-        BTreeMap::new()
-    } else {
-        at_once(common, &Request::DeviceNames {}).await.unwrap_or_default()
-    };
+    let all = if common.json { None } else { at_once(common, op::DeviceNames {}).await }.unwrap_or_default();
     move |id| all.get(id).map_or(id, String::as_str).to_owned()
 }
 
 /// Asked on a connection of its own: a late answer must not be taken for that to something else.
-async fn at_once<T: DeserializeOwned>(common: &Common, request: &Request) -> Option<T> {
-    timeout(PATIENCE, common.ask(request)).await.ok()?.ok()
+async fn at_once<O: Operation>(common: &Common, operation: O) -> Option<O::Response> {
+    timeout(PATIENCE, common.call(operation)).await.ok()?.ok()
 }
 
 /// What people call the patients, by id.

@@ -8,7 +8,8 @@ use std::{
 use audit::Head;
 use clap::Subcommand;
 use gateway_model::{
-    arguments::Filter, event::rfc3339, request::Request, text::several, time, view::EntryView,
+    arguments::Filter, event::rfc3339, journal::Happening, request::Request, text::several, time,
+    view::EntryView,
 };
 use gateway_reports::{
     audit::{
@@ -18,7 +19,6 @@ use gateway_reports::{
     proof::Fingerprint,
 };
 use host::{
-    Clock,
     exit::{Exit, Stop},
     text::harmless,
 };
@@ -27,10 +27,14 @@ use serde::Serialize;
 
 use super::{
     Common, json, line,
-    moment::{Moment, parse_moment},
-    print::behind,
+    moment::{Moment, parse_moment, time_range},
+    now,
+    print::{behind, or_empty},
 };
-use crate::audit::{check, source::Source};
+use crate::{
+    audit::{check, source::Source},
+    error,
+};
 
 /// Findings that are said one by one.
 const LISTED: usize = 50;
@@ -132,18 +136,9 @@ impl AuditVerb {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
         match self {
             Self::List { gateway, file, patient, person, readings, since, until, last } => {
-                let (since_ms, until_ms) =
-                    (since.map(|since| since.at.0), until.map(|until| until.after(since).0));
-                if since_ms.zip(until_ms).is_some_and(|(since, until)| until <= since) {
-                    return Err(Stop::new(Exit::Usage, "--until is a time before --since"));
-                }
-                let filter = Filter {
-                    patient: patient.map(|id| id.to_string()),
-                    person,
-                    since_ms,
-                    until_ms,
-                    readings,
-                };
+                let (since_ms, until_ms) = time_range(since, until)?;
+                let patient = patient.map(|id| id.to_string());
+                let filter = Filter { patient, person, since_ms, until_ms, readings };
                 match file {
                     Some(file) => list_file(&gateway.common, &file, &filter, last),
                     None => list(&gateway, filter, last).await,
@@ -164,11 +159,8 @@ impl AuditVerb {
             }
             Self::Verify { gateway, against, .. } => {
                 let (verdict, head) = source(&gateway).await?.verify(&against).await?;
-                tell(
-                    &gateway.common,
-                    &Told { verdict: &verdict, head: &head, file: None },
-                    &of_gateway(&verdict, &head, &against),
-                )
+                let summary = of_gateway(&verdict, &head, &against);
+                tell(&gateway.common, &Told { verdict: &verdict, head: &head, file: None }, &summary)
             }
         }
     }
@@ -177,9 +169,8 @@ impl AuditVerb {
 async fn source(Which { common, secret_file }: &Which) -> Result<Source, Stop> {
     match common.connect().await {
         Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => {
-            Source::stopped(&common.target(), |folder| super::unlock::given(folder, secret_file.as_deref()))
-                .await?
-                .ok_or(stop)
+            let secret = |folder: &Path| super::unlock::given(folder, secret_file.as_deref());
+            Source::stopped(&common.target(), secret).await?.ok_or(stop)
         }
         connected => connected.map(Source::Running),
     }
@@ -202,9 +193,9 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
     let HeadView { archived, restores, .. } = source.ask(Request::AuditHead { size: None }).await?;
     let archived = (is_short && archived > 0)
         .then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
-    let searched: Vec<String> = restored(&restores).chain(archived).collect();
+
     let devices = source.ask(Request::DeviceNames {}).await.unwrap_or_default();
-    print_rows(&Found { rows, before }, &filter, devices, (!searched.is_empty()).then(|| searched.join("\n")))
+    print_rows(&Found { rows, before }, &filter, devices, restored(&restores).chain(archived))
 }
 
 /// The rows of a file that was changed are shown, too, but nobody shall take them for the journal's.
@@ -219,17 +210,16 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
         let searched = format!(
             "the file has {has}; to prove whose they are: gateway audit verify FILE --gateway-key FINGERPRINT"
         );
-        let searched: Vec<String> = restored(&verdict.restores).chain([searched]).collect();
-        print_rows(&found, filter, BTreeMap::new(), Some(searched.join("\n")))?;
+
+        print_rows(&found, filter, BTreeMap::new(), restored(&verdict.restores).chain([searched]))?;
     }
     if verdict.findings.is_empty() {
         return Ok(());
     }
-    let said = format!(
+    Err(error::failed(format!(
         "NOT PROVED: rows were changed or removed; this names them: gateway audit verify {}",
         path.display()
-    );
-    Err(Stop::new(Exit::Failed, said))
+    )))
 }
 
 /// `searched`: what is to be said of where they were looked for.
@@ -237,10 +227,10 @@ fn print_rows(
     Found { rows, before }: &Found,
     filter: &Filter,
     devices: BTreeMap<String, String>,
-    searched: Option<String>,
+    searched: impl Iterator<Item = String>,
 ) -> Result<(), Stop> {
     let none = rows.is_empty().then(|| none_fits(filter));
-    let now = Clock::start().now().wall;
+    let now = now();
     let name = super::journal::names(devices);
     let said = |EntryView { n, time, happening }: &EntryView| {
         let said = happening.sentence(&name).1;
@@ -250,31 +240,20 @@ fn print_rows(
         .filter(|before| *before > 1)
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
     // An alert is one row for all to whom it went.
-    let has_receipt =
-        |row: &EntryView| matches!(row.happening, gateway_model::journal::Happening::Receipt { .. });
+    let has_receipt = |row: &EntryView| matches!(row.happening, Happening::Receipt { .. });
     let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt))
         .then(|| "an alert's words, its kind and who sent it stand before its receipts in the list without --patient".to_owned());
     let overviews = filter.patient.as_ref().map(|patient| {
         format!("NOT LISTED: who saw {patient} among all beds. Those rows say \"overview of the ward\": --readings without --patient has them")
     });
-    line(
-        &rows
-            .iter()
-            .map(said)
-            .chain(alerts)
-            .chain(more)
-            .chain(none)
-            .chain(overviews)
-            .chain(searched)
-            .collect::<Vec<_>>()
-            .join("\n"),
-    )
+    let notes = [alerts, more, none, overviews].into_iter().flatten().chain(searched);
+    line(&rows.iter().map(said).chain(notes).collect::<Vec<_>>().join("\n"))
 }
 
 /// Says what was searched: the time may be why, as well as a name.
 fn none_fits(filter: &Filter) -> String {
     let bound = |word: &str, ms: Option<u64>| {
-        ms.map_or_else(String::new, |ms| format!(" {word} {}", time::exactly(&rfc3339(UnixMillis(ms)))))
+        or_empty(ms, |ms| format!(" {word} {}", time::exactly(&rfc3339(UnixMillis(ms)))))
     };
     let is_named = filter.patient.is_some() || filter.person.is_some();
     let hint =
@@ -301,7 +280,7 @@ async fn exported(
                 Request::AuditArchive { last: head.size, root: hex::encode(head.root), even_unread };
             source.ask::<()>(request).await.map_err(|stop| {
                 let said = format!("{} is written, but {stop}", path.display());
-                Stop::new(Stop::exit_of(&stop), said).coded(stop.code().unwrap_or("failed").to_owned())
+                error::reworded(&stop, said).coded(stop.code().unwrap_or("failed").to_owned())
             })?;
             removed = true;
         }
@@ -329,11 +308,10 @@ fn verify_file(
     let export = check::open(path)?;
     let (first, head, key) = (export.after() + 1, &export.head, Fingerprint::of(&export.key));
     if let Some(wanted) = wanted.filter(|wanted| *wanted != key) {
-        let said = format!(
+        return Err(error::failed(format!(
             "NOT PROVED: {} is signed by the key {key}, not by {wanted}. If it is older than that key, `gateway keys list alert` shows the earlier ones",
             path.display()
-        );
-        return Err(Stop::new(Exit::Failed, said));
+        )));
     }
     let verdict = check::verify_file_against(path, against)?;
     let what = if first > head.size {
@@ -367,10 +345,11 @@ pub(super) fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = S
 fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     let Verdict { rows: read, archived, findings, .. } = verdict;
     let is_changed = findings.iter().any(|finding| finding.what != What::Lost);
+    let read_rows = several(*read, "row");
     let mut said = vec![if is_changed {
-        format!("{} on the disk were read", several(*read, "row"))
+        format!("{read_rows} on the disk were read")
     } else {
-        format!("all {} on the disk are as they were written", several(*read, "row"))
+        format!("all {read_rows} on the disk are as they were written")
     }];
     if *archived > 0 {
         said.push(format!("{} left the disk for a file", rows(1, *archived)));
@@ -392,7 +371,7 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
             "whoever has the database's key could have written it all anew; to rule that out, add --against FILE, an earlier `gateway audit export`".into(),
         );
     } else if findings.is_empty() {
-        said.push(format!("it has all that {} kept", several(against.len() as u64, "file")));
+        said.push(format!("it has all that {} kept", several(against.len(), "file")));
     }
     said.join("\n")
 }
@@ -408,7 +387,7 @@ fn tell(common: &Common, told: &Told<'_>, rest: &str) -> Result<Exit, Stop> {
     if common.json {
         return json(told).map(|()| exit);
     }
-    let now = Clock::start().now().wall;
+    let now = now();
     let listed =
         findings.iter().take(LISTED).map(|finding| behind("  ", &time::localised(&said(finding), now)));
     let more = findings.len().checked_sub(LISTED + 1).map(|more| format!("  and {} more: --json", more + 1));
@@ -433,6 +412,6 @@ fn said(Finding { what, first, last, to, witness }: &Finding) -> String {
         What::Tree => "the TREE does not fit itself from here on".to_owned(),
         What::Lost => "LOST: the gateway was restored from a backup without them".to_owned(),
     };
-    let witness = witness.as_ref().map(|witness| format!(" ({witness})")).unwrap_or_default();
+    let witness = or_empty(witness.as_ref(), |witness| format!(" ({witness})"));
     format!("{}: {what}{witness}", rows(*first, *last))
 }

@@ -1,6 +1,10 @@
 //! The verbs about the backup: where it lies and how it stands, and the recovery key that opens it.
 
-use std::{io, io::Write, path::Path, time::Duration};
+use std::{
+    io::{self, Write},
+    path::Path,
+    time::Duration,
+};
 
 use gateway_console::client::Client;
 use gateway_model::{
@@ -10,10 +14,15 @@ use gateway_model::{
     view::{BackupView, RecoveryKeyView, Status},
 };
 use host::exit::{Exit, Stop};
-use protocol::time::Readable;
 use provision::qr;
 
-use super::{Common, line, progress, run::Settings};
+use super::{
+    Common, millis,
+    print::{duration, or_empty},
+    progress,
+    run::Settings,
+};
+use crate::error;
 
 /// How often whoever waits hears how far it is.
 const SOON: Duration = Duration::from_secs(1);
@@ -28,7 +37,7 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
             // The gateway runs elsewhere.
             let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
             let name = folder.to_str().map(str::to_owned);
-            name.ok_or_else(|| Stop::new(Exit::Usage, "the folder's name is no text; give it another one"))
+            name.ok_or_else(|| error::usage("the folder's name is no text; give it another one"))
         });
         copy = client.ask(&Request::BackUp { folder: folder.transpose()? }).await?;
     }
@@ -43,19 +52,15 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
         } else {
             format!("There is still NO BACKUP: {old} has no copy either; name another folder")
         };
-        return Err(Stop::new(Exit::Failed, format!("{trouble}. {stands}")));
+        return Err(error::failed(format!("{trouble}. {stands}")));
     }
-    if common.json {
-        super::json(&view)?;
-    } else {
-        line(&how_it_stands(&view))?;
-    }
+    common.output(&view, &how_it_stands(&view))?;
     Ok(if copy > 0 && view.trouble.is_some() { Exit::Failed } else { Exit::Done })
 }
 
 /// How the backup stands when this copy was made or tried.
 async fn wait_for(client: &mut Client, copy: u64) -> Result<BackupView, Stop> {
-    let wait_ms = if copy == 0 { 0 } else { u64::try_from(SOON.as_millis()).unwrap_or_default() };
+    let wait_ms = if copy == 0 { 0 } else { millis(SOON) };
     loop {
         let view: BackupView = client.ask(&Request::Backup { copy, wait_ms }).await?;
         if view.copies >= copy {
@@ -80,25 +85,20 @@ fn how_it_stands(view: &BackupView) -> String {
     let Some(folder) = &view.folder else {
         return format!("WARNING     {}", view.worries().join("\nWARNING     "));
     };
-    let age = view.age_ms.map(|age| Readable(Duration::from_millis(age)));
-    let last = match (&view.last, age) {
+    let last = match (&view.last, view.age_ms.map(duration)) {
         (Some(last), Some(age)) => format!("{} ({age} ago)", time::exactly(last)),
         _ => "never".into(),
     };
-    let old = view.lacks_samples_until.as_ref().map(|until| {
+    let old = or_empty(view.lacks_samples_until.as_deref().map(time::exactly), |until| {
         format!(
-            "\n            without the samples from before the upgrade (until {}), which follow by themselves",
-            time::exactly(until)
+            "\n            without the samples from before the upgrade (until {until}), which follow by themselves"
         )
     });
     let checked = view.checked.as_deref().map(time::exactly);
     let checked = checked.unwrap_or_else(|| "not yet; it is done each night".into());
     let worries: String = view.worries().iter().map(|worry| format!("\nWARNING     {worry}")).collect();
-    format!(
-        "backup in   {folder}{}\ncopied      {last}{}\nchecked     {checked}{worries}",
-        view.bytes.map_or_else(String::new, |size| format!(" ({})", bytes(size))),
-        old.unwrap_or_default(),
-    )
+    let size = or_empty(view.bytes, |size| format!(" ({})", bytes(size)));
+    format!("backup in   {folder}{size}\ncopied      {last}{old}\nchecked     {checked}{worries}")
 }
 
 /// Shows the recovery key. The gateway forgets it only when it was printed.
@@ -113,17 +113,16 @@ pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop>
     let mut output = io::stdout().lock();
     let printed = writeln!(output, "{text}").and_then(|()| output.flush());
     printed.map_err(|error| {
-        Stop::new(Exit::Failed, format!("the recovery key was not printed whole: {error}; ask for it again"))
+        error::failed(format!("the recovery key was not printed whole: {error}; ask for it again"))
     })?;
     client.ask::<()>(&Request::ForgetRecoveryKey {}).await?;
     let before: BackupView = client.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await?;
     if let Some(folder) = before.folder.filter(|_| new) {
         let copy = client.ask(&Request::BackUp { folder: None }).await?;
         if let Some(trouble) = wait_for(&mut client, copy).await?.trouble {
-            let said = format!(
+            return Err(error::partial(format!(
                 "keep the old words, too: the backup in {folder} opens with them alone until it is copied again. Now {trouble}"
-            );
-            return Err(Stop::new(Exit::InPart, said));
+            )));
         }
     }
     Ok(())

@@ -26,6 +26,7 @@ use super::{
     json, line,
     provision::{Network, SPARE, warn_if_second},
 };
+use crate::error;
 
 /// Longest table, in bytes.
 const LONGEST: usize = 4 << 20;
@@ -114,7 +115,7 @@ pub(super) async fn batch(
     labels: Option<&Path>,
     network: Network,
     yes: bool,
-) -> Result<Exit, Stop> {
+) -> Result<(), Stop> {
     let saved = file::read(table, LONGEST).map_err(|error| refused(table, &error.to_string()))?;
     let rows = text(&saved).and_then(|text| rows(&text)).map_err(|why| refused(table, &why))?;
     labels.map(refuse_other_file).transpose()?;
@@ -122,8 +123,11 @@ pub(super) async fn batch(
     let mut client = common.connect().await?;
     let before: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
     if let Some(question) = doubled(&rows, &before) {
-        agreed(yes, || question)?;
+        agreed(yes, &question)?;
     }
+    // No later row would fare better.
+    let is_fatal =
+        |stop: &Stop| matches!(stop.code(), None | Some("not_allowed" | "locked" | "old_copy" | "storage"));
     let mut failed = 0;
     for (number, row) in rows.iter().enumerate() {
         let patient = row.patient.to_string();
@@ -140,17 +144,11 @@ pub(super) async fn batch(
                     warn_if_second(&view, &people(common).await.unwrap_or_default());
                     ("provisioned", view.device, None)
                 }
-                // No later row would fare better.
-                Err(stop)
-                    if matches!(
-                        stop.code(),
-                        None | Some("not_allowed" | "locked" | "old_copy" | "storage")
-                    ) =>
-                {
-                    return Err(Stop::new(
-                        Stop::exit_of(&stop),
-                        format!("stopped at line {}: {stop}. The same command goes on from there", row.line),
-                    ));
+                Err(stop) if is_fatal(&stop) => {
+                    let line = row.line;
+                    let message =
+                        format!("stopped at line {line}: {stop}. The same command goes on from there");
+                    return Err(error::reworded(&stop, message));
                 }
                 Err(stop) => {
                     ("failed", row.serial.clone(), Some(format!("{stop}{}", row.elsewhere(&before))))
@@ -176,23 +174,20 @@ pub(super) async fn batch(
         let devices: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
         let done: Vec<&DeviceView> = rows.iter().filter_map(|row| row.done(&devices)).collect();
         let sheet = sheet_of(common, &mut client, &done).await?;
-        let not_written = |error| {
-            Stop::new(Exit::InPart, format!("{summary}, but {} cannot be written: {error}", path.display()))
-        };
+        let not_written =
+            |error| error::partial(format!("{summary}, but {} cannot be written: {error}", path.display()));
         fs::write(path, sheet).map_err(not_written)?;
         summary += &format!("; their labels are in {}", path.display());
     }
     if failed > 0 {
         let exit = if failed == rows.len() { Exit::Failed } else { Exit::InPart };
-        return Err(Stop::new(
-            exit,
-            format!("{summary}. Mend the other lines and run the same command again"),
-        ));
+        let message = format!("{summary}. Mend the other lines and run the same command again");
+        return Err(Stop::new(exit, message));
     }
     if !common.json {
         line(&summary)?;
     }
-    Ok(Exit::Done)
+    Ok(())
 }
 
 /// Writes a sheet with the labels of these devices, however they were connected.
@@ -206,20 +201,18 @@ pub(super) async fn label(common: &Common, names: &[String], out: &Path) -> Resu
                 && [&device.name, &device.id].iter().any(|known| known.eq_ignore_ascii_case(name))
         };
         let unknown = || format!("no device called {name} is paired; `gateway provision list` lists them");
-        all.iter().find(is_it).ok_or_else(|| Stop::new(Exit::Failed, unknown()))
+        all.iter().find(is_it).ok_or_else(|| error::failed(unknown()))
     };
     let devices: Vec<&DeviceView> = names.iter().map(named).collect::<Result<_, _>>()?;
     let file = out.display().to_string();
     fs::write(out, sheet_of(common, &mut client, &devices).await?)
-        .map_err(|error| Stop::new(Exit::Failed, format!("{file} cannot be written: {error}")))?;
-    if common.json {
-        return json(&serde_json::json!({ "file": file }));
-    }
-    line(&format!("{file}: open it in a browser, and print it"))
+        .map_err(|error| error::failed(format!("{file} cannot be written: {error}")))?;
+    let text = format!("{file}: open it in a browser, and print it");
+    common.output(&serde_json::json!({ "file": file }), &text)
 }
 
 fn refused(path: &Path, why: &str) -> Stop {
-    Stop::new(Exit::Usage, format!("{}: {why}. Nothing was done", path.display()))
+    error::usage(format!("{}: {why}. Nothing was done", path.display()))
 }
 
 fn refuse_other_file(path: &Path) -> Result<(), Stop> {
@@ -280,10 +273,9 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
         }
     }
     if let Some((first, more)) = spares.split_first() {
-        let more = if more.is_empty() {
-            String::new()
-        } else {
-            format!(", like {}", several(more.len(), "later line"))
+        let more = match more.len() {
+            0 => String::new(),
+            count => format!(", like {}", several(count, "later line")),
         };
         wrong.push(format!("line {first}: {NOBODYS}{more}. {SPARE}: take the lines of spares out"));
     }
@@ -309,14 +301,8 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
         }
         let scan = Scan::parse(code)?;
         let serial = serial.or_else(|| Some(scan.claims().identity.serial.to_string()));
-        return Ok(Row {
-            line,
-            patient,
-            code: scan.code(),
-            scanned: Some(code.to_owned()),
-            serial,
-            address: None,
-        });
+        let scanned = Some(code.to_owned());
+        return Ok(Row { line, patient, code: scan.code(), scanned, serial, address: None });
     }
     let address =
         cell("address").map(str::parse).transpose().map_err(|_| "an address looks like 192.0.2.7:40123")?;

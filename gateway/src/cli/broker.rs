@@ -10,13 +10,11 @@ use gateway_console::table::table;
 use gateway_integrations::broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup};
 use gateway_model::text::shell_word;
 use hospital::Bed;
-use host::{
-    Clock,
-    exit::{Exit, Stop},
-};
+use host::exit::Stop;
 use rustls::pki_types::ServerName;
 
-use super::{done, json, line};
+use super::{json, line, now};
+use crate::error;
 
 /// What is done with the folder of a broker. No gateway has to run.
 #[derive(Debug, Clone, Subcommand)]
@@ -92,9 +90,8 @@ fn parse_network(text: &str) -> Result<Network, &'static str> {
 
 fn parse_name(text: &str) -> Result<String, &'static str> {
     let name = text.trim_end_matches('.');
-    ServerName::try_from(name)
-        .map(|_| name.into())
-        .map_err(|_| "write a name like broker.clinic, or an address")
+    ServerName::try_from(name).map_err(|_| "write a name like broker.clinic, or an address")?;
+    Ok(name.into())
 }
 
 fn parse_topic(text: &str) -> Result<Bed, &'static str> {
@@ -103,15 +100,15 @@ fn parse_topic(text: &str) -> Result<Bed, &'static str> {
 }
 
 impl BrokerVerb {
-    pub(super) fn carry_out(&self) -> Result<Exit, Stop> {
+    pub(super) fn carry_out(&self) -> Result<(), Stop> {
         let (Self::Setup { place, .. }
         | Self::Allow { place, .. }
         | Self::Renew { place, .. }
         | Self::Revoke { place, .. }) = self;
         let outcome = self
             .change(&place.dir)
-            .map_err(|why| Stop::new(Exit::Configuration, format!("{}: {why:#}", place.dir.display())))?;
-        if place.json { json(&outcome) } else { line(&self.said(&place.dir, &outcome)) }.map(done)
+            .map_err(|why| error::configuration(format!("{}: {why:#}", place.dir.display())))?;
+        if place.json { json(&outcome) } else { line(&self.said(&place.dir, &outcome)) }
     }
 
     fn change(&self, dir: &Path) -> anyhow::Result<Outcome> {
@@ -134,7 +131,7 @@ impl BrokerVerb {
             Self::Renew { holders, .. } => holders.into_iter().try_for_each(|one| setup.renew(one))?,
             Self::Revoke { holders, .. } => holders.into_iter().try_for_each(|one| setup.revoke(one))?,
         }
-        setup.write(Clock::start().now().wall)
+        setup.write(now())
     }
 
     fn said(&self, dir: &Path, outcome: &Outcome) -> String {
@@ -154,10 +151,8 @@ impl BrokerVerb {
                 format!("Give each device certs/ca.crt, its .crt and its .key; the broker is at {network}.")
             }
             (Self::Allow { .. }, None) => {
-                format!(
-                    "No device gets in before: gateway broker setup {} --network ADDRESS",
-                    shell_word(dir)
-                )
+                let dir = shell_word(dir);
+                format!("No device gets in before: gateway broker setup {dir} --network ADDRESS")
             }
             (Self::Renew { .. }, _) => "Renewed. Keys and certs/ca.crt are as before.".into(),
             (Self::Revoke { holders, .. }, _) => format!("Revoked: {}.", holders.join(", ")),
@@ -165,10 +160,8 @@ impl BrokerVerb {
         let running = if outcome.needs_restart {
             "If mosquitto runs, end it and start it again: its settings have changed.".into()
         } else {
-            format!(
-                "A mosquitto that runs knows of it after:\n  kill -HUP $(cat {})",
-                shell_word(&dir.join(PID))
-            )
+            let pid_file = shell_word(&dir.join(PID));
+            format!("A mosquitto that runs knows of it after:\n  kill -HUP $(cat {pid_file})")
         };
         let parts = [
             Some(what),

@@ -12,7 +12,10 @@ use gateway_store::staff::key;
 use host::exit::{Exit, Stop};
 use provision::qr;
 
-use super::{Common, json, line, print::behind};
+use super::{
+    Common, line,
+    print::{behind, or_dash},
+};
 
 /// A topic with fewer letters is easily guessed.
 const GUESSED: usize = 16;
@@ -82,19 +85,18 @@ pub struct HoursArgs {
 
 pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result<Exit, Stop> {
     match verb.unwrap_or(ChannelVerb::List { common }) {
-        ChannelVerb::List { common } => {
-            common.print(&Request::Channels {}, |all: &Vec<ChannelView>| list(all)).await?;
-        }
+        ChannelVerb::List { common } => common.print(op::Channels {}, |all| list(all)).await?,
         ChannelVerb::Add { common, name, kind, address, names } => {
-            common.print(&Request::AddChannel { name, kind, address, names }, added).await?;
+            common.print(op::AddChannel { name, kind, address, names }, added).await?;
         }
         ChannelVerb::Remove { common, name, kind } => {
             let said = |channel: &String| format!("{channel} is told nothing any more");
-            common.print(&Request::RemoveChannel { name, kind }, said).await?;
+            common.print(op::RemoveChannel { name, kind }, said).await?;
         }
         ChannelVerb::Test { common, name } => {
             let said = |tests: &Vec<ChannelTest>| tests.iter().map(tested).collect();
-            if !common.print(&Request::TestChannel { name }, said).await?.iter().all(|test| test.confirmed) {
+            let tests = common.print_response(&Request::TestChannel { name }, said).await?;
+            if !tests.iter().all(|test| test.confirmed) {
                 return Ok(Exit::Failed);
             }
         }
@@ -119,13 +121,9 @@ async fn list_or_set(
     kind: HoursKind,
 ) -> Result<(), Stop> {
     let Some((name, hours)) = name.clone().zip(hours) else {
-        let mut all: Vec<HoursView> = common.connect().await?.ask(&Request::Hours { kind }).await?;
+        let mut all = common.call(op::Hours { kind }).await?;
         all.retain(|one| name.as_ref().is_none_or(|name| key(name.trim()) == key(&one.who)));
-        return if common.json {
-            json(&all)
-        } else {
-            line(timetables(&all, name.as_deref(), kind).trim_end())
-        };
+        return common.output(&all, timetables(&all, name.as_deref(), kind).trim_end());
     };
     let said = |set: &Option<HoursView>| match (set, kind) {
         (None, HoursKind::Rota) => {
@@ -143,7 +141,7 @@ async fn list_or_set(
         HoursKind::Rota => Request::Rota { name: name.clone(), hours },
         HoursKind::Quiet => Request::QuietHours { name: name.clone(), hours },
     };
-    common.print(&request, said).await.map(drop)
+    common.print_response(&request, said).await.map(drop)
 }
 
 fn list(all: &[ChannelView]) -> String {
@@ -157,13 +155,7 @@ fn list(all: &[ChannelView]) -> String {
             (_, false) => "initials",
         };
         let confirmed = one.confirmed.as_deref().map_or_else(|| "-".into(), time::exactly);
-        [
-            one.channel.clone(),
-            one.said(),
-            confirmed,
-            gets.into(),
-            one.address.clone().unwrap_or_else(|| "-".into()),
-        ]
+        [one.channel.clone(), one.said(), confirmed, gets.into(), or_dash(&one.address)]
     });
     let worries: String =
         ChannelView::worries(all).map(|worry| format!("\n{}", behind("WARNING  ", &worry))).collect();

@@ -1,9 +1,6 @@
 //! `gateway erase`: says what would go, asks for the id, and says what is left and where.
 
-use std::{
-    io,
-    io::{IsTerminal, Write},
-};
+use std::io::{self, IsTerminal, Write};
 
 use clap::Args;
 use gateway_model::{
@@ -12,7 +9,6 @@ use gateway_model::{
     time,
     view::{BackupView, SecondState, SecondView},
 };
-use gateway_store::erasure::Amounts;
 use gateway_ward::erasure::ErasureView;
 use host::{
     exit::{Exit, Stop},
@@ -20,7 +16,7 @@ use host::{
 };
 use protocol::id::PatientId;
 
-use super::{Common, json, line, print::behind};
+use super::{Common, json, line, notice, print::behind};
 
 /// What is typed.
 #[derive(Debug, Args)]
@@ -43,7 +39,7 @@ impl EraseArgs {
             confirm(&before)?;
         }
         if !self.common.json && before.erased.is_none() {
-            writeln!(io::stderr(), "erasing, and waiting for the backup if there is one ...").ok();
+            notice("erasing, and waiting for the backup if there is one ...");
         }
         let after: ErasureView = gateway.ask(&request(true)).await?;
         // A gateway of an earlier version has none.
@@ -70,16 +66,14 @@ impl EraseArgs {
 
 /// Unlike other questions it wants the id, which a script may give as well.
 fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(), Stop> {
-    let Amounts { samples, observations, alarms, messages, files } = *amounts;
     let goes = [
-        (samples, "sample"),
-        (observations, "observation"),
-        (alarms, "alarm"),
-        (messages, "message"),
-        (files, "file"),
+        several(amounts.samples, "sample"),
+        several(amounts.observations, "observation"),
+        several(amounts.alarms, "alarm"),
+        several(amounts.messages, "message"),
+        several(amounts.files, "file"),
     ];
-    let goes = goes.map(|(count, what)| several(count, what)).join(", ");
-    let goes = behind("goes    ", &format!("name and details, limits, {goes}"));
+    let goes = behind("goes    ", &format!("name and details, limits, {}", goes.join(", ")));
     let stays = behind(
         "stays   ",
         &format!(

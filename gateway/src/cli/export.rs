@@ -3,8 +3,7 @@
 use std::{
     collections::BTreeSet,
     fs::{DirBuilder, File},
-    io,
-    io::{BufWriter, ErrorKind},
+    io::{self, BufWriter, ErrorKind},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
@@ -28,10 +27,11 @@ use protocol::id::PatientId;
 use serde::Serialize;
 
 use super::{
-    Common, json, line,
+    Common,
     moment::{Moment, parse_moment},
     progress,
 };
+use crate::error;
 
 /// Rows that Excel and Calc have.
 const SHEET: u64 = 1 << 20;
@@ -150,18 +150,16 @@ impl Exported {
 impl ExportArgs {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
         let is_folder = self.all || self.patients.len() > 1 || self.out.to_string_lossy().ends_with('/');
-        let format =
-            self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)).ok_or_else(|| {
-                let said = if is_folder {
-                    "--out is a folder here: say --format csv, jsonl, html or fhir"
-                } else {
-                    "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format. For a PDF, print the .html in a browser"
-                };
-                Stop::new(Exit::Usage, said)
-            })?;
+        let Some(format) = self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)) else {
+            return Err(error::usage(if is_folder {
+                "--out is a folder here: say --format csv, jsonl, html or fhir"
+            } else {
+                "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format. For a PDF, print the .html in a browser"
+            }));
+        };
         if self.out == Path::new("-") || is_folder && self.out.is_file() {
             let said = "--out is the name of a file, such as record.html; for several patients, of a folder";
-            return Err(Stop::new(Exit::Usage, said));
+            return Err(error::usage(said));
         }
         if !is_folder {
             self.is_free(&self.out)?;
@@ -187,11 +185,11 @@ impl ExportArgs {
             // What was begun is deleted when it is dropped.
             let exported = tokio::select! {
                 exported = Box::pin(self.write(&mut gateway, patient, &file, format)) => exported,
-                () = signals.next() => Err(Stop::new(Exit::Failed, format!("given up; no file was written of {patient}"))),
+                () = signals.next() => Err(error::failed(format!("given up; no file was written of {patient}"))),
             };
             progress("");
             let exported = exported?;
-            if self.common.json { json(&exported) } else { line(&exported.said()) }?;
+            self.common.output(&exported, &exported.said())?;
             if exported.damaged {
                 exit = Exit::InPart;
             }
@@ -202,7 +200,7 @@ impl ExportArgs {
     fn is_free(&self, file: &Path) -> Result<(), Stop> {
         // A device or a pipe would be replaced, not written to.
         if file.metadata().is_ok_and(|there| !there.is_file()) {
-            return Err(Stop::new(Exit::Usage, "--out is the name of a file, such as record.html"));
+            return Err(error::usage("--out is the name of a file, such as record.html"));
         }
         if !self.overwrite && file.symlink_metadata().is_ok() {
             return Err(not_written(file, &ErrorKind::AlreadyExists.into()));
@@ -275,5 +273,5 @@ fn not_written(file: &Path, error: &io::Error) -> Stop {
         }
         _ => (&*error.to_string(), "file"),
     };
-    Stop::new(Exit::Failed, format!("{} was not written: {why}", file.display())).coded(code)
+    error::failed(format!("{} was not written: {why}", file.display())).coded(code)
 }

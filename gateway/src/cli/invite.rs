@@ -1,8 +1,7 @@
 //! The verb that invites somebody at home: a code that works for longer, and all that they need to know, on a sheet if wanted.
 
 use std::{
-    fs,
-    fs::OpenOptions,
+    fs::{self, OpenOptions},
     io::{ErrorKind, Write},
     os::unix::fs::OpenOptionsExt,
     path::Path,
@@ -15,11 +14,12 @@ use gateway_model::{
     view::{OfferView, Status},
 };
 use gateway_reports::{handover::Style, invitation};
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use protocol::id::PatientId;
 use serde::Serialize;
 
-use super::{Common, ask::Called, json, line};
+use super::{Common, ask::Called, json, line, millis, print::or_empty};
+use crate::error;
 
 /// What is said of an invitation.
 #[derive(Debug, Serialize)]
@@ -52,20 +52,13 @@ pub(super) async fn invite(
                 }
                 _ => format!("cannot be written: {error}"),
             };
-            Stop::new(Exit::Failed, format!("{} {why}. Nothing was done", sheet.display()))
+            error::failed(format!("{} {why}. Nothing was done", sheet.display()))
         })
     };
     let file = sheet.map(open).transpose()?;
-    let offered: Result<OfferView, Stop> = client
-        .ask(&Request::Pair {
-            kind: "patient".into(),
-            patient: patient.to_string(),
-            replace,
-            code: None,
-            network: None,
-            valid_ms: Some(u64::try_from(valid.as_millis()).unwrap_or(u64::MAX)),
-        })
-        .await;
+    let (kind, patient, valid_ms) = ("patient".into(), patient.to_string(), Some(millis(valid)));
+    let request = Request::Pair { kind, patient, replace, code: None, network: None, valid_ms };
+    let offered = client.ask::<OfferView>(&request).await;
     if let (Err(_), Some(sheet)) = (&offered, sheet) {
         // It was made a moment ago, and would be in the way of the next try.
         fs::remove_file(sheet).ok();
@@ -77,16 +70,14 @@ pub(super) async fn invite(
     if let Some(mut file) = file {
         let page = invitation::sheet(&name, &status, &offer, &invitation, Style::Within);
         file.write_all(page.as_bytes()).map_err(|error| {
-            let said = format!("the code is {}, but the sheet cannot be written: {error}", offer.code);
-            Stop::new(Exit::InPart, said)
+            error::partial(format!("the code is {}, but the sheet cannot be written: {error}", offer.code))
         })?;
     }
     if common.json {
-        let invited =
-            Invited { patient: offer.patient, code: offer.code, address, invitation, expires: offer.expires };
-        return json(&invited);
+        let OfferView { patient, code, expires, .. } = offer;
+        return json(&Invited { patient, code, address, invitation, expires });
     }
-    let where_ = sheet.map_or_else(String::new, |sheet| format!("\n\nTo print it: {}", sheet.display()));
+    let where_ = or_empty(sheet, |sheet| format!("\n\nTo print it: {}", sheet.display()));
     let no_phone = "\n\nTELL THEM THE CLINIC'S TELEPHONE NUMBER, and write it on the sheet: their program has none. To give it one: gateway clinic --phone NUMBER";
     let no_phone = if status.clinic.phone.is_none() { no_phone } else { "" };
     line(&format!(

@@ -1,6 +1,10 @@
 //! What happened, for people; and both streams for other systems.
 
-use std::{collections::BTreeMap, io, io::Write, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io::{self, Write},
+    time::Duration,
+};
 
 use gateway_model::{
     arguments::Stream,
@@ -9,14 +13,11 @@ use gateway_model::{
     view::{EntryView, JournalProof, Row},
 };
 use gateway_reports::audit::HeadView;
-use host::{
-    Clock,
-    exit::{Exit, Stop, written},
-};
+use host::exit::{Exit, Stop, written};
 use protocol::id::DeviceId;
 use rustix::fs::FileType;
 
-use super::{Common, ask::Called, print::behind};
+use super::{Common, ask::Called, json, millis, notice, now, print::behind};
 
 /// Rows that are asked for at once.
 const PAGE: u32 = 500;
@@ -35,22 +36,19 @@ pub(super) fn names(names: BTreeMap<String, String>) -> impl Fn(&DeviceId) -> St
 
 /// Lists the newest rows.
 pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
-    let request = Request::Journal { last };
     if common.json {
-        common.print(&request, |_: &Vec<EntryView>| String::new()).await?;
-        return Ok(());
+        return json(&common.call(op::Journal { last }).await?);
     }
     let name = names(common.call(op::DeviceNames {}).await.unwrap_or_default());
     let people = common.call(op::People { all: true }).await?;
     let called = Called::of_people(&people);
-    let now = Clock::start().now().wall;
+    let now = now();
     let said = |entry: &EntryView| {
         let said = time::localised(&entry.happening.sentence(&name).1, now);
         let said = text::named(&said, |id| called.find(id));
         behind(&format!("{:>7}  {}  ", entry.n, time::exactly(&entry.time)), &said) + "\n"
     };
-    common.print(&request, |entries: &Vec<EntryView>| entries.iter().map(said).collect()).await?;
-    Ok(())
+    common.print(op::Journal { last }, |entries| entries.iter().map(said).collect()).await
 }
 
 /// Follows the chain of hashes.
@@ -69,7 +67,7 @@ pub(super) async fn verify(common: &Common) -> Result<Exit, Stop> {
             "THE JOURNAL WAS CHANGED: row {n} is not what was written, or is missing; all such rows: gateway audit verify"
         ),
     };
-    let proof = common.print(&Request::VerifyJournal {}, said).await?;
+    let proof = common.print_response(&Request::VerifyJournal {}, said).await?;
     Ok(if proof.broken_at.is_none() { Exit::Done } else { Exit::Failed })
 }
 
@@ -84,18 +82,12 @@ pub(super) async fn follow(
     let mut client = common.connect().await?;
     let mut done = after;
     loop {
-        let wait = if once { Duration::ZERO } else { WAIT };
-        let request = Request::Follow {
-            reader: reader.clone(),
-            stream,
-            done,
-            limit: PAGE,
-            wait_ms: u64::try_from(wait.as_millis()).unwrap_or(u64::MAX),
-        };
+        let wait_ms = if once { 0 } else { millis(WAIT) };
+        let request = Request::Follow { reader: reader.clone(), stream, done, limit: PAGE, wait_ms };
         let rows: Vec<Row> = match client.ask(&request).await {
             Err(stop) if !once && Stop::exit_of(&stop) == Exit::Unavailable => {
                 // Whoever reads only the rows needs no word of it.
-                writeln!(io::stderr(), "gateway: {stop}; going on when it is back").ok();
+                notice(format!("gateway: {stop}; going on when it is back"));
                 client = common.target().connect_again(AGAIN).await.logged_in(common.login()?);
                 continue;
             }

@@ -1,6 +1,7 @@
 //! `gateway keys`: the keys of devices, and through `own_keys` the gateway's.
 
 use std::{
+    fmt::Display,
     io::ErrorKind,
     path::{Path, PathBuf},
     time::Duration,
@@ -9,13 +10,13 @@ use std::{
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
-    request::{Request, operations as op},
+    request::{Operation, Request, operations as op},
     text::several,
     time,
     view::{KeyImportView, KeyView},
 };
 use gateway_ward::hospital::GRACE;
-use hospital::{keyfile, keyfile::Keys};
+use hospital::keyfile::{self, Keys};
 use host::{
     command_line::parse_duration,
     exit::{Exit, Stop},
@@ -28,10 +29,11 @@ use zeroize::Zeroizing;
 use super::{
     Common, answered,
     ask::{Called, not_declined, warn_of_wearers},
-    done, json,
+    json,
     legacy::LegacyVerb,
-    line, own_keys,
+    millis, own_keys,
 };
+use crate::error;
 
 /// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
 #[derive(Debug, Clone, Subcommand)]
@@ -128,108 +130,92 @@ pub struct Output {
 }
 
 impl KeysVerb {
-    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+    pub(super) async fn carry_out(self) -> Result<(), Stop> {
         match self {
             Self::List { common, device: Some(device) } if !own_keys::is_own(&device) => {
-                list(&common, &Request::Keys { device: Some(device) }).await
+                list(&common, op::Keys { device: Some(device) }).await
             }
-            Self::List { common, device: name } => list_all(&common, name.as_deref()).await.map(done),
+            Self::List { common, device: name } => list_all(&common, name.as_deref()).await,
             Self::Provision { output, devices } => output.give(&Request::KeysProvision { devices }, "").await,
             Self::Rotate { output, devices, grace, secret_file, without_backup, yes }
                 if devices.iter().any(|name| own_keys::is_own(name)) =>
             {
                 if grace.is_some() || output.out.is_some() {
                     let said = "--grace and --out are for the keys of devices: the gateway's own never leave it, and are served until the last client has the new ones";
-                    return Err(Stop::new(Exit::Usage, said));
+                    return Err(error::usage(said));
                 }
                 own_keys::rotate(&output.common, &devices, secret_file, yes, without_backup).await
             }
             Self::Rotate { output, devices, grace, .. } => {
-                let grace_ms = grace.map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX));
                 let more = match grace.unwrap_or(GRACE) {
                     Duration::ZERO => "; the old is refused from now on".into(),
                     grace => format!("; the old is taken for {}", Readable(grace)),
                 };
-                output.give(&Request::KeysRotate { devices, grace_ms }, &more).await
+                output.give(&Request::KeysRotate { devices, grace_ms: grace.map(millis) }, &more).await
             }
             Self::Revoke { common, devices, yes } => {
                 warn_of_wearers(&common, &devices).await;
-                not_declined(yes, || format!("Take no more vitals from {}?", devices.join(", ")))?;
-                list(&common, &Request::KeysRevoke { devices }).await
+                not_declined(yes, &format!("Take no more vitals from {}?", devices.join(", ")))?;
+                list(&common, op::KeysRevoke { devices }).await
             }
             Self::Import { common, file } => {
-                let keys =
-                    file::read_text(&file, keyfile::MAX_FILE).map_err(|error| of_file(&file, &error))?;
+                let keys = file::read_text(&file, keyfile::MAX_FILE)
+                    .map_err(|error| error::in_file(Exit::Usage, &file, error))?;
                 if pico::key::parse_file(&keys).is_ok_and(|boxes| !boxes.is_empty()) {
                     return LegacyVerb::Import { common, file }.carry_out().await;
                 }
-                common.print(&Request::KeysImport { keys }, imported).await.map(done)
+                common.print(op::KeysImport { keys }, imported).await
             }
             Self::Export { output, devices } => output.give(&Request::KeysExport { devices }, "").await,
             Self::Assign { common, device, patient } => {
-                list(&common, &Request::KeysAssign { device, patient }).await
+                list(&common, op::KeysAssign { device, patient }).await
             }
         }
     }
 }
 
-fn of_file(path: &Path, why: &dyn std::fmt::Display) -> Stop {
-    Stop::new(Exit::Usage, format!("{}: {why}", path.display()))
-}
-
 impl Output {
-    async fn give(&self, request: &Request, more: &str) -> Result<Exit, Stop> {
+    async fn give(&self, request: &Request, more: &str) -> Result<(), Stop> {
         // First, so that no key is rotated for a file that cannot take it.
         let file = self.out.as_deref().map(|path| keys_in(path).map(|keys| (path, keys))).transpose()?;
         let answer: Value = self.common.ask(request).await?;
-        let new = keyfile::parse(&Zeroizing::new(answer.to_string()))
-            .map_err(|error| Stop::new(Exit::InPart, error.to_string()))?;
+        let new = keyfile::parse(&Zeroizing::new(answer.to_string())).map_err(error::partial)?;
         let Some((path, mut all)) = file else {
-            return if self.common.json { json(&answer) } else { answered(keyfile::write(&new).trim_end()) }
-                .map(done);
+            return if self.common.json { json(&answer) } else { answered(keyfile::write(&new).trim_end()) };
         };
         all.extend(new.clone());
         file::write_private(path, keyfile::write(&all).as_bytes()).map_err(|error| {
-            Stop::new(
-                Exit::InPart,
-                format!("{}: {error}. The gateway has the keys: gateway keys export", path.display()),
-            )
+            let why = format!("{error}. The gateway has the keys: gateway keys export");
+            error::in_file(Exit::InPart, path, why)
         })?;
-        if self.common.json {
-            return json(
-                &json!({ "file": path.to_string_lossy(), "devices": new.keys().collect::<Vec<_>>() }),
-            )
-            .map(done);
-        }
-        line(&format!(
-            "{} written to {}, which only you can read{more}",
-            several(new.len() as u64, "key"),
-            path.display()
-        ))
-        .map(done)
+        let keys = several(new.len(), "key");
+        let text = format!("{keys} written to {}, which only you can read{more}", path.display());
+        let devices: Vec<_> = new.keys().collect();
+        self.common.output(&json!({ "file": path.to_string_lossy(), "devices": devices }), &text)
     }
 }
 
 /// What a file has that keys are to go into.
 fn keys_in(path: &Path) -> Result<Keys, Stop> {
+    let refuse = |why: &dyn Display| error::in_file(Exit::Usage, path, why);
     let folder = std::path::absolute(path).map(|path| path.with_file_name(""));
     folder
         .and_then(tempfile::tempfile_in)
-        .map_err(|_| of_file(path, &"its folder is missing, or cannot be written"))?;
+        .map_err(|_| refuse(&"its folder is missing, or cannot be written"))?;
     match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {
         Ok(text) if text.trim().is_empty() => Ok(Keys::new()),
-        Ok(text) => keyfile::parse(&text)
-            .map_err(|error| of_file(path, &format_args!("it is left alone, since {error}"))),
+        Ok(text) => {
+            keyfile::parse(&text).map_err(|error| refuse(&format_args!("it is left alone, since {error}")))
+        }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Keys::new()),
-        Err(error) => Err(of_file(path, &error)),
+        Err(error) => Err(refuse(&error)),
     }
 }
 
 /// The gateway's keys of a name; without one all, and those of devices.
 async fn list_all(common: &Common, name: Option<&str>) -> Result<(), Stop> {
     let own = own_keys::ask(common, name).await?;
-    let devices: Vec<KeyView> =
-        if name.is_none() { common.call(op::Keys { device: None }).await? } else { Vec::new() };
+    let devices = if name.is_none() { common.call(op::Keys { device: None }).await? } else { Vec::new() };
     if common.json {
         let devices = devices.iter().map(|key| json!(key));
         return json(&devices.chain(own.iter().map(|key| json!(key))).collect::<Vec<_>>());
@@ -241,9 +227,9 @@ async fn list_all(common: &Common, name: Option<&str>) -> Result<(), Stop> {
     answered(said.trim_end())
 }
 
-async fn list(common: &Common, request: &Request) -> Result<Exit, Stop> {
+async fn list(common: &Common, operation: impl Operation<Response = Vec<KeyView>>) -> Result<(), Stop> {
     let called = Called::ask(common).await;
-    common.print(request, |all: &Vec<KeyView>| of_devices(all, &called)).await.map(done)
+    common.print(operation, |all| of_devices(all, &called)).await
 }
 
 fn of_devices(all: &[KeyView], called: &Called) -> String {
@@ -272,12 +258,9 @@ fn of_devices(all: &[KeyView], called: &Called) -> String {
 fn imported(
     KeyImportView { added, rotated, revoked, outdated, unchanged, sample_keys }: &KeyImportView,
 ) -> String {
-    let counts = format!(
-        "{} added, {} rotated, {} revoked, {unchanged} known already",
-        several(added.len() as u64, "key"),
-        rotated.len(),
-        revoked.len()
-    );
+    let (added, revoked) = (several(added.len(), "key"), revoked.len());
+    let counts =
+        format!("{added} added, {} rotated, {revoked} revoked, {unchanged} known already", rotated.len());
     let naming = |what: &str, names: &[WearableName]| {
         let names: Vec<&str> = names.iter().map(WearableName::as_str).collect();
         (!names.is_empty()).then(|| format!("\n{what}: {}", names.join(", ")))

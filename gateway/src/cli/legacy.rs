@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use gateway_console::table::table;
 use gateway_model::{
-    request::Request,
+    request::operations as op,
     text::several,
     time,
     view::{ImportView, LegacyDeviceView, LegacyList},
@@ -18,8 +18,8 @@ use host::{
 use super::{
     Common,
     ask::{Called, agreed},
-    done,
 };
+use crate::error;
 
 /// What is done with old devices.
 #[derive(Debug, Clone, Subcommand)]
@@ -58,17 +58,16 @@ pub enum LegacyVerb {
 }
 
 impl LegacyVerb {
-    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+    pub(super) async fn carry_out(self) -> Result<(), Stop> {
         match self {
             Self::List(common) => {
                 let called = Called::ask(&common).await;
-                common.print(&Request::Legacy {}, |all| list(all, &called)).await.map(done)
+                common.print(op::Legacy {}, |all| list(all, &called)).await
             }
             Self::Import { common, file } => {
                 let keys = file::read_text(&file, pico::key::MAX_FILE);
-                let keys =
-                    keys.map_err(|error| Stop::new(Exit::Usage, format!("{}: {error}", file.display())))?;
-                common.print(&Request::LegacyImport { keys }, imported).await.map(done)
+                let keys = keys.map_err(|error| error::in_file(Exit::Usage, &file, error))?;
+                common.print(op::LegacyImport { keys }, imported).await
             }
             Self::Assign { common, name, patient } => {
                 let called = Called::ask(&common).await;
@@ -78,19 +77,17 @@ impl LegacyVerb {
                     } else {
                         "it is not connected now"
                     };
-                    format!(
-                        "{name} is given to {}; {sends}",
-                        called.of(patient.as_deref().unwrap_or_default())
-                    )
+                    let patient = called.of(patient.as_deref().unwrap_or_default());
+                    format!("{name} is given to {patient}; {sends}")
                 };
-                common.print(&Request::LegacyAssign { name, patient }, said).await.map(done)
+                common.print(op::LegacyAssign { name, patient }, said).await
             }
             Self::Remove { common, name, yes } => {
-                agreed(yes, || format!("Forget the key of {name}?"))?;
+                agreed(yes, &format!("Forget the key of {name}?"))?;
                 let said = |name: &String| {
                     format!("the key of {name} is forgotten; the device is refused from now on")
                 };
-                common.print(&Request::LegacyRemove { name }, said).await.map(done)
+                common.print(op::LegacyRemove { name }, said).await
             }
         }
     }
@@ -115,10 +112,8 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String 
     let known = if devices.is_empty() {
         "no keys yet; add some with: gateway legacy import DEVICES_KEYS.txt".into()
     } else {
-        table(
-            ["DEVICE", "PATIENT", "CONNECTED", "RECORDS", "REPLAYED", "UNREADABLE", "KEY"],
-            devices.iter().map(row),
-        )
+        let head = ["DEVICE", "PATIENT", "CONNECTED", "RECORDS", "REPLAYED", "UNREADABLE", "KEY"];
+        table(head, devices.iter().map(row))
     };
     let mut lines = vec![port, known.trim_end().to_owned()];
     lines.extend(devices.iter().filter_map(|device| {
@@ -134,11 +129,8 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String 
 }
 
 fn imported(ImportView { added, changed, unchanged, sample_keys }: &ImportView) -> String {
-    let mut said = format!(
-        "{} added, {} changed, {unchanged} known already",
-        several(added.len() as u64, "key"),
-        changed.len()
-    );
+    let keys = several(added.len(), "key");
+    let mut said = format!("{keys} added, {} changed, {unchanged} known already", changed.len());
     if !sample_keys.is_empty() {
         said += &format!(
             "\nsample keys, which everybody knows, are refused without allow_sample_keys = true: {}",

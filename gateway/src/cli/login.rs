@@ -1,23 +1,17 @@
 //! Who asks with a verb, and what they type without it being seen.
 
-use std::{
-    io,
-    io::{IsTerminal, Write},
-};
+use std::io::{self, IsTerminal, Write};
 
 use crossterm::{
-    event,
-    event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers},
+    event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers},
     terminal::{disable_raw_mode, enable_raw_mode},
 };
 use gateway_model::control::Login;
-use host::{
-    exit::{Exit, Stop},
-    file,
-};
+use host::{exit::Stop, file};
 use zeroize::Zeroizing;
 
 use super::Common;
+use crate::error;
 
 /// Holds the token of a program that asks.
 const TOKEN: &str = "VITALWARD_TOKEN";
@@ -48,21 +42,17 @@ pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, Stop> {
     if input.is_terminal() {
         return unseen(&format!("{what}: "));
     }
-    let read = file::read_line(&mut input.lock());
-    let read = read.map_err(|error| format!("it cannot be read: {error}"));
-    match read {
-        Ok(line) if !line.trim().is_empty() => Ok(line.into()),
-        read => {
-            let why = read.err().unwrap_or_else(|| "there is no line for it".into());
-            Err(Stop::new(Exit::Usage, format!("{what} is expected on standard input, and {why}")))
-        }
-    }
+    let why = match file::read_line(&mut input.lock()) {
+        Ok(line) if !line.trim().is_empty() => return Ok(line.into()),
+        Ok(_) => "there is no line for it".into(),
+        Err(error) => format!("it cannot be read: {error}"),
+    };
+    Err(error::usage(format!("{what} is expected on standard input, and {why}")))
 }
 
 /// Asks on the terminal; what is typed does not show.
 pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
-    let failed =
-        |error: io::Error| Stop::new(Exit::Failed, format!("nothing can be typed unseen here: {error}"));
+    let failed = |error: io::Error| error::failed(format!("nothing can be typed unseen here: {error}"));
     let mut out = io::stderr();
     // First: what is typed the moment the question stands there must not show either.
     enable_raw_mode().map_err(failed)?;
@@ -70,7 +60,7 @@ pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
     let typed = typed();
     disable_raw_mode().map_err(failed)?;
     writeln!(out).ok();
-    typed.map_err(failed)?.ok_or_else(|| Stop::new(Exit::Failed, "nothing was done"))
+    typed.map_err(failed)?.ok_or_else(|| error::failed("nothing was done"))
 }
 
 /// A line of keys; `None` if somebody gave it up.

@@ -23,8 +23,11 @@ use super::{
     Common,
     alert::{Asked, alert},
     ask::{Called, agreed, can_ask},
-    json, line, progress,
+    json, line, millis,
+    print::name_and_id,
+    progress,
 };
+use crate::error;
 
 /// What is sent, and to whom.
 #[derive(Debug, Args)]
@@ -73,11 +76,11 @@ impl MessageArgs {
             // An id whose text is missing is no announcement.
             let number = self.text.as_deref().and_then(|text| text.strip_prefix('P'));
             let is_id = self.to == "all" && number.is_some_and(|number| number.parse::<u32>().is_ok());
-            return if is_id { Err(Stop::new(Exit::Usage, said)) } else { Ok(()) };
+            return if is_id { Err(error::usage(said)) } else { Ok(()) };
         };
         let first = self.text.replace(text).unwrap_or_default();
         if first.eq_ignore_ascii_case("all") || first.parse::<PatientId>().is_err() {
-            return Err(Stop::new(Exit::Usage, said));
+            return Err(error::usage(said));
         }
         self.to = first;
         Ok(())
@@ -96,7 +99,7 @@ impl MessageArgs {
             }
             _ => return Ok(one.map(str::to_owned)),
         };
-        Err(Stop::new(Exit::Usage, format!("NOT SENT: {refused}")))
+        Err(error::usage(format!("NOT SENT: {refused}")))
     }
 
     async fn converse(&self, patient: &str) -> Result<(), Stop> {
@@ -105,7 +108,7 @@ impl MessageArgs {
         let mut gateway = common.connect().await.map_err(|stop| not_sent(&stop))?;
         if !self.yes && can_ask() {
             let whom = Called::ask(common).await.of(patient);
-            agreed(false, || format!("Send to {whom}?"))?;
+            agreed(false, &format!("Send to {whom}?"))?;
         }
         let (id, mut attachment) = (message_id(), None);
         if let Some(file) = file {
@@ -116,13 +119,12 @@ impl MessageArgs {
             progress("");
             attachment = Some(attached.map_err(|stop| not_sent(&stop))?);
         }
-        let (text, wait_ms) =
-            (self.text.clone().unwrap_or_default(), u64::try_from(self.wait.as_millis()).unwrap_or(u64::MAX));
+        let (text, wait_ms) = (self.text.clone().unwrap_or_default(), millis(self.wait));
         let request = Request::Message { patient: patient.to_owned(), text, id, attachment, wait_ms };
         let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match Stop::exit_of(&stop) {
             Exit::Unavailable => {
                 let said = format!("{stop}. It may have been sent all the same: gateway messages {patient}");
-                Stop::new(Exit::Unavailable, said)
+                error::unavailable(said)
             }
             _ => not_sent(&stop),
         })?;
@@ -132,7 +134,8 @@ impl MessageArgs {
         // Without messages: nothing is read by it.
         let heading = Request::Messages { patient: patient.to_owned(), last: 0, before: None };
         let heading: Option<ConversationView> = gateway.ask(&heading).await.ok();
-        let whom = heading.as_ref().map_or_else(|| patient.to_owned(), super::print::correspondent);
+        let whom =
+            heading.as_ref().map_or_else(|| patient.to_owned(), |one| name_and_id(&one.name, &one.patient));
         line(&outcome(&sent, &whom, heading.as_ref().map(|heading| heading.computer)))?;
         if heading.is_some_and(|heading| heading.question_since.is_some()) {
             line(&format!("A question that you have not read still waits: gateway messages {patient}"))?;
@@ -143,7 +146,7 @@ impl MessageArgs {
 
 fn not_sent(stop: &Stop) -> Stop {
     let said = stop.to_string();
-    Stop::new(Stop::exit_of(stop), format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
+    error::reworded(stop, format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
 }
 
 /// What became of a message that is stored.

@@ -5,16 +5,14 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use gateway_console::{files, said};
 use gateway_model::{
-    request::Request,
+    request::operations as op,
     view::{ConversationView, MessageView},
 };
-use host::{
-    Clock,
-    exit::{Exit, Stop},
-};
+use host::exit::Stop;
 use serde_json::json;
 
-use super::{Common, json, line, print};
+use super::{Common, now, print};
+use crate::error;
 
 /// Whose conversation, and what of it.
 #[derive(Debug, Args)]
@@ -48,35 +46,31 @@ pub struct MessagesArgs {
 impl MessagesArgs {
     pub(super) async fn carry_out(self) -> Result<(), Stop> {
         let Self { common, patient, last, before, save, out, withdraw, done } = self;
-        let now = Clock::start().now().wall;
+        let now = now();
         let Some(patient) = patient else {
-            let said = |all: &Vec<ConversationView>| print::conversations(all, now);
-            return common.print_seen(&Request::Conversations {}, said).await;
+            return common.print_seen(op::Conversations {}, |all| print::conversations(all, now)).await;
         };
         if let Some(message) = save {
             let saved = files::save(&mut common.connect().await?, &patient, message, out.as_deref()).await;
             let (path, size) = saved.map_err(|stop| match stop.code() {
-                Some("exists") => Stop::new(Exit::Failed, format!("{stop} with --out FILE")),
+                Some("exists") => error::failed(format!("{stop} with --out FILE")),
                 _ => stop,
             })?;
-            if common.json {
-                json(&json!({ "file": path.to_string_lossy(), "size": size }))
-            } else {
-                line(&format!("saved as {}, {}", path.display(), said::size(size)))
-            }
+            let text = format!("saved as {}, {}", path.display(), said::size(size));
+            common.output(&json!({ "file": path.to_string_lossy(), "size": size }), &text)
         } else if let Some(message) = withdraw {
             let said = |_: &MessageView| {
                 format!(
                     "message {message} is withdrawn; the patient may have read it, and sees that there was one"
                 )
             };
-            common.print(&Request::Withdraw { patient, message }, said).await.map(drop)
+            common.print(op::Withdraw { patient, message }, said).await
         } else if done {
-            let request = Request::NeedsNoAnswer { patient: patient.clone() };
-            common.print(&request, |count: &usize| said::settled(*count, &patient)).await.map(drop)
+            let operation = op::NeedsNoAnswer { patient: patient.clone() };
+            common.print(operation, |count| said::settled(*count, &patient)).await
         } else {
             let said = |one: &ConversationView| print::conversation(one, before, now);
-            common.print(&Request::Messages { patient, last, before }, said).await.map(drop)
+            common.print(op::Messages { patient, last, before }, said).await
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A time as people type it: so long ago, or by the clock on their wall.
 
 use gateway_model::time;
-use host::{Clock, command_line::parse_duration};
+use host::{command_line::parse_duration, exit::Stop};
 use jiff::{
     Timestamp, Zoned,
     civil::{Date, DateTime, Time},
@@ -9,6 +9,9 @@ use jiff::{
     tz::TimeZone,
 };
 use protocol::time::UnixMillis;
+
+use super::now;
+use crate::error;
 
 /// A time that was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,8 +33,7 @@ impl Moment {
 
 /// `8h` (ago), `14:00` (the last time that it was), `2026-12-20`, `2026-12-20 14:00`, or with its zone, as `--json` prints it.
 pub(super) fn parse_moment(text: &str) -> Result<Moment, String> {
-    let now =
-        i64::try_from(Clock::start().now().wall.0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
+    let now = i64::try_from(now().0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
     let now = now.ok_or("this machine's clock is not set")?.to_zoned(TimeZone::system());
     moment(text.trim(), &now).ok_or_else(|| {
         format!("{text:?} is no time; write 8h (ago), 14:00, yesterday, 2026-12-20 or \"2026-12-20 14:00\"")
@@ -41,7 +43,7 @@ pub(super) fn parse_moment(text: &str) -> Result<Moment, String> {
 /// A time to come: `2h` (from now), `16:00` (the next time that it is), or a day with a time.
 pub(super) fn parse_end(text: &str) -> Result<UnixMillis, String> {
     if let Ok(from_now) = parse_duration(&text.replace(' ', "")) {
-        return Ok(Clock::start().now().wall + from_now);
+        return Ok(now() + from_now);
     }
     let typed = parse_moment(text)
         .map_err(|_| format!("{text:?} is no time; write 2h (from now), 16:00 or \"2026-12-22 08:00\""))?;
@@ -75,17 +77,24 @@ fn moment(text: &str, now: &Zoned) -> Option<Moment> {
 
 pub(super) fn time_of_day(text: &str) -> Option<Time> {
     let padded = if text.as_bytes().get(1) == Some(&b':') { format!("0{text}") } else { text.to_owned() };
-    padded
-        .contains(':')
-        .then(|| padded.parse().ok())
-        .flatten()
-        .filter(|_| padded.len() <= "14:00:00.000".len())
+    padded.parse().ok().filter(|_| padded.contains(':') && padded.len() <= "14:00:00.000".len())
 }
 
 fn date(text: &str) -> Option<Date> {
     let is_iso = text.len() == "2026-12-20".len();
     let iso = text.parse().ok().filter(|_| is_iso);
     iso.or_else(|| strtime::parse("%d.%m.%Y", text).ok()?.to_date().ok())
+}
+
+/// `--since` and `--until` in Unix milliseconds. An empty range is an error.
+pub(super) fn time_range(
+    since: Option<Moment>,
+    until: Option<Moment>,
+) -> Result<(Option<u64>, Option<u64>), Stop> {
+    match (since.map(|since| since.at.0), until.map(|until| until.after(since).0)) {
+        (Some(since), Some(until)) if until <= since => Err(error::usage("--until is a time before --since")),
+        range => Ok(range),
+    }
 }
 
 #[cfg(test)]

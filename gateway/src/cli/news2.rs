@@ -3,8 +3,7 @@
 
 use std::{
     borrow::Cow,
-    io,
-    io::{IsTerminal, Write},
+    io::{self, IsTerminal, Write},
     path::Path,
 };
 
@@ -20,13 +19,20 @@ use gateway_model::{
     view::{News2View, PartView},
 };
 use host::{
-    exit::{Exit, Stop, written},
+    exit::{Stop, written},
     file, plain,
     table::{BadTable, Table, row},
 };
 use serde::Serialize;
 
-use super::{Common, alarms::priority, ask::alarms_of, json, line, print::behind};
+use super::{
+    Common,
+    alarms::priority,
+    ask::alarms_of,
+    json, line, notice,
+    print::{behind, name_and_id, or_dash, or_empty},
+};
+use crate::error;
 
 /// Longest table.
 const MAX_FILE: usize = 64 << 20;
@@ -51,7 +57,7 @@ pub(super) async fn observe(
         Some(number) => Request::WithdrawObservation { patient, number },
         None => Request::Observe { patient, observation: typed.observation() },
     };
-    let score = common.print(&request, whole).await?;
+    let score = common.print_response(&request, whole).await?;
     if !common.json {
         // A single value can be an emergency, whatever the score's risk.
         let mut alarms = alarms_of(common, &score.patient).await;
@@ -70,20 +76,16 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
     match (what, scale) {
         (Some(path), None) if is_table(&path) => of_table(&path, common.json),
         (Some(patient), Some(scale)) => {
-            let score = common.print(&Request::OxygenScale { patient, scale }, whole).await?;
+            let score = common.print_response(&Request::OxygenScale { patient, scale }, whole).await?;
             if scale == 2 { super::alarms::offer_scale_2_limits(common, score.patient).await } else { Ok(()) }
         }
-        (None, Some(_)) => {
-            Err(Stop::new(Exit::Usage, "say for whom, for example: gateway news2 P001 --scale 2"))
-        }
+        (None, Some(_)) => Err(error::usage("say for whom, for example: gateway news2 P001 --scale 2")),
         (patient @ Some(_), None) => {
             let scores = common.call(op::News2 { patient }).await?;
             let Some(score) = scores.first() else { return Ok(()) };
-            if common.json { json(score) } else { line(whole(score).trim_end()) }
+            common.output(score, whole(score).trim_end())
         }
-        (None, None) => {
-            common.print_seen(&Request::News2 { patient: None }, |scores: &Vec<News2View>| all(scores)).await
-        }
+        (None, None) => common.print_seen(op::News2 { patient: None }, all).await,
     }
 }
 
@@ -119,11 +121,11 @@ const OBSERVED: usize = 5;
 /// A patient's score with all that it is made of.
 fn whole(score: &News2View) -> String {
     let id = &score.patient;
-    let who = score.name.as_ref().map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
+    let who = name_and_id(&score.name, id);
     if score.child {
         return format!("{who}: {}{}", score.response, observations(score));
     }
-    let trend = score.trend.map_or_else(String::new, |trend| format!(" {}", trend.arrow()));
+    let trend = or_empty(score.trend, |trend| format!(" {}", trend.arrow()));
     let stands = match (score.total, score.shown) {
         (Some(total), _) => format!("{total}{trend}"),
         (None, 0) => "INCOMPLETE".into(),
@@ -140,8 +142,7 @@ fn whole(score: &News2View) -> String {
             (_, Some(by), Some(time)) => format!("{by}, {}", time::exactly(time)),
             _ => "device".into(),
         };
-        let points = points.map_or_else(|| "-".into(), |points| points.to_string());
-        [part.said().into(), value.clone().unwrap_or_else(|| "--".into()), points, from]
+        [part.said().into(), value.clone().unwrap_or_else(|| "--".into()), or_dash(points), from]
     });
     said += &table(["", "VALUE", "POINTS", "FROM"], rows);
     if let Some(by) = &score.ordered_by {
@@ -149,7 +150,7 @@ fn whole(score: &News2View) -> String {
     }
     if score.missing.is_empty() {
         let next = score.next.as_deref().map(time::exactly);
-        said += &next.map_or_else(String::new, |next| format!("\nobserve again by {next}"));
+        said += &or_empty(next, |next| format!("\nobserve again by {next}"));
     } else {
         let flags: Vec<&str> = score.missing.iter().map(|part| flag(*part)).collect();
         said += &format!("\nto complete it: gateway observe {id} {}", flags.join(" "));
@@ -189,7 +190,7 @@ fn all(scores: &[News2View]) -> String {
     let mut scores: Vec<&News2View> = scores.iter().collect();
     scores.sort_by_key(|score| std::cmp::Reverse((score.shown_risk, score.shown)));
     let rows = scores.into_iter().map(|score| {
-        let name = score.name.as_ref().map_or_else(String::new, |name| format!("{name} "));
+        let name = or_empty(score.name.as_ref(), |name| format!("{name} "));
         let next = score.next.as_deref().filter(|_| score.due.is_empty()).map(time::exactly);
         [
             format!("{name}({})", score.patient),
@@ -226,7 +227,7 @@ impl Scored {
     }
 
     fn cells(&self) -> impl Iterator<Item = String> {
-        let number = |points: &Option<u8>| points.map_or_else(String::new, |points| points.to_string());
+        let number = |points: &Option<u8>| or_empty(*points, |points| points.to_string());
         let points: Vec<String> = self.points.iter().chain([&self.total]).map(number).collect();
         points.into_iter().chain([self.risk.clone()])
     }
@@ -257,7 +258,7 @@ fn cell(part: Part, text: &str, signs: &mut Signs) -> Result<(), String> {
 
 /// Scores each row of a table and writes it again with its points. Nothing is written if a row cannot be read.
 fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
-    let failed = |why: String| Stop::new(Exit::Failed, format!("{path}: {why}"));
+    let failed = |why: String| error::failed(format!("{path}: {why}"));
     let bytes = if path == "-" {
         file::read_from(io::stdin(), MAX_FILE)
     } else {
@@ -275,19 +276,11 @@ fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
         let line = if is_shown { plain::shown(line).into() } else { Cow::from(line) };
         out.write_all(line.as_bytes())
     });
-    let put = put.and_then(|()| out.flush());
-    written(put)?;
+    written(put.and_then(|()| out.flush()))?;
     let incomplete: Vec<&Scored> = scored.iter().filter(|row| row.total.is_none()).collect();
     if let Some(first) = incomplete.first() {
-        let (count, all) = (incomplete.len(), scored.len());
-        // The table is written all the same.
-        writeln!(
-            io::stderr(),
-            "{count} of {all} rows are incomplete; line {} has no {}",
-            first.line,
-            parts(&first.missing)
-        )
-        .ok();
+        let (count, all, missing) = (incomplete.len(), scored.len(), parts(&first.missing));
+        notice(format!("{count} of {all} rows are incomplete; line {} has no {missing}", first.line));
     }
     Ok(())
 }
@@ -296,8 +289,7 @@ fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
     let parsed = Table::parse(text)?;
     let (head, places) = parsed.head(&READ)?;
     let (_, names) = parsed.rows().get(head).ok_or(BadTable::NoColumn(READ[0]))?;
-    let place = |wanted: &str| names.iter().position(|name| name.eq_ignore_ascii_case(wanted));
-    let scale = place(SCALE);
+    let scale = names.iter().position(|name| name.eq_ignore_ascii_case(SCALE));
     // A table that was scored before is scored anew; a risk of its own stays.
     let last = |wanted: &&str| {
         let is_it = |at: &usize| names.get(*at).is_some_and(|name| name.eq_ignore_ascii_case(wanted));

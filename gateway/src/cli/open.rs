@@ -1,9 +1,16 @@
 //! `gateway` in a terminal: shows the gateway that runs, or starts it first. It never ends with the window.
 
-use std::{io, io::Write, path::Path, time::Duration};
+use std::{
+    io::{self, Write},
+    path::Path,
+    time::Duration,
+};
 
-use gateway_console::client::{Client, NOT_YOURS, Target};
-use gateway_model::{request::Request, view::Status};
+use gateway_console::{
+    Closed,
+    client::{Client, NOT_YOURS, Target},
+};
+use gateway_model::{request::Request, settings::follows, view::Status};
 use gateway_store::keyfile::Password;
 use host::{
     datadir,
@@ -14,12 +21,12 @@ use host::{
 use tokio::time::{sleep, timeout};
 
 use super::{
-    ask::{asked_for, not_declined},
+    ask::{not_declined, prompt},
     run::{RunArgs, Settings, Start},
     service::service_of,
     unlock,
 };
-use crate::background;
+use crate::{background, error};
 
 /// Longest wait for a gateway that ends or starts: it says goodbye to everybody, and looks through its database.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
@@ -39,7 +46,7 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
         Which::Kept(args) => args,
     };
     let start = args.start()?;
-    let target = Target { id: None, data_dir: Some(start.data_dir.clone()) };
+    let target = start.target();
     let is_new = !start.data_dir.exists();
     match reach(&target, &start).await {
         Ok(()) if start.is_changed => restart(&target, &start).await?,
@@ -47,7 +54,7 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
         Err(stop) if stop.code() == Some(NOT_YOURS) => return Err(stop),
         Err(_) => begin(&start, None, false).await?,
     }
-    if gateway_model::settings::follows(&start.data_dir) {
+    if follows(&start.data_dir) {
         return show(form, &target, None).await;
     }
     let status: Status = target.connect().await?.ask(&Request::Status {}).await?;
@@ -73,11 +80,9 @@ async fn reach(target: &Target, start: &Start) -> Result<(), Stop> {
         }
     };
     let late = |_| {
-        let said = format!(
-            "{} is in use, but no gateway answers there; see gateway.log in it",
-            start.data_dir.display()
-        );
-        Stop::new(Exit::Unavailable, said).coded(NOT_YOURS)
+        let folder = start.data_dir.display();
+        let said = format!("{folder} is in use, but no gateway answers there; see gateway.log in it");
+        error::unavailable(said).coded(NOT_YOURS)
     };
     timeout(PATIENCE, settled).await.map_err(late)?
 }
@@ -95,12 +100,10 @@ pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Resul
     }
     let closed = gateway_console::run(form, target, welcome).await?;
     let said = match closed {
-        gateway_console::Closed::View => {
+        Closed::View => {
             "The view is closed; the gateway goes on, as long as you are logged in. To see it again: gateway. To have it run always: gateway install"
         }
-        gateway_console::Closed::Gateway => {
-            "The gateway is stopped: nobody is watched over. To start it again: gateway"
-        }
+        Closed::Gateway => "The gateway is stopped: nobody is watched over. To start it again: gateway",
     };
     // Nobody reading it is no error of ours.
     writeln!(io::stdout(), "{said}").ok();
@@ -131,28 +134,27 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
         Ok(_) if has_settings(args) => {
             let said = "nothing was started or changed: a gateway runs whose data folder is elsewhere, see `gateway status`. \
                         These flags are for it with --data-dir FOLDER (a service: after `gateway install`), for a new one with --create --id ID";
-            Err(Stop::new(Exit::Usage, said))
+            Err(error::usage(said))
         }
         Ok(_) => Ok(Which::Running(target)),
         Err(stop) if stop.code() == Some(NOT_YOURS) || Stop::exit_of(&stop) == Exit::Usage => Err(stop),
         Err(_) if !service_of_machine(args).is_empty() => {
             let services = service_of_machine(args).join(" ");
-            let said = format!(
+            Err(error::unavailable(format!(
                 "the gateway of this machine is a service, and does not run: sudo systemctl start {services}. To make another one: --create"
-            );
-            Err(Stop::new(Exit::Unavailable, said))
+            )))
         }
         Err(_) if args.id.is_some() => Ok(Which::Kept(args.clone())),
         Err(_) => {
             let mut question = "No gateway is kept here. If one was lost, press Ctrl-C and type: gateway restore STICK\n\
                                 Which short name shall a new one have, such as D001?";
             let id = loop {
-                match asked_for(question, "D001")?.parse() {
-                    Ok(id) => break id,
-                    Err(_) => {
-                        question = "Letters and digits only, please; the clinic's own name comes later:";
-                    }
+                let answer = prompt(&format!("{question} [D001]: "))?;
+                let name = if answer.is_empty() { "D001" } else { &answer };
+                if let Ok(id) = name.parse() {
+                    break id;
                 }
+                question = "Letters and digits only, please; the clinic's own name comes later:";
             };
             Ok(Which::Kept(RunArgs { id: Some(id), ..args.clone() }))
         }
@@ -171,8 +173,7 @@ fn service_of_machine(args: &RunArgs) -> Vec<String> {
         return Vec::new();
     }
     let mut services = Service::of_machine("vitalward-gateway");
-    let is_meant = |name: &String| args.id.as_ref().is_none_or(|id| name.contains(id.as_str()));
-    services.retain(is_meant);
+    services.retain(|name| args.id.as_ref().is_none_or(|id| name.contains(id.as_str())));
     services
 }
 
@@ -181,9 +182,7 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
     // What is wrong is said here, not in a log.
     let config = start.config()?;
     if !is_quiet {
-        let what =
-            if gateway_model::settings::follows(&start.data_dir) { "second machine" } else { "gateway" };
-        writeln!(io::stdout(), "Starting the {what} of {} ..", start.id).ok();
+        writeln!(io::stdout(), "Starting the {} of {} ..", start.role(), start.id).ok();
     }
     match service_of(start) {
         None if secret.is_some() => background::start(start, secret).await,
@@ -201,7 +200,7 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
 fn settings_of(service: &Service) -> Stop {
     let said =
         format!("this gateway is the service {}; type the same flags after: gateway install", service.name);
-    Stop::new(Exit::Usage, said)
+    error::usage(said)
 }
 
 async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
@@ -209,19 +208,18 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
         return Err(settings_of(&service));
     }
     let config = start.config()?;
-    not_declined(false, || {
-        format!(
-            "The gateway of {} runs with other settings. Start it again with these? Nobody is watched over for some seconds, nothing is lost.",
-            start.id
-        )
-    })?;
+    let question = format!(
+        "The gateway of {} runs with other settings. Start it again with these? Nobody is watched over for some seconds, nothing is lost.",
+        start.id
+    );
+    not_declined(false, &question)?;
     let last = Settings::last(&start.data_dir)?.unwrap_or_default();
     let secret = unlock::proven(&config)?;
     end(target.connect().await?).await?;
     let Err(stop) = begin(start, secret.clone(), false).await else { return Ok(()) };
     // Better as before than not at all.
     begin(&Start { settings: last, ..start.clone() }, secret, false).await?;
-    Err(Stop::new(Stop::exit_of(&stop), format!("{stop}. The gateway runs as before")))
+    Err(error::reworded(&stop, format!("{stop}. The gateway runs as before")))
 }
 
 /// Ends a gateway and waits until its folder is free.
@@ -240,18 +238,17 @@ pub(super) async fn end(mut client: Client) -> Result<(), Stop> {
             sleep(LOOK).await;
         }
     };
-    timeout(PATIENCE, ended).await.map_err(|_| {
-        Stop::new(Exit::Unavailable, "the gateway was asked to stop and still runs; see gateway status")
-    })
+    timeout(PATIENCE, ended)
+        .await
+        .map_err(|_| error::unavailable("the gateway was asked to stop and still runs; see gateway status"))
 }
 
 /// Waits until a service answers.
 pub(super) async fn wait_for(start: &Start, service: &Service) -> Result<(), Stop> {
-    let target = Target { id: None, data_dir: Some(start.data_dir.clone()) };
-    timeout(PATIENCE, target.connect_again(LOOK)).await.map(drop).map_err(|_| {
+    timeout(PATIENCE, start.target().connect_again(LOOK)).await.map(drop).map_err(|_| {
         let said =
             format!("the service was started, but the gateway does not answer; why: {}", service.log());
-        Stop::new(Exit::Unavailable, said)
+        error::unavailable(said)
     })
 }
 

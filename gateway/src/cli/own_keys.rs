@@ -9,12 +9,10 @@ use gateway_model::{
     time,
     view::{Holder, KeyState, OwnKeyView},
 };
-use host::{
-    Clock,
-    exit::{Exit, Stop},
-};
+use host::exit::Stop;
 
-use super::{Common, ask::agreed, backup, done, json, line, rotate};
+use super::{Common, ask::agreed, backup, now, print::or_dash, rotate};
+use crate::error;
 
 const DATABASE: &str = "database";
 const RECOVERY: &str = "recovery";
@@ -41,19 +39,16 @@ pub(super) async fn rotate(
     secret_file: Option<PathBuf>,
     yes: bool,
     without_backup: bool,
-) -> Result<Exit, Stop> {
+) -> Result<(), Stop> {
     match typed {
         [name] if name == DATABASE => {
-            return rotate::rotate_database_key(rotate::Stopped::meant_by(common, secret_file)?)
-                .await
-                .map(done);
+            return rotate::rotate_database_key(rotate::Stopped::meant_by(common, secret_file)?).await;
         }
         [name] if name == RECOVERY => {
-            agreed(yes, || {
-                "The words on paper will not open the backup any more. Can you write down new ones now?"
-                    .into()
-            })?;
-            return backup::recovery_key(common, true).await.map(done);
+            let question =
+                "The words on paper will not open the backup any more. Can you write down new ones now?";
+            agreed(yes, question)?;
+            return backup::recovery_key(common, true).await;
         }
         _ => {}
     }
@@ -64,23 +59,17 @@ pub(super) async fn rotate(
             "the gateway has no key {name:?}; `gateway keys list` lists them. Rotate the keys of devices by themselves"
         )),
     };
-    let keys: Vec<KeyName> =
-        typed.iter().map(key).collect::<Result<_, _>>().map_err(|said| Stop::new(Exit::Usage, said))?;
+    let keys: Vec<KeyName> = typed.iter().map(key).collect::<Result<_, _>>().map_err(error::usage)?;
     let noticed: Vec<&str> = keys.iter().filter_map(|key| noticed(*key)).collect();
-    agreed(yes || noticed.is_empty(), || format!("{} Go on?", noticed.join(" ")))?;
+    agreed(yes || noticed.is_empty(), &format!("{} Go on?", noticed.join(" ")))?;
     let done = common.call(op::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
     let changed = when_back(common, &keys).await?;
-    if common.json {
-        json(&changed)?;
-    } else {
-        line(format!("{}\n{}", said(&changed), noticed.join("\n")).trim_end())?;
-    }
-    done.not_backed_up.map_or(Ok(Exit::Done), |why| {
-        let said = format!(
+    common.output(&changed, format!("{}\n{}", said(&changed), noticed.join("\n")).trim_end())?;
+    done.not_backed_up.map_or(Ok(()), |why| {
+        Err(error::partial(format!(
             "the keys are new, but the backup may lack them ({why}): after a restore from it, everybody would have to pair anew. \
              Next: gateway backup --now"
-        );
-        Err(Stop::new(Exit::InPart, said))
+        )))
     })
 }
 
@@ -118,7 +107,7 @@ async fn when_back(common: &Common, keys: &[KeyName]) -> Result<Vec<OwnKeyView>,
 
 /// The keys, and who still has an old one.
 pub(super) fn said(keys: &[OwnKeyView]) -> String {
-    let now = Clock::start().now().wall;
+    let now = now();
     let row = |key: &OwnKeyView| {
         let state = match key.status {
             KeyState::Current => "current",
@@ -129,7 +118,7 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
             key.name.clone(),
             state.into(),
             key.made.as_ref().map_or_else(|| "first start".into(), |made| time::moment_of(made, now)),
-            key.clients.map_or_else(|| "-".into(), |count| count.to_string()),
+            or_dash(&key.clients),
             key.note.clone().or_else(|| key.fingerprint.clone()).unwrap_or_default(),
         ]
     };

@@ -1,9 +1,6 @@
 //! The verb that invites: offers, the line to type on the other machine, and the network that a wearable is given.
 
-use std::{
-    io,
-    io::{IsTerminal, Write},
-};
+use std::io::{self, IsTerminal, Write};
 
 use gateway_console::{
     client::Client,
@@ -11,12 +8,10 @@ use gateway_console::{
 };
 use gateway_model::{
     request::Request,
+    text::SAME_BODY,
     view::{OfferView, PersonView, Status},
 };
-use host::{
-    exit::{Exit, Stop},
-    file,
-};
+use host::{exit::Stop, file};
 use protocol::{
     id::PatientId,
     pairing::{code::PairingCode, network::NetworkCredentials},
@@ -26,8 +21,9 @@ use zeroize::Zeroizing;
 use super::{
     Common,
     ask::{Called, people},
-    line,
+    line, notice,
 };
+use crate::error;
 
 pub(super) async fn pair(
     common: &Common,
@@ -44,7 +40,7 @@ pub(super) async fn pair(
     let reached = if wearable { &status.wearables_address } else { &status.patients_address };
     if reached.is_none() && !common.json {
         // Whoever reads the code only can do so all the same.
-        writeln!(io::stderr(), "{}", only_here(&status.doctor)).ok();
+        notice(only_here(&status.doctor));
     }
     let shown_here = code.is_none();
     let request = Request::Pair {
@@ -81,20 +77,14 @@ pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own:
     let others: Vec<&str> =
         person.wearables.iter().map(String::as_str).filter(|name| Some(*name) != own).collect();
     if !others.is_empty() {
-        let said = format!(
-            "{} wears {} already. {}",
-            Called::of_people(people).of(&person.id),
-            others.join(" and "),
-            gateway_model::text::SAME_BODY,
-        );
-        writeln!(io::stderr(), "{said}").ok();
+        let wearer = Called::of_people(people).of(&person.id);
+        notice(format!("{wearer} wears {} already. {SAME_BODY}", others.join(" and ")));
     }
 }
 
 /// A network and its passphrase, from standard input: it must not stand on a command line, which others can see. An open network
 /// has none, and is asked for in so many words: an empty file must not send patients' data over the air for all to hear.
 pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials, Stop> {
-    let usage = |why: String| Stop::new(Exit::Usage, why);
     let passphrase = if is_open {
         Zeroizing::default()
     } else {
@@ -103,15 +93,15 @@ pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials,
             write!(io::stderr(), "passphrase of {ssid} (it shows as you type): ").ok();
         }
         let read = file::read_line(&mut input.lock());
-        let typed =
-            Zeroizing::new(read.map_err(|error| usage(format!("no passphrase on standard input: {error}")))?);
+        let read = read.map_err(|error| error::usage(format!("no passphrase on standard input: {error}")));
+        let typed = Zeroizing::new(read?);
         if typed.is_empty() {
-            return Err(usage(format!(
+            return Err(error::usage(format!(
                 "the first line on standard input is empty, and the passphrase of {ssid} belongs there; if the \
                  network has none, add --open-network"
             )));
         }
         typed
     };
-    NetworkCredentials::new(ssid, passphrase).map_err(|error| usage(error.to_string()))
+    NetworkCredentials::new(ssid, passphrase).map_err(error::usage)
 }

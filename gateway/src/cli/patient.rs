@@ -13,7 +13,7 @@ use gateway_model::{
     view::{ClinicView, PersonView},
 };
 use gateway_ward::is_child;
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use protocol::time::UnixMillis;
 
 use super::{
@@ -21,8 +21,11 @@ use super::{
     ask::{agreed, last_alerts, open_alarms, people, warn},
     line,
     moment::parse_end,
+    now,
+    print::{name_and_id, or_dash, or_empty},
     standby,
 };
+use crate::error;
 
 /// What can be done about a patient.
 #[derive(Debug, Subcommand)]
@@ -161,14 +164,14 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
         PatientVerb::Edit { common, patient, name, known } => {
             let person = known.of(name);
             if person == Details::default() {
-                return Err(Stop::new(Exit::Usage, "say what to change, for example --room 12"));
+                return Err(error::usage("say what to change, for example --room 12"));
             }
             (common, Request::EditPatient { patient, person })
         }
-        PatientVerb::Move { common, patient, room, to } => (
-            common,
-            Request::EditPatient { patient, person: Details { room: room.or(to), ..Details::default() } },
-        ),
+        PatientVerb::Move { common, patient, room, to } => {
+            let person = Details { room: room.or(to), ..Details::default() };
+            (common, Request::EditPatient { patient, person })
+        }
         PatientVerb::Standby { common, patient, until, .. } => {
             let request = standby::request(&common, patient, until).await?;
             (common, request)
@@ -181,30 +184,25 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
                 let labels: Vec<&str> = signs.iter().map(|sign| sign.label()).collect();
                 format!("not monitored until a device measures it again: {}", labels.join(", "))
             };
-            return common.print(&Request::Unmonitor { patient, sign }, text).await.map(drop);
+            return common.print(op::Unmonitor { patient, sign }, text).await;
         }
         PatientVerb::Discharge { common, patient, yes } => {
-            let person: Result<PersonView, _> = common.call(op::Person { patient: patient.clone() }).await;
+            let person = common.call(op::Person { patient: patient.clone() }).await;
             if let Ok(person) = &person {
                 open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
             }
             if !yes {
-                let question = consequences(&common, &person?).await?;
-                agreed(false, || question)?;
+                agreed(false, &consequences(&common, &person?).await?)?;
             }
             (common, Request::Discharge { patient })
         }
         PatientVerb::Show { common, patient } => return show(&common, &patient).await,
-        PatientVerb::List { common } => {
-            return common
-                .print_seen(&Request::People { all: true }, |people: &Vec<PersonView>| list(people))
-                .await;
-        }
+        PatientVerb::List { common } => return common.print_seen(op::People { all: true }, list).await,
     };
     let is_new = matches!(request, Request::Admit { .. });
-    let person = common.print(&request, |person: &PersonView| about(person)).await?;
+    let person = common.print_response(&request, about).await?;
     let sets_age = is_new || matches!(&request, Request::EditPatient { person, .. } if person.born.is_some());
-    if sets_age && is_child(person.born.as_deref(), host::Clock::start().now().wall) {
+    if sets_age && is_child(person.born.as_deref(), now()) {
         warn(&format!(
             "this patient is a child, and the default alarm limits are for adults. Set their own: gateway limits {} --hr LOW..HIGH --resp LOW..HIGH --map LOW..HIGH",
             person.id
@@ -225,7 +223,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
 async fn consequences(common: &Common, person: &PersonView) -> Result<String, Stop> {
     let wearables = common.call(op::Wearables {}).await?;
     let beds = common.call(op::Patients {}).await?;
-    let (bed, now) = (beds.iter().find(|bed| bed.id == person.id), host::Clock::start().now().wall);
+    let (bed, now) = (beds.iter().find(|bed| bed.id == person.id), now());
     let all = discharge::consequences(&person.id, bed, &wearables, &last_alerts(common).await, now);
     let mut lines: Vec<_> = all.iter().map(|message| message.in_english(now)).collect();
     let effects = lines.split_off(all.iter().take_while(|message| message.code != "discharge.hint").count());
@@ -235,9 +233,9 @@ async fn consequences(common: &Common, person: &PersonView) -> Result<String, St
 
 async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
     let person = common.call(op::Person { patient: patient.into() }).await?;
-    if common.json {
-        return super::json(&person);
-    }
+    let computer = if person.has_computer { "yes" } else { "none: messages do not reach them" };
+    let devices =
+        if person.wearables.is_empty() { "none: nothing is measured" } else { &person.wearables.join(", ") };
     let lines = [
         ("room", person.room.clone()),
         ("phone", person.phone.clone()),
@@ -245,55 +243,43 @@ async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
         ("admitted", Some(time::exactly(&person.admitted))),
         ("standby until", person.standby_until.as_deref().map(time::exactly)),
         ("discharged", person.discharged.as_deref().map(time::exactly)),
-        (
-            "computer",
-            Some(if person.has_computer { "yes" } else { "none: messages do not reach them" }.into()),
-        ),
-        (
-            "devices",
-            Some(if person.wearables.is_empty() {
-                "none: nothing is measured".into()
-            } else {
-                person.wearables.join(", ")
-            }),
-        ),
+        ("computer", Some(computer.into())),
+        ("devices", Some(devices.into())),
         ("notes", person.notes.as_ref().map(|notes| notes.replace('\n', "\n              "))),
     ];
     let known = lines.into_iter().filter_map(|(what, text)| Some(format!("\n{what:<13} {}", text?)));
-    line(&(who(&person) + &known.collect::<String>()))
+    common.output(&person, &(who(&person) + &known.collect::<String>()))
 }
 
 /// `Patient C (P003)`.
 pub(super) fn who(person: &PersonView) -> String {
-    person.name.as_ref().map_or_else(|| person.id.clone(), |name| format!("{name} ({})", person.id))
+    name_and_id(&person.name, &person.id)
 }
 
 fn in_room(person: &PersonView) -> String {
-    person.room.as_ref().map_or_else(String::new, |room| format!(", room {room}"))
+    or_empty(person.room.as_ref(), |room| format!(", room {room}"))
 }
 
 /// One line about how it stands with somebody now.
 fn about(person: &PersonView) -> String {
-    let room = in_room(person);
     let state = match (&person.discharged, &person.standby_until) {
         (Some(when), _) => {
             format!(", discharged {}; any computer or wearable of theirs is revoked", time::exactly(when))
         }
         (None, Some(until)) => {
-            let left = time::parsed(until).map(|end| time::remaining(end, host::Clock::start().now().wall));
+            let left = time::parsed(until).map(|end| time::remaining(end, now()));
             format!(", on standby until {} (for {})", time::exactly(until), left.unwrap_or_default())
         }
         (None, None) => String::new(),
     };
-    let hint = if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {
+    let mut text = format!("{}{}{state}", who(person), in_room(person));
+    if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {
         let id = &person.id;
-        format!(
+        text += &format!(
             "\na wearable for them: gateway pair --wearable {id}\na computer: gateway pair {id}\neither, if it shows a QR code: gateway provision enter CODE --patient {id}"
-        )
-    } else {
-        String::new()
-    };
-    format!("{}{room}{state}{hint}", who(person))
+        );
+    }
+    text
 }
 
 fn list(people: &[PersonView]) -> String {
@@ -315,20 +301,15 @@ fn list(people: &[PersonView]) -> String {
         };
         let devices = person.has_computer.then(|| "computer".to_owned());
         let devices: Vec<String> = devices.into_iter().chain(person.wearables.iter().cloned()).collect();
-        [
-            person.id.clone(),
-            person.name.clone().unwrap_or_else(|| "-".into()),
-            person.room.clone().unwrap_or_else(|| "-".into()),
-            state,
-            if devices.is_empty() { "-".into() } else { devices.join(", ") },
-        ]
+        let devices = if devices.is_empty() { "-".into() } else { devices.join(", ") };
+        [person.id.clone(), or_dash(&person.name), or_dash(&person.room), state, devices]
     });
-    let note = if twins.is_empty() {
-        String::new()
-    } else {
-        format!("\nids that differ by capitals alone, to be typed as they stand: {}", twins.join(", "))
-    };
-    table(["ID", "NAME", "ROOM", "STATE", "DEVICES"], rows) + &note
+    let mut text = table(["ID", "NAME", "ROOM", "STATE", "DEVICES"], rows);
+    if !twins.is_empty() {
+        text +=
+            &format!("\nids that differ by capitals alone, to be typed as they stand: {}", twins.join(", "));
+    }
+    text
 }
 
 pub(super) async fn clinic(common: &Common, name: Option<String>, phone: Option<String>) -> Result<(), Stop> {
@@ -342,7 +323,7 @@ pub(super) async fn clinic(common: &Common, name: Option<String>, phone: Option<
             format!("name: {name}\ntelephone: {phone}")
         }
     };
-    common.print(&Request::Clinic { name, phone }, said).await.map(drop)
+    common.print(op::Clinic { name, phone }, said).await
 }
 
 #[cfg(test)]

@@ -11,115 +11,91 @@ use std::time::Duration;
 
 use gateway_console::table::table;
 use gateway_model::{
-    text::{bytes, several},
+    text::{bytes, refusal, several},
     time,
-    view::{ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
+    view::{BackupView, ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
 };
 use host::{
-    Clock, plain,
+    plain,
     text::{columns, wrap},
 };
 use protocol::time::Readable;
 
 pub(super) use self::{
-    messages::{conversation, conversations, correspondent},
+    messages::{conversation, conversations},
     patients::patients,
     receipts::{alerts, receipts},
     vitals::{every_quantity, vitals},
     wearables::{interval, wearables},
 };
+use super::now;
 
 pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String {
-    let uptime = Readable(Duration::from_millis(status.uptime_ms));
-    let checking = status.storage_checking.as_ref().map(|table| {
-        format!("\nchecking    the database (now {table}), which was not closed when the gateway ended; nothing to do")
-    });
-    let (worries, now) = (status.all_worries(), Clock::start().now().wall);
+    let Status { doctor, gateway, version, pid, storage, samples_stored, data_dir, .. } = status;
+    let (uptime, now) = (duration(status.uptime_ms), now());
     let port = |listen: &str, reached: &Option<String>| match reached {
         None => format!("{listen}, for this machine only"),
         Some(reached) if reached == listen => reached.clone(),
         Some(reached) => format!("{listen}, from elsewhere {reached}"),
     };
-    let left = status.days_left.filter(|days| *days < 10_000);
-    let left = left.map_or_else(String::new, |days| format!(", room for {}", several(days, "more day")));
-    let backup = status.backup.as_ref().and_then(|backup| {
-        let age = Readable(Duration::from_millis(backup.age_ms?));
-        Some(format!("\nbackup      {age} old, in {}", backup.folder.as_deref()?))
-    });
-    let second = status
-        .second
-        .iter()
-        .map(|one| format!("\nsecond      {}: {}", one.address, time::localised(&one.said(), now)));
-    let brokers = status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said()));
-    let brokers = brokers.chain(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
-    let servers = status.channels.iter().filter(|channel| channel.who.is_none());
-    let brokers = brokers.chain(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
-    let taking_over = (status.to_take_over > 0).then(|| {
-        format!(
-            "\ntaking over the record of the earlier version: {} left; the ward goes on meanwhile",
-            several(status.to_take_over, "sample")
-        )
-    });
+    let mut said = format!("gateway of {doctor}   {gateway} (version {version}, up {uptime}, process {pid})");
+    said.extend(status.profile.map(|profile| format!("\nprofile     {profile:?}").to_lowercase()));
+
+    let (connected, paired) = (status.patients_connected, status.patients_paired);
+    let address = port(&status.patients_listen, &status.patients_address);
+    said += &format!("\npatients    {connected} of {paired} connected   port {address}");
     let reach = status.reach.and_then(|reach| reach.said(Duration::ZERO).into_iter().next());
-    let reach = reach.map_or_else(String::new, |reach| format!("\nemergencies {reach}"));
-    let drill = status.last_drill.as_ref().map(|LastDrillView { time, recipients, reached }| {
-        format!("\nlast drill  {}: {reached} of {recipients} patients were reached", time::exactly(time))
-    });
-    let alert_key = Some(&status.alert_key).filter(|key| !key.is_empty());
-    let alert_key = alert_key.map_or_else(String::new, |key| format!("\nalert key   {key}"));
+    said.extend(reach.map(|reach| format!("\nemergencies {reach}")));
+    if let Some(LastDrillView { time, recipients, reached }) = &status.last_drill {
+        let time = time::exactly(time);
+        said += &format!("\nlast drill  {time}: {reached} of {recipients} patients were reached");
+    }
+
+    let (connected, paired) = (status.wearables_connected, status.wearables_paired);
+    let address = match &status.second {
+        Some(second) if second.state == SecondState::Replaced => "closed: this is an old copy".into(),
+        _ => port(&status.wearables_listen, &status.wearables_address),
+    };
+    said += &format!("\nwearables   {connected} of {paired} connected   port {address}");
     let legacy = status.legacy.as_ref().and_then(|legacy| legacy.listen.as_ref());
-    let legacy =
-        legacy.map_or_else(String::new, |listen| format!("\nold devices port {listen}, insecure link"));
-    let hospital = status
-        .hospital
-        .as_ref()
-        .map_or_else(String::new, |hospital| format!("\nhospital    {}", hospital.said()));
-    let metrics =
-        status.metrics.as_ref().map_or_else(String::new, |at| format!("\nmetrics     http://{at}/metrics"));
-    let profile = status
-        .profile
-        .map_or_else(String::new, |profile| format!("\nprofile     {profile:?}").to_lowercase());
-    let said = format!(
-        "gateway of {}   {} (version {}, up {uptime}, process {}){profile}\n\
-         patients    {} of {} connected   port {}{reach}{}\n\
-         wearables   {} of {} connected   port {}{legacy}{hospital}{}{metrics}\n\
-         storage     {}, {} in {}{left}; {} since start   {}\n\
-         key         {}{alert_key}\n\
-         refused     {}{}{}{}{}",
-        status.doctor,
-        status.gateway,
-        status.version,
-        status.pid,
-        status.patients_connected,
-        status.patients_paired,
-        port(&status.patients_listen, &status.patients_address),
-        drill.unwrap_or_default(),
-        status.wearables_connected,
-        status.wearables_paired,
-        if status.second.as_ref().is_some_and(|second| second.state == SecondState::Replaced) {
-            "closed: this is an old copy".into()
-        } else {
-            port(&status.wearables_listen, &status.wearables_address)
-        },
-        status
-            .web
-            .as_ref()
-            .map_or_else(String::new, |web| format!("\nbrowsers    {web}   to sign in: gateway web")),
-        status.storage,
-        several(status.samples, "sample"),
-        bytes(status.store_bytes),
-        status.samples_stored,
-        status.data_dir,
-        status.key_protection,
-        refused(status, called),
-        backup.into_iter().chain(second).chain(brokers).collect::<String>(),
-        checking.unwrap_or_default(),
-        taking_over.unwrap_or_default(),
-        worries
-            .iter()
-            .map(|worry| format!("\nWARNING     {}", time::localised(worry, now)))
-            .collect::<String>(),
-    );
+    said.extend(legacy.map(|listen| format!("\nold devices port {listen}, insecure link")));
+    said.extend(status.hospital.iter().map(|hospital| format!("\nhospital    {}", hospital.said())));
+    said.extend(status.web.iter().map(|web| format!("\nbrowsers    {web}   to sign in: gateway web")));
+    said.extend(status.metrics.iter().map(|at| format!("\nmetrics     http://{at}/metrics")));
+
+    let (samples, size) = (several(status.samples, "sample"), bytes(status.store_bytes));
+    said += &format!("\nstorage     {storage}, {samples} in {size}");
+    let days_left = status.days_left.filter(|days| *days < 10_000);
+    said.extend(days_left.map(|days| format!(", room for {}", several(days, "more day"))));
+    said += &format!("; {samples_stored} since start   {data_dir}\nkey         {}", status.key_protection);
+    if !status.alert_key.is_empty() {
+        said += &format!("\nalert key   {}", status.alert_key);
+    }
+    said += &format!("\nrefused     {}", refused(status, called));
+
+    if let Some(BackupView { age_ms: Some(age), folder: Some(folder), .. }) = &status.backup {
+        said += &format!("\nbackup      {} old, in {folder}", duration(*age));
+    }
+    if let Some(second) = &status.second {
+        said += &format!("\nsecond      {}: {}", second.address, time::localised(&second.said(), now));
+    }
+    said.extend(status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said())));
+    said.extend(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
+    let servers = status.channels.iter().filter(|channel| channel.who.is_none());
+    said.extend(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
+
+    said.extend(status.storage_checking.iter().map(|table| {
+        format!("\nchecking    the database (now {table}), which was not closed when the gateway ended; nothing to do")
+    }));
+    if status.to_take_over > 0 {
+        let samples = several(status.to_take_over, "sample");
+        said += &format!(
+            "\ntaking over the record of the earlier version: {samples} left; the ward goes on meanwhile"
+        );
+    }
+    for worry in status.all_worries() {
+        said += &format!("\nWARNING     {}", time::localised(&worry, now));
+    }
     // Labels are as wide as these.
     let line = |line: &str| match line.split_at_checked("storage     ".len()) {
         Some((label, text)) => behind(label, text),
@@ -189,14 +165,9 @@ pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String
     if refusals.is_empty() {
         return "nothing was refused since the gateway started".into();
     }
-    let rows = refusals.iter().map(|r| {
-        [
-            time::exactly(&r.time),
-            r.source.clone(),
-            called(&r.client),
-            gateway_model::text::refusal(&r.reason).into(),
-        ]
-    });
+    let rows = refusals
+        .iter()
+        .map(|r| [time::exactly(&r.time), r.source.clone(), called(&r.client), refusal(&r.reason).into()]);
     table(["TIME", "SOURCE", "CLIENT", "REASON"], rows)
 }
 
@@ -206,6 +177,26 @@ pub(super) fn behind(label: &str, text: &str) -> String {
     let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(indent).max(20));
     let rows = if columns(text) <= room { vec![text.to_owned()] } else { wrap(text, room) };
     format!("{label}{}", rows.join(&format!("\n{:indent$}", "")))
+}
+
+/// Milliseconds, rounded for reading.
+pub(super) fn duration(ms: u64) -> String {
+    Readable(Duration::from_millis(ms)).to_string()
+}
+
+/// `Patient C (P003)`, or the id alone.
+pub(super) fn name_and_id(name: &Option<String>, id: &str) -> String {
+    name.as_ref().map_or_else(|| id.to_owned(), |name| format!("{name} ({id})"))
+}
+
+/// A table cell, with `-` for a missing value.
+pub(super) fn or_dash(value: &Option<impl ToString>) -> String {
+    value.as_ref().map_or_else(|| "-".into(), ToString::to_string)
+}
+
+/// An optional part of a text.
+pub(super) fn or_empty<T>(value: Option<T>, render: impl FnOnce(T) -> String) -> String {
+    value.map(render).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! Verbs about what can be proved: who received an alert, and that one would arrive.
 
 use std::{
-    io,
-    io::Write,
+    io::{self, Write},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -16,12 +15,12 @@ use gateway_model::{
 };
 use gateway_reports::proof::{Fingerprint, MAX_FILE, Received, Verdict, Wrong, verify};
 use host::{
-    Clock,
     exit::{Exit, Stop, written},
     file,
 };
 
-use super::{Common, ask::Called, line};
+use super::{Common, ask::Called, line, millis, now};
+use crate::error;
 
 /// What can be done about alerts besides listing them.
 #[derive(Debug, Subcommand)]
@@ -55,7 +54,7 @@ pub(super) async fn alerts(verb: AlertsVerb) -> Result<Exit, Stop> {
         AlertsVerb::Export { common, alert, out } => {
             let proof = common.call(op::Proof { alert }).await?;
             match out {
-                Some(out) => keep(&proof, &out, common.json)?,
+                Some(out) => keep(&common, &proof, &out)?,
                 None => written(io::stdout().write_all(proof.as_bytes()))?,
             }
             Ok(Exit::Done)
@@ -65,23 +64,21 @@ pub(super) async fn alerts(verb: AlertsVerb) -> Result<Exit, Stop> {
 }
 
 /// Never over another file: that may be a proof, too.
-fn keep(proof: &str, out: &Path, json: bool) -> Result<(), Stop> {
+fn keep(common: &Common, proof: &str, out: &Path) -> Result<(), Stop> {
     let name = out.display().to_string();
     if out.exists() {
-        return Err(Stop::new(Exit::Failed, format!("{name} is there already; choose another name")));
+        return Err(error::failed(format!("{name} is there already; choose another name")));
     }
     file::write_private(out, proof.as_bytes())
-        .map_err(|error| Stop::new(Exit::Failed, format!("{name} cannot be written: {error}")))?;
-    if json {
-        return super::json(&serde_json::json!({ "file": name }));
-    }
-    line(&format!("The receipts are in {name}. To check them anywhere: gateway alerts verify {name}"))
+        .map_err(|error| error::failed(format!("{name} cannot be written: {error}")))?;
+    let text = format!("The receipts are in {name}. To check them anywhere: gateway alerts verify {name}");
+    common.output(&serde_json::json!({ "file": name }), &text)
 }
 
 fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, Stop> {
     let text = file::read_text(path, MAX_FILE);
-    let text = text.map_err(|error| Stop::new(Exit::Failed, format!("{}: {error}", path.display())))?;
-    let verdict = verify(&text, key).map_err(|error| Stop::new(Exit::Failed, error.to_string()))?;
+    let text = text.map_err(|error| error::in_file(Exit::Failed, path, error))?;
+    let verdict = verify(&text, key).map_err(error::failed)?;
     if json {
         super::json(&verdict)?;
     } else {
@@ -95,7 +92,7 @@ fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, S
         None => reason.clone(),
     });
     let wrong = wrong.collect::<Vec<_>>().join("; ");
-    Err(Stop::new(Exit::Failed, format!("NOT PROVED, the file is not as the gateway wrote it. {wrong}")))
+    Err(error::failed(format!("NOT PROVED, the file is not as the gateway wrote it. {wrong}")))
 }
 
 /// Receipts that are said one by one.
@@ -103,7 +100,7 @@ const LISTED: usize = 50;
 
 fn said(verdict: &Verdict, key_is_known: bool) -> String {
     let Verdict { alert, text, created, recipients, decrypted, acknowledged, gateway_key, .. } = verdict;
-    let now = Clock::start().now().wall;
+    let now = now();
     let mut said = String::new();
     if !verdict.wrong.is_empty() {
         said += "NOT PROVED: the file is not as the gateway wrote it\n";
@@ -149,8 +146,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
 }
 
 pub(super) async fn drill(common: &Common, wait: Duration) -> Result<Exit, Stop> {
-    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-    let view = common.call(op::Drill { wait_ms }).await?;
+    let view = common.call(op::Drill { wait_ms: millis(wait) }).await?;
     if common.json {
         super::json(&view)?;
     } else {
@@ -168,7 +164,7 @@ fn drilled(view: &DrillView, called: &Called) -> String {
         said += &format!(" (median {}, last {})", short(p50), short(last));
     }
     said.push('\n');
-    let now = Clock::start().now().wall;
+    let now = now();
     for Missing { patient, reason, .. } in &view.missing {
         said += &format!("  NOT REACHED: {}  {}\n", called.of(patient), time::localised(reason, now));
     }

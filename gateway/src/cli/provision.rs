@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
     arguments::Assignment,
-    request::{Request, operations as op},
+    request::{Operation, Request, operations as op},
     text::{bytes, several},
     time,
     view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView},
@@ -20,16 +20,16 @@ use protocol::{
     time::Readable,
 };
 use provision::{certificate::Status, manifest, state::State, token, view::countdown};
-use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Common,
     ask::{Called, agreed, can_ask, people, warn_of_wearers},
-    batch, done, line,
+    batch, line,
     pairing::{network, warn_of_other_wearables},
-    print::interval,
+    print::{interval, or_empty},
     wearables::read_public_key,
 };
+use crate::error;
 
 /// What to do with stock: a device that is provisioned is somebody's, and is missed when it is off.
 pub(super) const SPARE: &str = "A spare is provisioned only when a patient gets it";
@@ -192,7 +192,7 @@ pub enum CertVerb {
     Revoke(Named),
 }
 
-pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
+pub(super) async fn provision(verb: ProvisionVerb) -> Result<(), Stop> {
     let (request, common) = match verb {
         ProvisionVerb::Start { whose, common } => {
             (Request::ProvisionStart { assignment: whose.read(&common)?.unwrap_or_default() }, common)
@@ -211,13 +211,10 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         ProvisionVerb::Cancel(common) => (Request::ProvisionCancel {}, common),
         ProvisionVerb::Retry(common) => (Request::ProvisionRetry {}, common),
         ProvisionVerb::Reprovision { named, whose } => {
-            let (assignment, called) =
-                (whose.read(&named.common)?.unwrap_or_default(), Called::ask(&named.common).await);
-            let request = |device, confirmed| Request::Reprovision {
-                device,
-                assignment: assignment.clone(),
-                confirmed,
-            };
+            let assignment = whose.read(&named.common)?.unwrap_or_default();
+            let called = Called::ask(&named.common).await;
+            let request =
+                |device, confirmed| op::Reprovision { device, assignment: assignment.clone(), confirmed };
             return confirmed(&named, request, |view| job(view, &called)).await;
         }
         ProvisionVerb::Reset(named) => return reset(named).await,
@@ -228,18 +225,13 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
                     several(erased_samples.unwrap_or_default(), "unsent sample")
                 )
             };
-            return confirmed(&named, |device, confirmed| Request::FactoryReset { device, confirmed }, said)
-                .await;
+            return confirmed(&named, |device, confirmed| op::FactoryReset { device, confirmed }, said).await;
         }
-        ProvisionVerb::List(common) => {
-            return common.print(&Request::Devices {}, |all: &Vec<_>| devices(all)).await.map(done);
-        }
+        ProvisionVerb::List(common) => return common.print(op::Devices {}, |all| devices(all)).await,
         ProvisionVerb::Batch { file, labels, yes, network, common } => {
             return batch::batch(&common, &file, labels.as_deref(), network, yes).await;
         }
-        ProvisionVerb::Label { devices, out, common } => {
-            return batch::label(&common, &devices, &out).await.map(done);
-        }
+        ProvisionVerb::Label { devices, out, common } => return batch::label(&common, &devices, &out).await,
         ProvisionVerb::ImportManifest { files, key, common } => return import(&common, &files, key).await,
         ProvisionVerb::Simulate(common) => {
             let said = |view: &JobView| {
@@ -248,7 +240,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
                     view.took_ms.unwrap_or_default()
                 )
             };
-            return common.print(&Request::ProvisionSimulate {}, said).await.map(done);
+            return common.print(op::ProvisionSimulate {}, said).await;
         }
     };
     let people = people(&common).await.unwrap_or_default();
@@ -256,10 +248,8 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         warn_if_second(view, &people);
         job(view, &Called::of_people(&people))
     };
-    let view = common.print(&request, said).await.map_err(|stop| match stop.code() {
-        Some("not_started") => {
-            Stop::new(Exit::Failed, format!("{stop}: gateway provision start --patient ID"))
-        }
+    let view = common.print_response(&request, said).await.map_err(|stop| match stop.code() {
+        Some("not_started") => error::failed(format!("{stop}: gateway provision start --patient ID")),
         _ => stop,
     })?;
     if let Some(name) = view.device.filter(|_| view.took_ms.is_some() && !common.json) {
@@ -273,23 +263,17 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
             line(&format!("its label: gateway provision label {name} --out label.html"))?;
         }
     }
-    Ok(Exit::Done)
+    Ok(())
 }
 
-pub(super) async fn cert(verb: CertVerb) -> Result<Exit, Stop> {
+pub(super) async fn cert(verb: CertVerb) -> Result<(), Stop> {
     match verb {
-        CertVerb::List(common) => {
-            common.print(&Request::Certificates {}, |all: &Vec<_>| certificates(all)).await.map(done)
-        }
+        CertVerb::List(common) => common.print(op::Certificates {}, |all| certificates(all)).await,
         CertVerb::Rotate { name, common } => {
-            let said = |next: &CertificateView| {
-                format!(
-                    "{} has a new certificate, until {}; the old one is revoked",
-                    next.name,
-                    day(&next.expires)
-                )
+            let said = |CertificateView { name, expires, .. }: &CertificateView| {
+                format!("{name} has a new certificate, until {}; the old one is revoked", day(expires))
             };
-            common.print(&Request::RotateCertificate { device: name }, said).await.map(done)
+            common.print(op::RotateCertificate { device: name }, said).await
         }
         CertVerb::Revoke(named) => reset(named).await,
     }
@@ -308,37 +292,37 @@ fn scanned_line() -> Result<String, Stop> {
     use std::io::{BufRead, Read, stdin};
     let mut line = String::new();
     let read = stdin().lock().take(token::LONGEST as u64).read_line(&mut line);
-    read.map(|_| line).map_err(|error| Stop::new(Exit::Usage, format!("standard input: {error}")))
+    read.map(|_| line).map_err(|error| error::usage(format!("standard input: {error}")))
 }
 
-async fn reset(named: Named) -> Result<Exit, Stop> {
+async fn reset(named: Named) -> Result<(), Stop> {
     // As with `gateway revoke`: a script that revokes a stolen device has said so by calling.
     let named = Named { yes: named.yes || !can_ask(), ..named };
     let said = |reset: &ResetView| {
         format!("{} is revoked and Not Provisioned; no certificate of it is taken any more", reset.name)
     };
-    confirmed(&named, |device, confirmed| Request::ProvisionReset { device, confirmed }, said).await
+    confirmed(&named, |device, confirmed| op::ProvisionReset { device, confirmed }, said).await
 }
 
 /// The gateway says what would happen, and does it when somebody has agreed to that.
-async fn confirmed<T: DeserializeOwned + Serialize>(
+async fn confirmed<O: Operation>(
     named: &Named,
-    request: impl Fn(String, bool) -> Request,
-    said: impl FnOnce(&T) -> String,
-) -> Result<Exit, Stop> {
+    request: impl Fn(String, bool) -> O,
+    said: impl FnOnce(&O::Response) -> String,
+) -> Result<(), Stop> {
     let Named { device, yes, common } = named;
     warn_of_wearers(common, std::slice::from_ref(device)).await;
-    if !yes && let Err(would) = common.ask::<T>(&request(device.clone(), false)).await {
+    if !yes && let Err(would) = common.call(request(device.clone(), false)).await {
         if would.code() != Some("unconfirmed") {
             return Err(would);
         }
         let question = Called::ask(common).await.within(&would.to_string());
-        agreed(false, || format!("{question} Go on?"))?;
+        agreed(false, &format!("{question} Go on?"))?;
     }
-    common.print(&request(device.clone(), true), said).await.map(done)
+    common.print(request(device.clone(), true), said).await
 }
 
-async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Result<Exit, Stop> {
+async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Result<(), Stop> {
     let key = key.as_deref().map(read_public_key).transpose()?;
     let said = |ManifestView { serial, device, simulated, verified, is_new }: &ManifestView| {
         let (mark, known) =
@@ -351,14 +335,12 @@ async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Res
         format!("{serial} is {mark}device {device}{known}; {signed}")
     };
     for path in files {
-        let about =
-            |exit, error: &dyn std::fmt::Display| Stop::new(exit, format!("{}: {error}", path.display()));
-        let manifest =
-            file::read_text(path, manifest::LONGEST).map_err(|error| about(Exit::Usage, &error))?;
-        let imported = common.print(&Request::ImportManifest { manifest, key: key.clone() }, said).await;
-        imported.map_err(|stop| about(Stop::exit_of(&stop), &stop))?;
+        let manifest = file::read_text(path, manifest::LONGEST)
+            .map_err(|error| error::in_file(Exit::Usage, path, error))?;
+        let imported = common.print(op::ImportManifest { manifest, key: key.clone() }, said).await;
+        imported.map_err(|stop| error::in_file(Stop::exit_of(&stop), path, stop))?;
     }
-    Ok(Exit::Done)
+    Ok(())
 }
 
 fn job(view: &JobView, called: &Called) -> String {
@@ -414,27 +396,19 @@ fn devices(all: &[DeviceView]) -> String {
             (name, _) => name.to_owned(),
         };
         let patient = device.patient.clone().unwrap_or_default();
-        [
-            name,
-            patient,
-            device.state.to_string(),
-            connection,
-            bytes(device.bytes_sent),
-            device.errors.to_string(),
-            certificate,
-        ]
+        let (sent, errors) = (bytes(device.bytes_sent), device.errors.to_string());
+        [name, patient, device.state.to_string(), connection, sent, errors, certificate]
     };
     let without = all
         .iter()
         .find(|device| device.state == State::Provisioned && device.certificate_status == Status::None);
-    let offer = without.map(|device| {
+    let offer = or_empty(without, |DeviceView { name, .. }| {
         format!(
-            "\nDevices without a certificate keep working. To give one: gateway provision reprovision {}",
-            device.name
+            "\nDevices without a certificate keep working. To give one: gateway provision reprovision {name}"
         )
     });
     table(["DEVICE", "PATIENT", "STATE", "CONNECTION", "SENT", "ERRORS", "CERTIFICATE"], all.iter().map(row))
-        + &offer.unwrap_or_default()
+        + &offer
 }
 
 fn certificates(all: &[CertificateView]) -> String {

@@ -1,8 +1,6 @@
 //! `gateway limits rehearse`: what other limits would have changed, a few patients at a time, so that one sees how far it is.
 
-use std::time::Duration;
-
-use alarms::{Condition, Priority, Sign};
+use alarms::{Priority, Sign};
 use clap::Subcommand;
 use gateway_console::table::table;
 use gateway_model::{
@@ -19,6 +17,7 @@ use super::{
     alarms::{TypedLimits, priority},
     json, line,
     moment::{Moment, parse_moment},
+    print::{duration, name_and_id, or_empty},
     progress,
 };
 
@@ -101,20 +100,15 @@ const fn flag(sign: Sign) -> &'static str {
     }
 }
 
-fn time(ms: u64) -> Readable {
-    Readable(Duration::from_millis(ms))
-}
-
 fn told(view: &RehearsalView, typed: &str) -> String {
-    let who =
-        view.name.as_ref().map_or_else(|| view.patient.clone(), |name| format!("{name} ({})", view.patient));
+    let who = name_and_id(&view.name, &view.patient);
     let length =
         time::parsed(&view.until).zip(time::parsed(&view.since)).map(|(until, since)| until.since(since));
     let length = Readable(length.unwrap_or_default());
     if view.measured_ms == 0 {
         return format!("{who}: no vitals of the last {length}");
     }
-    let mut said = format!("{who}: measured for {} of the last {length}\n", time(view.measured_ms));
+    let mut said = format!("{who}: measured for {} of the last {length}\n", duration(view.measured_ms));
     if view.alarms.is_empty() {
         return said + "no alarm about a vital sign, with these limits neither";
     }
@@ -122,25 +116,24 @@ fn told(view: &RehearsalView, typed: &str) -> String {
     let days = (length_of(view) / DAY_MS).max(1.0 / 24.0);
     let a_day = |count: u64| format!("{:.1}", f64::from(u32::try_from(count).unwrap_or(u32::MAX)) / days);
     let rows = view.alarms.iter().map(|CountView { sign, priority: how, before, after, missed }| {
-        let counts = [before, after].map(|count| format!("{count} ({})", a_day(*count)));
-        let [before, after] = counts;
+        let [before, after] = [before, after].map(|count| format!("{count} ({})", a_day(*count)));
         [sign.label().into(), priority(*how).into(), before, after, missed.to_string()]
     });
     said += &table(["", "PRIORITY", "NOW (A DAY)", "THEN (A DAY)", "MISSED"], rows);
-    let urgent = |list: &[SpellView]| list.iter().filter(|spell| spell.priority == Priority::High).count();
+
     for (title, list) in [("Urgent ones missed", &view.missed), ("Urgent ones later", &view.later)] {
-        let count = urgent(list);
+        let urgent = list.iter().filter(|spell| spell.priority == Priority::High);
+        let count = urgent.clone().count();
         if count > 0 {
             said += &format!("{title}: {count}\n");
         }
-        let shown = list.iter().filter(|spell| spell.priority == Priority::High).take(LISTED);
-        shown.for_each(|spell| said += &format!("  {}\n", one(spell)));
+        said.extend(urgent.take(LISTED).map(|spell| format!("  {}\n", one(spell))));
         if count > LISTED {
             said += &format!("  and {} more: --json\n", count - LISTED);
         }
     }
     if let Some(longest) = view.later.iter().filter_map(|spell| spell.later_ms).max() {
-        said += &format!("{} later, by {} at most\n", several(view.later.len(), "alarm"), time(longest));
+        said += &format!("{} later, by {} at most\n", several(view.later.len(), "alarm"), duration(longest));
     }
     if !typed.is_empty() {
         said += &format!("To make it so: gateway limits {}{typed}", view.patient);
@@ -156,9 +149,8 @@ fn length_of(view: &RehearsalView) -> f64 {
 
 /// `2026-12-20 03:12:04  SpO2 too low: 83 for 40 s`.
 fn one(spell: &SpellView) -> String {
-    let worst = spell.worst.map_or_else(String::new, |worst| format!(": {worst}"));
-    let lasts = spell.for_ms.map_or_else(|| "until now".into(), |ms| format!("for {}", time(ms)));
-    let later = spell.later_ms.map_or_else(String::new, |ms| format!(", {} later", time(ms)));
-    let condition: Condition = spell.condition;
-    format!("{}  {}{worst} {lasts}{later}", time::exactly(&spell.since), condition.said())
+    let worst = or_empty(spell.worst, |worst| format!(": {worst}"));
+    let lasts = spell.for_ms.map_or_else(|| "until now".into(), |ms| format!("for {}", duration(ms)));
+    let later = or_empty(spell.later_ms, |ms| format!(", {} later", duration(ms)));
+    format!("{}  {}{worst} {lasts}{later}", time::exactly(&spell.since), spell.condition.said())
 }

@@ -1,10 +1,8 @@
 //! The verb for the day on which the gateway's machine is gone.
 
 use std::{
-    fs,
-    fs::DirBuilder,
-    io,
-    io::{BufRead, ErrorKind, IsTerminal, Read, Write},
+    fs::{self, DirBuilder},
+    io::{self, BufRead, ErrorKind, IsTerminal, Read, Write},
     os::unix::fs::{DirBuilderExt, symlink},
     path::PathBuf,
 };
@@ -18,8 +16,7 @@ use gateway_model::{
 use gateway_replication::backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken};
 use gateway_store::recovery::{NoRecoveryKey, RecoveryKey, WORDS};
 use host::{
-    Clock, datadir,
-    datadir::DataDir,
+    datadir::{self, DataDir},
     entropy::system_rng,
     exit::{Exit, Stop},
     signals::Signals,
@@ -27,8 +24,8 @@ use host::{
 use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
-use super::{line, print::behind, progress};
-use crate::app::Shown;
+use super::{line, now, print::behind, progress};
+use crate::{app::Shown, error};
 
 /// What was typed.
 pub(super) struct Typed {
@@ -54,7 +51,7 @@ pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
     }
     let say = |done: u64, all: u64| progress(&format!("restoring: {} of {}", bytes(done), bytes(all)));
     let clearing = clear_at_the_end(draft_of(&data_dir)?, io::stderr().is_terminal(), Exit::Failed)?;
-    let restored = found.restore(&key, &data_dir, Clock::start().now().wall, say).await;
+    let restored = found.restore(&key, &data_dir, now(), say).await;
     clearing.abort();
     progress("");
     let restored = restored?;
@@ -72,16 +69,17 @@ pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
 
 /// The words from standard input, or from a person.
 fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, Stop> {
-    let refused = |error: &dyn std::fmt::Display| Stop::new(Exit::Usage, error.to_string());
     let mut typed = Zeroizing::new(Vec::new());
     if from_stdin {
-        io::stdin().take(1 << 20).read_to_end(&mut typed).map_err(|error| refused(&error))?;
-        return RecoveryKey::read(&typed).map_err(|error| refused(&error));
+        io::stdin().take(1 << 20).read_to_end(&mut typed).map_err(error::usage)?;
+        return RecoveryKey::read(&typed).map_err(error::usage);
     }
     if !io::stdin().is_terminal() {
-        return Err(refused(&"the recovery key is needed; give it on standard input with --recovery-key -"));
+        return Err(error::usage(
+            "the recovery key is needed; give it on standard input with --recovery-key -",
+        ));
     }
-    asked_for(io::stdin().lock(), io::stderr()).map_err(|error| refused(&error))
+    asked_for(io::stdin().lock(), io::stderr()).map_err(error::usage)
 }
 
 /// Says a mistake at once, and lets it be put right: nobody should have to begin the restore anew for a letter.
@@ -110,22 +108,20 @@ fn asked_for(lines: impl BufRead, mut screen: impl Write) -> Result<RecoveryKey,
 
 /// Opens the backup for the other verbs, until somebody ends it. Neither it nor a running gateway is changed.
 async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop> {
-    let failed = |error: io::Error| Stop::new(Exit::Failed, error.to_string());
     let folder = std::env::temp_dir().join(format!("vitalward-look-{}", std::process::id()));
     fs::remove_dir_all(&folder).ok();
     // Others write there, too: what somebody has put in its place is not taken.
-    DirBuilder::new().mode(0o700).create(&folder).map_err(failed)?;
+    DirBuilder::new().mode(0o700).create(&folder).map_err(error::failed)?;
     clear_at_the_end(folder.clone(), true, Exit::Done)?;
     let ended = async {
         let data_dir = DataDir::open(&folder)?;
         // It is written nowhere: what a power cut leaves of the folder nobody can read, and no gateway starts on it.
         let own = Secret::generate(&mut system_rng());
         let store = found.open(key, &data_dir, own).await?;
-        let samples = fs::canonicalize(found.folder.join("samples")).map_err(failed)?;
-        symlink(samples, folder.join("samples")).map_err(failed)?;
+        let samples = fs::canonicalize(found.folder.join("samples")).map_err(error::failed)?;
+        symlink(samples, folder.join("samples")).map_err(error::failed)?;
         let restored = found.tell(&store, &folder, 0).await?;
-        let shown = Shown::start(data_dir, store).await;
-        let _shown = shown.map_err(|error| Stop::new(Exit::Failed, error.to_string()))?;
+        let _shown = Shown::start(data_dir, store).await.map_err(error::failed)?;
         let said = format!(
             "The backup opens. {}\n\nLook at it from another terminal, for instance:\n\n    gateway vitals P001 --data-dir {}\n\nCtrl-C ends this; nothing is changed.",
             summary(&restored),
@@ -141,8 +137,7 @@ async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop
 
 /// When somebody ends the program, this folder goes first. A disk that does not answer cannot hold that up.
 fn clear_at_the_end(folder: PathBuf, with_screen: bool, exit: Exit) -> Result<JoinHandle<()>, Stop> {
-    let signals = Signals::listen(with_screen);
-    let mut signals = signals.map_err(|error| Stop::new(Exit::Failed, error.to_string()))?;
+    let mut signals = Signals::listen(with_screen).map_err(error::failed)?;
     Ok(tokio::spawn(async move {
         signals.next().await;
         // Something may just come into it.

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use gateway_console::client::is_unknown;
-use gateway_model::request::{Request, operations as op};
-use host::exit::{Exit, Stop};
+use gateway_model::request::operations as op;
+use host::exit::Stop;
 use protocol::{credential::ClientKind, id::PatientId};
 
 use super::{
@@ -12,6 +12,7 @@ use super::{
     wearables::named,
     whom,
 };
+use crate::error;
 
 /// What was typed.
 #[derive(Debug, Args)]
@@ -50,7 +51,7 @@ impl Typed {
         if kind == ClientKind::Wearable {
             warn_of_wearers(&common, std::slice::from_ref(&name)).await;
         }
-        not_declined(yes, || match kind {
+        let question = match kind {
             ClientKind::Patient => {
                 let name = people.of(&name);
                 format!("Revoke the computer of {name}? No emergency reaches them any more. Their bed stays.")
@@ -63,7 +64,8 @@ impl Typed {
                     "Revoke {name}{of}? Its patient is not watched through it any more, and no alarm says so.{lost}"
                 )
             }
-        })?;
+        };
+        not_declined(yes, &question)?;
         let called = device_names(&common).await;
         let instead = whom::worn_by(&worn, &name).map(|wears| {
             let what = if kind == ClientKind::Patient { "computer of" } else { "device called" };
@@ -86,21 +88,21 @@ impl Typed {
             format!("device {} is revoked: {left}\n{unsent}", called(id))
         };
         let revoke = async |lost| {
-            let request = Request::Revoke { kind: kind.to_string(), name: name.clone(), lost };
-            common.print(&request, |id| said(id, lost)).await
+            let request = op::Revoke { kind: kind.to_string(), name: name.clone(), lost };
+            common.print(request, |id| said(id, lost)).await
         };
         let revoked = match revoke(lost).await {
             // A stolen one must be out, also where the gateway that runs is older.
             Err(stop) if is_unknown(&stop, "lost") => revoke(false).await,
             revoked => revoked,
         };
-        revoked.map(drop).map_err(|stop| match instead {
-            Some(said) if stop.code() == Some("unknown") => Stop::new(Exit::Failed, said).coded("unknown"),
+        revoked.map_err(|stop| match instead {
+            Some(said) if stop.code() == Some("unknown") => error::failed(said).coded("unknown"),
             None if lost && stop.code() == Some("unknown") => {
                 let said = format!(
                     "{stop}. If it was revoked before and turns up, erase it before it is paired again"
                 );
-                Stop::new(Exit::Failed, said).coded("unknown")
+                error::failed(said).coded("unknown")
             }
             _ => stop,
         })

@@ -1,27 +1,30 @@
 //! The verbs that give the database of a stopped gateway a new key, under the same protection or another.
 
 use std::{
-    io,
-    io::IsTerminal,
+    io::{self, IsTerminal},
     path::{Path, PathBuf},
 };
 
 use clap::{Args, Subcommand};
-use gateway_model::{arguments::KeyName, journal::Happening, settings::DATABASE};
+use gateway_model::{
+    arguments::KeyName,
+    journal::Happening,
+    settings::{DATABASE, follows},
+};
 use gateway_store::{
-    Ledger, Store, keyfile,
-    keyfile::{Guard, Password, Protection, Token},
+    Ledger, Store,
+    keyfile::{self, Guard, Password, Protection, Token},
     keys::KeyMaterial,
 };
 use host::{
-    Clock, datadir,
-    datadir::DataDir,
-    exit::{Exit, Stop},
+    datadir::{self, DataDir},
+    exit::Stop,
 };
 use protocol::id::DoctorId;
 use serde_json::json;
 
-use super::{line, login::unseen, unlock};
+use super::{line, login::unseen, now, unlock};
+use crate::error;
 
 /// A gateway that does not run.
 #[derive(Debug, Clone, Args)]
@@ -55,7 +58,7 @@ impl Stopped {
             _ => None,
         };
         let id = self.id.clone().or_else(only);
-        id.ok_or_else(|| Stop::new(Exit::Usage, "say which gateway it is, such as --id D001"))
+        id.ok_or_else(|| error::usage("say which gateway it is, such as --id D001"))
     }
 }
 
@@ -96,19 +99,15 @@ pub enum DatabaseKeyVerb {
 }
 
 pub(super) async fn rotate_database_key(gateway: Stopped) -> Result<(), Stop> {
-    rotate(
-        gateway,
-        || Ok(None),
-        "Done. Only copies of the data folder from before still need the old key.".into(),
-    )
-    .await
+    rotate(gateway, || Ok(None), "Done. Only copies of the data folder from before still need the old key.")
+        .await
 }
 
 pub(super) async fn protect_database_key(verb: DatabaseKeyVerb) -> Result<(), Stop> {
     let (guard, Resealed { gateway, new_secret_file }) = match verb {
         DatabaseKeyVerb::File(gateway) => {
             let done = "Done. Whoever has the data folder can read the database. Take a credential vitalward-database-key away from its service.";
-            return rotate(gateway, || Ok(Some(Protection::File)), done.into()).await;
+            return rotate(gateway, || Ok(Some(Protection::File)), done).await;
         }
         DatabaseKeyVerb::Passphrase(resealed) => (Guard::Passphrase, resealed),
         DatabaseKeyVerb::Credential(resealed) => (Guard::Credential, resealed),
@@ -127,7 +126,7 @@ pub(super) async fn protect_database_key(verb: DatabaseKeyVerb) -> Result<(), St
         let password = new_secret(&guard, new_secret_file.as_deref())?;
         Ok(Some(Protection::Sealed(guard, password)))
     };
-    rotate(gateway, choose, done).await
+    rotate(gateway, choose, &done).await
 }
 
 fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
@@ -136,13 +135,11 @@ fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
         (Some(file), _) => Password::of_file(file)?,
         (None, Some(_)) if *guard == Guard::Passphrase => Password::typed(&unseen("New passphrase: ")?),
         (None, Some(question)) => Password::typed(&unseen(&question)?),
-        (None, None) => {
-            return Err(Stop::new(Exit::Usage, "name a file with the new secret: --new-secret-file FILE"));
-        }
+        (None, None) => return Err(error::usage("name a file with the new secret: --new-secret-file FILE")),
     };
     guard.accepts(&password)?;
     if is_typed && *guard == Guard::Passphrase && unseen("Once more: ")?.trim() != password.expose() {
-        return Err(Stop::new(Exit::Failed, "the two differ; nothing is changed, try again"));
+        return Err(error::failed("the two differ; nothing is changed, try again"));
     }
     Ok(password)
 }
@@ -150,20 +147,19 @@ fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
 async fn rotate(
     gateway: Stopped,
     choose: impl FnOnce() -> Result<Option<Protection>, Stop> + Send + 'static,
-    done: String,
+    done: &str,
 ) -> Result<(), Stop> {
     let (id, Stopped { data_dir, secret_file, json, .. }) = (gateway.whose()?, gateway);
     let folder = datadir::resolve("gateway", id.as_str(), data_dir.as_deref(), false)?;
     if !folder.join(DATABASE).exists() {
-        let message = format!("there is no gateway of {id} in {}", folder.display());
-        return Err(Stop::new(Exit::Usage, message));
+        return Err(error::usage(format!("there is no gateway of {id} in {}", folder.display())));
     }
     if datadir::is_in_use(&folder) {
         let said = format!("{} is in use by another running program; first: gateway stop", folder.display());
-        return Err(Stop::new(Exit::Unavailable, said));
+        return Err(error::unavailable(said));
     }
     let data_dir = DataDir::open(&folder)?;
-    let failed = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());
+
     let rotated = tokio::task::spawn_blocking(move || -> Result<_, Stop> {
         let given = unlock::given(&folder, secret_file.as_deref())?;
         // What an earlier one chose that was cut off, the journal does not have yet.
@@ -178,12 +174,12 @@ async fn rotate(
             Ok(chosen)
         })?;
         // The journal of a second machine is the first's to write.
-        let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(|error| failed(&error));
-        let store = (!gateway_model::settings::follows(&folder)).then(open).transpose()?;
+        let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(error::failed);
+        let store = (!follows(&folder)).then(open).transpose()?;
         Ok((data_dir, store, key.protection, is_chosen))
     });
-    let (data_dir, store, protection, is_chosen) = rotated.await.map_err(|error| failed(&error))??;
-    let now = Clock::start().now().wall;
+    let (data_dir, store, protection, is_chosen) = rotated.await.map_err(error::failed)??;
+    let now = now();
     let note = move |ledger: &Ledger<'_>| {
         if is_chosen {
             ledger
@@ -193,9 +189,9 @@ async fn rotate(
         ledger.note(&Happening::KeyRotated {}, now)
     };
     if let Some(store) = store {
-        store.write(note).await.map_err(|error| failed(&error))?;
+        store.write(note).await.map_err(error::failed)?;
         store.close().await;
     }
     keyfile::is_told(&data_dir);
-    if json { super::json(&json!({ "key_protection": protection })) } else { line(&done) }
+    if json { super::json(&json!({ "key_protection": protection })) } else { line(done) }
 }

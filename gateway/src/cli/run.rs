@@ -10,17 +10,20 @@ use std::{
 };
 
 use clap::{Args, builder::BoolishValueParser};
-use gateway_model::settings::{WebListen, parse_listen};
+use gateway_console::client::Target;
+use gateway_model::settings::{WebListen, follows, parse_listen};
 use host::{
     command_line::parse_duration,
-    datadir,
-    datadir::DataDir,
-    exit::{Exit, Stop},
+    datadir::{self, DataDir},
+    exit::Stop,
 };
 use protocol::id::DoctorId;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_reached};
+use crate::{
+    config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_reached},
+    error,
+};
 
 /// In the data folder: how the gateway was started last.
 const LAST_START: &str = "started.toml";
@@ -115,10 +118,7 @@ impl SettingArgs {
             |duration: Option<Duration>| duration.map(|duration| format!("{}ms", duration.as_millis()));
         Settings {
             // It may be read again from another folder.
-            config: self
-                .config
-                .as_ref()
-                .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone())),
+            config: self.config.clone().map(|path| std::path::absolute(&path).unwrap_or(path)),
             flags: ConfigFile {
                 listen: self.listen.or_else(|| on_lan(PATIENTS_PORT)),
                 wearable_listen: self.wearable_listen.or_else(|| on_lan(WEARABLES_PORT)),
@@ -161,7 +161,7 @@ impl Settings {
         let wrong = |why: String| {
             let said =
                 format!("{}: {why}. Without this file it starts with the usual settings", file.display());
-            Stop::new(Exit::Configuration, said)
+            error::configuration(said)
         };
         match fs::read_to_string(&file) {
             Ok(text) => toml::from_str(&text).map(Some).map_err(|error| wrong(error.to_string())),
@@ -192,18 +192,6 @@ impl Settings {
                 keep_vitals: flags.keep_vitals.or(last_flags.keep_vitals),
                 ..ConfigFile::default()
             },
-        }
-    }
-
-    fn keep(&self, data_dir: &DataDir, patients: SocketAddr, wearables: SocketAddr) {
-        let mut kept = self.clone();
-        let ports = [(&mut kept.flags.listen, patients), (&mut kept.flags.wearable_listen, wearables)];
-        for (listen, taken) in ports {
-            *listen = listen.map(|typed| if typed.port() == 0 { taken } else { typed });
-        }
-        let text = toml::to_string(&kept).unwrap_or_default();
-        if let Err(error) = data_dir.write(LAST_START, text.as_bytes()) {
-            tracing::warn!(%error, "the next start will not know with what this one was made");
         }
     }
 
@@ -265,10 +253,7 @@ impl RunArgs {
     /// # Errors
     /// A [`Stop`] for an unknown id, or for none where it is needed.
     pub fn start(&self) -> Result<Start, Stop> {
-        let id = match &self.id {
-            Some(id) => id.clone(),
-            None => self.only_one()?,
-        };
+        let id = self.id.clone().map_or_else(|| self.only_one(), Ok)?;
         let data_dir = datadir::resolve("gateway", id.as_str(), self.data_dir.as_deref(), self.create)?;
         // Verbs are told of it, and they may be typed anywhere.
         let data_dir = std::path::absolute(&data_dir).unwrap_or(data_dir);
@@ -292,25 +277,41 @@ impl RunArgs {
                 [only] => only.parse().ok(),
                 [] => None,
                 several => {
-                    let said = format!(
-                        "several gateways are kept here; say which: --id {}",
-                        several.join(" or --id ")
-                    );
-                    return Err(Stop::new(Exit::Usage, said));
+                    let ids = several.join(" or --id ");
+                    return Err(error::usage(format!(
+                        "several gateways are kept here; say which: --id {ids}"
+                    )));
                 }
             },
         };
-        found
-            .ok_or_else(|| Stop::new(Exit::Usage, "say whose gateway to run, for example: gateway --id D001"))
+        found.ok_or_else(|| error::usage("say whose gateway to run, for example: gateway --id D001"))
     }
 }
 
 impl Start {
     /// Keeps its settings for the next start, and where it listens if any port would do: clients look for it there.
     pub fn keep(&self, data_dir: &DataDir, patients: SocketAddr, wearables: SocketAddr) {
-        if self.keeps {
-            self.settings.keep(data_dir, patients, wearables);
+        if !self.keeps {
+            return;
         }
+        let mut kept = self.settings.clone();
+        let ports = [(&mut kept.flags.listen, patients), (&mut kept.flags.wearable_listen, wearables)];
+        for (listen, taken) in ports {
+            *listen = listen.map(|typed| if typed.port() == 0 { taken } else { typed });
+        }
+        let text = toml::to_string(&kept).unwrap_or_default();
+        if let Err(error) = data_dir.write(LAST_START, text.as_bytes()) {
+            tracing::warn!(%error, "the next start will not know with what this one was made");
+        }
+    }
+
+    pub(super) fn target(&self) -> Target {
+        Target { id: None, data_dir: Some(self.data_dir.clone()) }
+    }
+
+    /// What messages call it.
+    pub(super) fn role(&self) -> &'static str {
+        if follows(&self.data_dir) { "second machine" } else { "gateway" }
     }
 
     /// Everything that the gateway runs with.
@@ -324,8 +325,8 @@ impl Start {
             let read = ConfigFile::read(path).and_then(|file| file.apply(&mut config));
             read.map_err(|error| match self.is_changed || !self.data_dir.join(LAST_START).exists() {
                 true => error,
-                false => Stop::new(
-                    Stop::exit_of(&error),
+                false => error::reworded(
+                    &error,
                     format!("{error} (the settings file of the last start; --config names another)"),
                 ),
             })?;
@@ -334,7 +335,7 @@ impl Start {
         if config.require_post_quantum && config.legacy.listen.is_some() {
             let said =
                 "old devices cannot meet require_post_quantum; leave out either that or [legacy] listen";
-            return Err(Stop::new(Exit::Configuration, said));
+            return Err(error::configuration(said));
         }
         if let Some(path) = &self.settings.config {
             crate::production::check(&config, path)?;

@@ -3,19 +3,17 @@
 use std::{net::SocketAddr, path::Path, time::Duration};
 
 use clap::Subcommand;
-use gateway_console::client::{Client, Target};
+use gateway_console::client::Client;
 use gateway_model::{
     request::{Request, operations as op},
-    settings::parse_listen,
+    settings::{follows, parse_listen},
     time,
     view::{SecondState, SecondView, Status},
 };
-use gateway_replication::TookOver;
+use gateway_replication::{TookOver, begin_following};
 use host::{
-    Clock,
     control::Caller,
-    datadir,
-    datadir::DataDir,
+    datadir::{self, DataDir},
     exit::{Exit, Stop},
     nearby,
 };
@@ -25,11 +23,12 @@ use tokio::time::{sleep, timeout};
 use super::{
     Common,
     ask::agreed,
-    json, line,
+    json, line, now,
     open::{PATIENCE, begin},
     progress,
     run::{RunArgs, SettingArgs},
 };
+use crate::error;
 
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -74,7 +73,7 @@ pub enum SecondVerb {
 }
 
 fn say(text: &str) -> Result<(), Stop> {
-    line(&time::localised(text, Clock::start().now().wall))
+    line(&time::localised(text, now()))
 }
 
 pub(super) async fn second(verb: Option<SecondVerb>, common: Common) -> Result<Exit, Stop> {
@@ -139,48 +138,34 @@ async fn follow(
     no_start: bool,
     settings: SettingArgs,
 ) -> Result<(), Stop> {
-    let args = RunArgs {
-        id: common.id.clone(),
-        data_dir: common.data_dir.clone(),
-        settings,
-        create: true,
-        ..RunArgs::default()
-    };
-    let whose = || {
-        Stop::new(Exit::Usage, "say whose gateway to follow, for example: gateway second follow --id D001")
-    };
+    let args = RunArgs { settings, create: true, ..common.run_args() };
+    let whose = || error::usage("say whose gateway to follow, for example: gateway second follow --id D001");
     let start = args.start().map_err(|stop| {
         if args.id.is_none() && Stop::exit_of(&stop) == Exit::Usage { whose() } else { stop }
     })?;
     let config = start.config()?;
     let is_running = datadir::is_in_use(&start.data_dir);
-    if is_running && !gateway_model::settings::follows(&start.data_dir) {
+    if is_running && !follows(&start.data_dir) {
         let said = "a gateway runs here; type this on the OTHER machine. If this one is an old copy, first: gateway stop";
-        return Err(Stop::new(Exit::Unavailable, said));
+        return Err(error::unavailable(said));
     }
     if is_running && (on.is_some() || start.is_changed) {
-        let said = "it follows already; for other settings, first: gateway stop";
-        return Err(Stop::new(Exit::Unavailable, said));
+        return Err(error::unavailable("it follows already; for other settings, first: gateway stop"));
     }
     if !is_running {
         let data_dir = DataDir::open(&start.data_dir)?;
-        if on.is_some() || !gateway_model::settings::follows(&start.data_dir) {
-            gateway_replication::begin_following(
-                &data_dir,
-                on.unwrap_or_else(|| ([0; 4], gateway_replication::PORT).into()),
-            )?;
+        if on.is_some() || !follows(&start.data_dir) {
+            begin_following(&data_dir, on.unwrap_or_else(|| ([0; 4], gateway_replication::PORT).into()))?;
         }
         start.keep(&data_dir, config.listen, config.wearable_listen);
         drop(data_dir);
-        match (no_start, common.json) {
-            (true, true) => return json(&json!({ "data_dir": start.data_dir })),
-            (true, false) => {
-                return line(&format!("{} is the folder of a second machine.", start.data_dir.display()));
-            }
-            (false, is_quiet) => begin(&start, None, is_quiet).await?,
+        if no_start {
+            let text = format!("{} is the folder of a second machine.", start.data_dir.display());
+            return common.output(&json!({ "data_dir": start.data_dir }), &text);
         }
+        begin(&start, None, common.json).await?;
     }
-    let gone = |error| Stop::new(Exit::Unavailable, format!("it does not answer ({error}); type this again"));
+    let gone = |error| error::unavailable(format!("it does not answer ({error}); type this again"));
     let mut caller = Caller::connect("gateway", &start.data_dir).await.map_err(gone)?;
     let view: SecondView = caller.request(&Request::Second {}).await?;
     let code: String = caller.request(&json!({ "verb": "second_code" })).await?;
@@ -223,12 +208,9 @@ async fn add(common: &Common, address: String, code: String) -> Result<Exit, Sto
 async fn remove(common: &Common, yes: bool) -> Result<(), Stop> {
     let mut gateway = common.connect().await?;
     let view: Option<SecondView> = gateway.ask(&Request::Second {}).await?;
-    agreed(yes || view.is_none(), || "Go on without the second machine? It gets nothing new.".into())?;
+    agreed(yes || view.is_none(), "Go on without the second machine? It gets nothing new.")?;
     let was_told: bool = gateway.ask(&Request::RemoveSecond {}).await?;
-    if common.json {
-        return json(&json!({ "was_told": was_told }));
-    }
-    line(match (view, was_told) {
+    let text = match (view, was_told) {
         (None, _) => "The machine that was the gateway before this one is answered no more.",
         (Some(_), true) => {
             "The second machine is removed. It STILL HAS all records: there, type gateway stop and delete its data folder."
@@ -236,7 +218,8 @@ async fn remove(common: &Common, yes: bool) -> Result<(), Stop> {
         (Some(_), false) => {
             "The second machine is removed, but could not be told. It STILL HAS all records: there, type gateway stop and delete its data folder."
         }
-    })
+    };
+    common.output(&json!({ "was_told": was_told }), text)
 }
 
 /// On a second machine, whether its program runs or not; and on a gateway that was replaced.
@@ -244,15 +227,10 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
     let mut client = match common.connect().await {
         Ok(client) => client,
         Err(stop) => {
-            let args =
-                RunArgs { id: common.id.clone(), data_dir: common.data_dir.clone(), ..RunArgs::default() };
-            let start = args
-                .start()
-                .ok()
-                .filter(|start| gateway_model::settings::follows(&start.data_dir))
-                .ok_or(stop)?;
+            let start =
+                common.run_args().start().ok().filter(|start| follows(&start.data_dir)).ok_or(stop)?;
             begin(&start, None, common.json).await?;
-            Target { id: None, data_dir: Some(start.data_dir) }.connect().await?
+            start.target().connect().await?
         }
     };
     let Some(mut view) = here(&mut client).await else {
@@ -261,12 +239,12 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
                 "Another machine has been the gateway since {}. It would serve nobody any more, and what it took is MISSING here. Take its place?",
                 time::exactly(&since)
             );
-            agreed(yes, || question)?;
+            agreed(yes, &question)?;
         }
         let said = |_: &String| {
             "this is the gateway again: patients and wearables follow it as they come back, and the other copy says that it is old".into()
         };
-        return common.print(&Request::TakeOver {}, said).await.map(drop);
+        return common.print(op::TakeOver {}, said).await;
     };
     // It takes some seconds to know that the first is silent; and one that is there may have more for it.
     for _ in 0..50 {
@@ -282,7 +260,7 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
         SecondState::Removed => format!("This second machine is {}. Take over all the same?", view.said()),
         _ => "The first machine STILL ANSWERS. Take its place? It then serves nobody any more.".into(),
     };
-    agreed(yes || is_meant, || question)?;
+    agreed(yes || is_meant, &question)?;
     let took: TookOver = client.ask(&Request::TakeOver {}).await?;
     let status = running(Path::new(&view.data_dir.unwrap_or_default())).await?;
     if common.json {
@@ -314,7 +292,7 @@ async fn running(folder: &Path) -> Result<Status, Stop> {
     };
     timeout(PATIENCE, answered).await.ok().flatten().ok_or_else(|| {
         let said = "this machine has taken over, but its gateway does NOT RUN; to start it, or to hear why it cannot: gateway";
-        Stop::new(Exit::Unavailable, said)
+        error::unavailable(said)
     })
 }
 

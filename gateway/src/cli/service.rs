@@ -2,10 +2,9 @@
 
 use std::ffi::OsString;
 
-use gateway_console::client::Target;
 use gateway_model::{request::Request, view::Status};
 use host::{
-    exit::{Exit, Stop},
+    exit::Stop,
     service::{Service, Unit},
 };
 use serde::Serialize;
@@ -14,11 +13,11 @@ use serde_json::json;
 use super::{
     Common,
     ask::agreed,
-    json, line,
     open::{end, wait_for},
     run::{RunArgs, SettingArgs, Start},
     unlock,
 };
+use crate::error;
 
 /// What goes to the log is what only the gateway's machine concerns: what happened is in the journal of the gateway.
 const MORE: &str = "StandardOutput=null\nLimitNOFILE=20000\n";
@@ -39,87 +38,61 @@ fn name(start: &Start) -> String {
     format!("vitalward-gateway-{}", start.id)
 }
 
-fn meant(common: &Common, settings: SettingArgs) -> Result<Start, Stop> {
-    let args =
-        RunArgs { id: common.id.clone(), data_dir: common.data_dir.clone(), settings, ..RunArgs::default() };
-    args.start()
-}
-
 pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) -> Result<(), Stop> {
-    let start = meant(common, settings)?;
+    let start = RunArgs { settings, ..common.run_args() }.start()?;
     let config = start.config()?;
     // One that is a service already may have been given a credential.
     if service_of(&start).is_none() || config.secret_file.is_some() {
         unlock::check_for_service(&config)?;
     }
-    let program = std::env::current_exe().map_err(|error| Stop::new(Exit::Failed, error.to_string()))?;
+    let program = std::env::current_exe().map_err(error::failed)?;
     let command: Vec<OsString> = [program.into_os_string()].into_iter().chain(start.command_line()).collect();
     let said = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     let service = Service::new(name(&start), user, &said)?;
     let description = format!("Vitalward, the gateway of {}", start.id);
     service.install(&Unit { description: &description, command: &command, more: MORE })?;
     // One that was started by hand makes room for it, now that nothing is left to ask or to refuse.
-    let target = Target { id: None, data_dir: Some(start.data_dir.clone()) };
-    if let Ok(client) = target.connect().await {
+    if let Ok(client) = start.target().connect().await {
         end(client).await?;
     }
     service.start()?;
     wait_for(&start, &service).await?;
-    if common.json {
-        let installed = Installed {
-            service: service.name,
-            doctor: start.id.to_string(),
-            data_dir: start.data_dir.display().to_string(),
-        };
-        return json(&installed);
-    }
-    let what = if gateway_model::settings::follows(&start.data_dir) { "second machine" } else { "gateway" };
-    line(&format!(
-        "The {what} of {} runs, and starts with this machine. To see it: gateway. To end it: gateway stop. Its log: {}",
-        start.id,
-        service.log()
-    ))
+    let (doctor, role, log) = (start.id.to_string(), start.role(), service.log());
+    let text = format!(
+        "The {role} of {doctor} runs, and starts with this machine. To see it: gateway. To end it: gateway stop. Its log: {log}"
+    );
+    let data_dir = start.data_dir.display().to_string();
+    common.output(&Installed { service: service.name, doctor, data_dir }, &text)
 }
 
 pub(super) fn uninstall(common: &Common, yes: bool) -> Result<(), Stop> {
-    let start = meant(common, SettingArgs::default())?;
+    let start = common.run_args().start()?;
     let service = service_of(&start)
-        .ok_or_else(|| Stop::new(Exit::Failed, format!("the gateway of {} is no service here", start.id)))?;
-    agreed(yes, || {
-        "The gateway ends now, and does not start with this machine any more. All data is kept. Go on?".into()
-    })?;
+        .ok_or_else(|| error::failed(format!("the gateway of {} is no service here", start.id)))?;
+    let question =
+        "The gateway ends now, and does not start with this machine any more. All data is kept. Go on?";
+    agreed(yes, question)?;
     service.uninstall()?;
-    if common.json {
-        return json(&json!({ "service": service.name }));
-    }
-    line(&format!("The gateway of {} is no service any more. To start it by hand: gateway", start.id))
+    let text = format!("The gateway of {} is no service any more. To start it by hand: gateway", start.id);
+    common.output(&json!({ "service": service.name }), &text)
 }
 
 /// Ends a gateway. A service starts again with the machine, or with `gateway`.
 pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
     let mut client = common.connect().await?;
     if let Some(second) = super::second::here(&mut client).await {
-        agreed(yes, || "Stop the second machine? The first goes on alone, and says so.".into())?;
+        agreed(yes, "Stop the second machine? The first goes on alone, and says so.")?;
         end(client).await?;
-        if common.json {
-            return json(&json!({ "stopped_second": second.address }));
-        }
-        return line("The second machine is stopped. To start it again: gateway");
+        let text = "The second machine is stopped. To start it again: gateway";
+        return common.output(&json!({ "stopped_second": second.address }), text);
     }
     let status: Status = client.ask(&Request::Status {}).await?;
-    agreed(yes, || {
-        format!(
-            "Stop the gateway of {}? Nobody watches over its patients then, and no emergency is sent.",
-            status.doctor
-        )
-    })?;
+    let doctor = &status.doctor;
+    let question = format!(
+        "Stop the gateway of {doctor}? Nobody watches over its patients then, and no emergency is sent."
+    );
+    agreed(yes, &question)?;
     end(client).await?;
-    if common.json {
-        return json(&json!({ "stopped": status.doctor }));
-    }
-    line(&format!(
-        "The gateway of {} is stopped. To start it again: {}",
-        status.doctor,
-        status.start_command()
-    ))
+    let text = format!("The gateway of {doctor} is stopped. To start it again: {}", status.start_command());
+    common.output(&json!({ "stopped": doctor }), &text)
 }

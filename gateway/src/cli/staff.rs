@@ -1,6 +1,6 @@
 //! Verbs about who works here: members of the staff, who is on duty, and tokens of other programs.
 
-use std::{io, io::Write, time::Duration};
+use std::time::Duration;
 
 use clap::{Subcommand, ValueEnum};
 use gateway_console::table::table;
@@ -8,21 +8,20 @@ use gateway_model::{
     actor::Role,
     event::rfc3339,
     pin::Pin,
-    request::{Request, operations as op},
+    request::operations as op,
     time,
     view::{DutyView, MemberView, TokenView},
 };
-use host::{
-    Clock,
-    command_line::parse_duration,
-    exit::{Exit, Stop},
-};
+use host::{command_line::parse_duration, exit::Stop};
 
 use super::{
     Common,
     ask::{agreed, can_ask},
     login::{secret, unseen},
+    notice, now,
+    print::{or_dash, or_empty},
 };
+use crate::error;
 
 /// What can be done about the staff.
 #[derive(Debug, Subcommand)]
@@ -123,7 +122,7 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
             // Their PIN comes before the new one.
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
-            let request = Request::AddStaff { name, role: role.to_string(), pin, again };
+            let request = op::AddStaff { name, role: role.to_string(), pin, again };
             let before = common.call(op::Staff {}).await?;
             let reopened = if before.iter().any(|member| member.role.is_clinical()) {
                 ""
@@ -131,28 +130,25 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
                 "\nfrom now on the staff take the alarms; one that somebody else had taken is open again"
             };
             let said = |member: &MemberView| {
-                let hint = if role.is_clinical() {
-                    format!("{reopened}\non duty for the ward: gateway duty {:?} on", member.name)
-                } else {
-                    String::new()
-                };
-                format!("{} works here as {role}{}{hint}", member.name, made_up(member))
+                let mut text = format!("{} works here as {role}{}", member.name, made_up(member));
+                if role.is_clinical() {
+                    text += &format!("{reopened}\non duty for the ward: gateway duty {:?} on", member.name);
+                }
+                text
             };
-            common.print(&request, said).await.map(drop)
+            common.print(request, said).await
         }
-        StaffVerb::List { common } => {
-            common.print(&Request::Staff {}, |staff: &Vec<MemberView>| list(staff)).await.map(drop)
-        }
+        StaffVerb::List { common } => common.print(op::Staff {}, |staff| list(staff)).await,
         StaffVerb::Pin { common, name, pin } => {
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
             let said = |member: &MemberView| format!("{} has another PIN{}", member.name, made_up(member));
-            common.print(&Request::ChangePin { name, pin }, said).await.map(drop)
+            common.print(op::ChangePin { name, pin }, said).await
         }
         StaffVerb::Remove { common, name, yes } => {
-            agreed(yes, || format!("{name} does not work here any more? Their PIN opens nothing then."))?;
+            agreed(yes, &format!("{name} does not work here any more? Their PIN opens nothing then."))?;
             let said = |name: &String| format!("{name} does not work here any more; the name stays theirs");
-            common.print(&Request::RemoveStaff { name }, said).await.map(drop)
+            common.print(op::RemoveStaff { name }, said).await
         }
     }
 }
@@ -176,14 +172,13 @@ fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
             Ok(_) if *unseen("Once more: ")? == *typed => return Ok(Some(typed.to_string())),
             Ok(_) => "these were two different ones".into(),
         };
-        writeln!(io::stderr(), "{wrong}").ok();
+        notice(wrong);
         question = format!("New PIN of {name}: ");
     }
 }
 
 fn made_up(member: &MemberView) -> String {
-    let pin = member.pin.as_ref();
-    pin.map_or_else(String::new, |pin| {
+    or_empty(member.pin.as_ref(), |pin| {
         format!("\nPIN {pin}   nobody can see it again: tell it to them alone")
     })
 }
@@ -220,14 +215,14 @@ pub(super) async fn duty(
             format!("on duty for {whose}: {}", duty.on_duty.join(", "))
         }
     };
-    common.print(&Request::Duty { name, on: switch == Switch::On, patient }, said).await.map(drop)
+    common.print(op::Duty { name, on: switch == Switch::On, patient }, said).await
 }
 
 pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
     match verb {
         TokenVerb::Create { common, role, expires, label } => {
             let valid_ms = u64::try_from(expires.as_millis())
-                .map_err(|_| Stop::new(Exit::Usage, "a token works for at most 366d"))?;
+                .map_err(|_| error::usage("a token works for at most 366d"))?;
             let place = match role {
                 Role::Scorer => "at POST /predict as Authorization: Bearer TOKEN",
                 _ => "in the environment of a verb as VITALWARD_TOKEN",
@@ -240,15 +235,13 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
                     created.number
                 )
             };
-            let request = Request::CreateToken { role: role.to_string(), valid_ms, label };
-            common.print(&request, said).await.map(drop)
+            let request = op::CreateToken { role: role.to_string(), valid_ms, label };
+            common.print(request, said).await
         }
-        TokenVerb::List { common } => {
-            common.print(&Request::Tokens {}, |tokens: &Vec<TokenView>| tokens_said(tokens)).await.map(drop)
-        }
+        TokenVerb::List { common } => common.print(op::Tokens {}, |tokens| tokens_said(tokens)).await,
         TokenVerb::Revoke { common, number } => {
             let said = |number: &u64| format!("token {number} is worth nothing any more");
-            common.print(&Request::RevokeToken { number }, said).await.map(drop)
+            common.print(op::RevokeToken { number }, said).await
         }
     }
 }
@@ -259,16 +252,11 @@ fn tokens_said(tokens: &[TokenView]) -> String {
             .into();
     }
     // Both are written in the same way, so that the later one is the greater.
-    let now = rfc3339(Clock::start().now().wall);
+    let now = rfc3339(now());
     let rows = tokens.iter().map(|token| {
         let expired = if token.expires <= now { "EXPIRED " } else { "" };
-        [
-            token.number.to_string(),
-            token.role.to_string(),
-            format!("{expired}{}", time::exactly(&token.expires)),
-            token.by.clone(),
-            token.label.clone().unwrap_or_else(|| "-".into()),
-        ]
+        let until = format!("{expired}{}", time::exactly(&token.expires));
+        [token.number.to_string(), token.role.to_string(), until, token.by.clone(), or_dash(&token.label)]
     });
     table(["TOKEN", "ROLE", "UNTIL", "MADE BY", "FOR"], rows)
 }

@@ -6,13 +6,14 @@ use gateway_model::{
     request::{Request, operations as op},
     time,
 };
-use host::{Clock, exit::Stop};
+use host::exit::Stop;
 use protocol::time::UnixMillis;
 
 use super::{
     Common,
     added::Added,
     ask::{can_ask, confirm, open_alarms, warn},
+    now,
     patient::who,
 };
 
@@ -29,7 +30,7 @@ pub(super) async fn request(
 ) -> Result<Request, Stop> {
     let Some(until) = until else { return Ok(Request::Standby { patient, until_ms: None }) };
     let Added { yes, is_time_of_day, .. } = common.added;
-    let now = Clock::start().now().wall;
+    let now = now();
     let (end, exceeds) = (time::ahead(until, now), |limit| is_time_of_day && until.since(now) > limit);
     if exceeds(PASSED) && !yes && !can_ask() {
         warn(&format!(

@@ -9,7 +9,7 @@ use gateway_model::{
 use host::exit::Stop;
 use protocol::id::PatientId;
 
-use super::{Common, json, line, progress};
+use super::{Common, progress};
 
 /// Asks for one part after another until all is done.
 pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
@@ -18,11 +18,8 @@ pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
         let so_far: Compacted = gateway.ask(&Request::Compact {}).await?;
         if so_far.done {
             progress("");
-            if common.json {
-                return json(&so_far);
-            }
-            let samples = several(so_far.samples, "sample");
-            return line(&format!("{samples} on the disk, in {}", bytes(so_far.store_bytes)));
+            let (samples, size) = (several(so_far.samples, "sample"), bytes(so_far.store_bytes));
+            return common.output(&so_far, &format!("{samples} on the disk, in {size}"));
         }
         progress(&format!("packing; of the earlier version {} left", several(so_far.to_take_over, "sample")));
     }
@@ -43,12 +40,8 @@ pub(super) async fn hold(common: &Common, patient: Option<PatientId>, release: b
         let line = |hold: &HoldView| {
             format!("all vitals of {} are kept since {}\n", hold.patient, time::exactly(&hold.since))
         };
-        let holds: String = holds.iter().map(line).collect();
-        if holds.is_empty() && released.is_empty() {
-            "no patient is on hold".into()
-        } else {
-            released.clone() + &holds
-        }
+        let text = released + &holds.iter().map(line).collect::<String>();
+        if text.is_empty() { "no patient is on hold".into() } else { text }
     };
-    common.print(&request, said).await.map(drop)
+    common.print_response(&request, said).await.map(drop)
 }

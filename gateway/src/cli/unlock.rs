@@ -1,19 +1,15 @@
 //! Gets the secret that opens the database key from whoever starts a gateway, or changes that key.
 
 use std::{
-    io,
-    io::{IsTerminal, Write},
+    io::{self, IsTerminal},
     path::Path,
 };
 
-use gateway_store::{
-    keyfile,
-    keyfile::{Password, WRONG_SECRET},
-};
-use host::exit::{Exit, Stop};
+use gateway_store::keyfile::{self, Password, WRONG_SECRET};
+use host::exit::Stop;
 
-use super::login::unseen;
-use crate::config::Config;
+use super::{login::unseen, notice};
+use crate::{config::Config, error};
 
 /// How often a person may type it.
 const TRIES: usize = 3;
@@ -44,11 +40,9 @@ pub(super) fn given(folder: &Path, file: Option<&Path>) -> Result<Option<Passwor
         let password = Password::typed(&unseen(&question)?);
         left -= 1;
         match keyfile::check(folder, &password) {
-            Err(stop) if stop.code() == Some(WRONG_SECRET) && left > 0 => {
-                writeln!(io::stderr(), "That is not it.").ok()
-            }
+            Err(stop) if stop.code() == Some(WRONG_SECRET) && left > 0 => notice("That is not it."),
             checked => return checked.map(|()| Some(password)),
-        };
+        }
     }
 }
 
@@ -70,5 +64,5 @@ pub(super) fn check_for_service(config: &Config) -> Result<(), Stop> {
         return proven(config).map(drop);
     }
     let said = "a service cannot ask for the secret of its database; name a file with it: gateway install --secret-file FILE";
-    keyfile::wanted(&config.data_dir)?.map_or(Ok(()), |_| Err(Stop::new(Exit::Configuration, said)))
+    keyfile::wanted(&config.data_dir)?.map_or(Ok(()), |_| Err(error::configuration(said)))
 }

@@ -1,20 +1,23 @@
 //! `gateway vitals`: asks for a patient's samples part by part and prints each as it comes, so that a million of them take no
 //! more memory than a screenful, here and in the gateway.
 
-use std::{
-    io,
-    io::{BufWriter, ErrorKind, IsTerminal, Write},
-};
+use std::io::{self, BufWriter, IsTerminal, Write};
 
 use gateway_model::{arguments::PAGE, event::SampleView, request::Request, time, view::WearableView};
 use gateway_reports::record::samples::csv;
 use host::{
-    exit::{Exit, Stop, written},
+    exit::{Stop, written},
     plain,
 };
 use protocol::id::PatientId;
 
-use super::{Common, moment::Moment, print, progress, wearables::cadence_of};
+use super::{
+    Common,
+    moment::{Moment, time_range},
+    print, progress,
+    wearables::cadence_of,
+};
+use crate::error;
 
 /// Parts between two words about how far it is.
 const PARTS_PER_REPORT: u32 = 20;
@@ -45,11 +48,7 @@ pub(super) struct Asked {
 pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     let has_time = asked.since.is_some() || asked.until.is_some();
     let last = asked.last.unwrap_or(if has_time { u32::MAX } else { 10 });
-    let until = asked.until.map(|until| until.after(asked.since));
-    let (since_ms, mut until_ms) = (asked.since.map(|since| since.at.0), until.map(|until| until.0));
-    if since_ms.zip(until_ms).is_some_and(|(since, until)| until <= since) {
-        return Err(Stop::new(Exit::Usage, "--until is a time before --since"));
-    }
+    let (since_ms, mut until_ms) = time_range(asked.since, asked.until)?;
     let mut gateway = common.connect().await?;
     let mut out = BufWriter::new(io::stdout());
     // On a terminal the samples themselves show how far it is.
@@ -84,7 +83,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
         let is_last = printed >= last || samples.len() < wanted as usize;
         if before.is_none() && !is_last {
             let said = "the running gateway is older than this program and gives no more at once; restart it, then ask again";
-            return Err(Stop::new(Exit::Failed, said));
+            return Err(error::failed(said));
         }
         has_late |= is_judged && samples.iter().any(|sample| came_late(sample, upload_ms(&sample.device)));
         let ended = put.and_then(|()| match asked.form {
@@ -95,8 +94,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
             _ => Ok(()),
         });
         match ended.and_then(|()| if is_last { out.flush() } else { Ok(()) }) {
-            // A reader that had enough is no error.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
+            // `written` accepts a closed pipe: a reader that had enough is no error.
             Err(error) => return written(Err(error)),
             Ok(()) if is_last => break,
             Ok(()) => {}

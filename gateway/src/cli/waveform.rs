@@ -1,6 +1,6 @@
 //! The verb `waveform`: a signal of a wearable as it comes, and what is missing of it.
 
-use std::{fmt::Write as _, io, io::Write, time::Duration};
+use std::{fmt::Write as _, io, time::Duration};
 
 use gateway_model::{
     event::WardEvent,
@@ -16,7 +16,8 @@ use host::{
 use protocol::waveform::{MAX_SECONDS, Signal};
 use serde_json::{Value, json};
 
-use super::{Common, line, wearables::named};
+use super::{Common, line, notice, print::or_empty, wearables::named};
+use crate::error;
 
 /// How long after a signal's last second its last samples are waited for.
 const LATE: Duration = Duration::from_secs(5);
@@ -32,8 +33,8 @@ pub(super) fn parse_signal(text: &str) -> Result<Signal, String> {
 #[derive(Debug, Default)]
 struct Received {
     boot: Option<String>,
-    /// Number of the first sample, and of the one that comes next.
-    span: Option<(u64, u64)>,
+    /// Number of the sample that comes next.
+    next: Option<u64>,
     /// Samples that came or are missing.
     samples: u64,
     /// Samples that were asked for, once the rate is known.
@@ -46,10 +47,10 @@ impl Received {
     fn take(&mut self, boot: &str, first: u64, count: u64, rate_hz: f64, seconds: u16) -> bool {
         if self.boot.as_deref().is_some_and(|known| known != boot) {
             self.missing.push("the device restarted".into());
-            self.span = None;
+            self.next = None;
         }
         self.boot = Some(boot.to_owned());
-        let (begin, next) = self.span.unwrap_or((first, first));
+        let next = self.next.unwrap_or(first);
         if first > next {
             self.missing.push(format!("samples {next} to {}", first - 1));
         }
@@ -62,16 +63,16 @@ impl Received {
         self.wanted = wanted;
         let end = next.max(first + count);
         self.samples += end - next;
-        self.span = Some((begin, end));
+        self.next = Some(end);
         end > next
     }
 
     /// What is missing, the end included.
     fn missing(&self) -> Vec<String> {
         let mut missing = self.missing.clone();
-        match self.span {
+        match self.next {
             None => missing.push("everything: nothing came".into()),
-            Some((_, next)) if self.samples < self.wanted => {
+            Some(next) if self.samples < self.wanted => {
                 missing.push(format!("the end, from sample {next} on"));
             }
             Some(_) => {}
@@ -99,8 +100,7 @@ pub(super) async fn waveform(
         Some(signal) => signal,
         None => usual_signal(common, &wearable).await?,
     };
-    let mut signals =
-        Signals::listen(false).map_err(|error| Stop::new(Exit::Unavailable, error.to_string()))?;
+    let mut signals = Signals::listen(false).map_err(error::unavailable)?;
     let asks = |seconds| Request::Waveform { name: wearable.clone(), signal: signal.to_string(), seconds };
     let (request, mut received) = (asks(seconds), Received::default());
     let interrupted = tokio::select! {
@@ -120,7 +120,7 @@ pub(super) async fn waveform(
         super::json(&json!({ "complete": missing.is_empty(), "missing": missing }))?;
     } else if !missing.is_empty() {
         let stopped = if interrupted { "stopped; " } else { "" };
-        writeln!(io::stderr(), "{stopped}missing: {}", missing.join("; ")).ok();
+        notice(format!("{stopped}missing: {}", missing.join("; ")));
     }
     Ok(if missing.is_empty() { Exit::Done } else { Exit::InPart })
 }
@@ -132,8 +132,7 @@ async fn show(
     csv: bool,
     received: &mut Received,
 ) -> Result<(), Stop> {
-    let went_away =
-        |error: io::Error| Stop::new(Exit::Unavailable, format!("the gateway went away: {error}"));
+    let went_away = |error: io::Error| error::unavailable(format!("the gateway went away: {error}"));
     let mut client = common.connect().await?;
     if common.who.is_some() {
         // A stream's refusal is read only later: a wrong PIN would cost a second try.
@@ -143,16 +142,14 @@ async fn show(
     let asked: WaveformAsked = common.ask(request).await?;
     let end = tokio::time::Instant::now() + Duration::from_secs(seconds.into()) + LATE;
     while let Ok(event) = tokio::time::timeout_at(end, watch.next()).await {
-        let Some(event) = event else {
-            return Err(Stop::new(Exit::Unavailable, "the gateway went away"));
-        };
+        let event = event.ok_or_else(|| error::unavailable("the gateway went away"))?;
         match &event {
             WardEvent::Waveform { device, signal, boot, first, rate_hz, origin, samples, .. }
                 if *device == asked.device && *signal == asked.signal =>
             {
                 if samples.is_empty() {
                     let why = if origin.is_some() { ": an old one has only --signal pulse" } else { " now" };
-                    return Err(Stop::new(Exit::Failed, format!("the device has no {signal}{why}")));
+                    return Err(error::failed(format!("the device has no {signal}{why}")));
                 }
                 let is_first = received.boot.is_none();
                 if !received.take(boot, *first, samples.len() as u64, *rate_hz, seconds) {
@@ -186,7 +183,7 @@ fn batch(event: &WardEvent, is_first: bool, csv: bool) -> String {
         return String::new();
     };
     let simulated = if *simulated { " SIMULATED" } else { "" };
-    let origin = origin.as_ref().map_or_else(String::new, |origin| format!(" ({origin})"));
+    let origin = or_empty(origin.as_ref(), |origin| format!(" ({origin})"));
     let value = |sample: &i32| f64::from(*sample) * scale;
     let mut text = String::new();
     if csv {
@@ -198,15 +195,11 @@ fn batch(event: &WardEvent, is_first: bool, csv: bool) -> String {
         }
         return text;
     }
-    let low = samples.iter().min().map(value).unwrap_or_default();
-    let high = samples.iter().max().map(value).unwrap_or_default();
+    let low = trimmed(samples.iter().min().map(value).unwrap_or_default());
+    let high = trimmed(samples.iter().max().map(value).unwrap_or_default());
     let last = first + samples.len() as u64 - 1;
     let time = time.as_deref().map_or_else(|| "time uncertain".into(), time::exactly);
-    format!(
-        "{time}{simulated} {signal} {first} to {last}: {} to {} {unit}{origin}",
-        trimmed(low),
-        trimmed(high)
-    )
+    format!("{time}{simulated} {signal} {first} to {last}: {low} to {high} {unit}{origin}")
 }
 
 /// Nine decimals are more than any scale has.
@@ -218,13 +211,10 @@ fn trimmed(value: f64) -> String {
 /// The number of seconds that may be asked for.
 pub(super) fn parse_seconds(text: &str) -> Result<u16, String> {
     // Other flags are typed `10s`.
-    let seconds = text
-        .strip_suffix('s')
-        .unwrap_or(text)
-        .parse()
-        .ok()
-        .filter(|seconds| (1..=MAX_SECONDS).contains(seconds));
-    seconds.ok_or_else(|| format!("1 to {MAX_SECONDS} seconds"))
+    let seconds = text.strip_suffix('s').unwrap_or(text).parse().ok();
+    seconds
+        .filter(|seconds| (1..=MAX_SECONDS).contains(seconds))
+        .ok_or_else(|| format!("1 to {MAX_SECONDS} seconds"))
 }
 
 #[cfg(test)]

@@ -12,10 +12,9 @@ use gateway_model::{
     request::{Request, operations as op},
     text::several,
     time,
-    view::{ClockSet, ImageView, SettingsView, WearableView},
+    view::{ClockSet, ImageView, SettingsView, StatusView, WearableView},
 };
 use host::{
-    Clock,
     exit::{Exit, Stop},
     file,
 };
@@ -28,9 +27,10 @@ use serde::Serialize;
 use super::{
     Common,
     ask::{agreed, device_names, those},
-    line,
-    print::{firmware, interval},
+    line, now,
+    print::{firmware, interval, or_empty},
 };
+use crate::error;
 
 /// Longest file of the maker's public key, and of a signed image, in bytes.
 const MAX_KEY_FILE: usize = 256;
@@ -83,7 +83,7 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
     for told in all.iter_mut().filter(|one| one.update_withdrawn).filter_map(|one| one.status.as_mut()) {
         told.update = None;
     }
-    let said = super::print::wearables(&all, &beds, Clock::start().now().wall, is_wide);
+    let said = super::print::wearables(&all, &beds, now(), is_wide);
     let without = those(common, "without a device: ", |person| person.wearables.is_empty()).await;
     line(&(said.trim_end().to_owned() + &without))
 }
@@ -150,12 +150,12 @@ pub(super) async fn settings(
     if sample.or(upload).is_none() {
         let said =
             "say what to change: --sample, --upload or both. How each is set now: gateway wearables --wide";
-        return Err(Stop::new(Exit::Usage, said));
+        return Err(error::usage(said));
     }
-    let wanted = Wanted::new(sample, upload).map_err(|error| Stop::new(Exit::Usage, error.to_string()))?;
+    let wanted = Wanted::new(sample, upload).map_err(error::usage)?;
     let request = |name, before| {
         let Cadence { sample_ms, upload_ms } = wanted.over(before);
-        Request::Settings { name, sample_ms, upload_ms }
+        op::Settings { name, sample_ms, upload_ms }
     };
     let called = device_names(common).await;
     let said = |set: &SettingsView| said_of_settings(set, &called(&set.wearable));
@@ -164,34 +164,31 @@ pub(super) async fn settings(
     if let Some(list) = wearable.as_ref().filter(|typed| typed.contains(',') && named(&all, typed).is_none())
     {
         let unknown = |name| {
-            Stop::new(
-                Exit::Failed,
-                format!("no wearable called {name} is paired and takes settings; nothing was changed"),
-            )
+            error::failed(format!(
+                "no wearable called {name} is paired and takes settings; nothing was changed"
+            ))
         };
         let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
-        all = names
-            .map(|name| {
-                named(&all, name).filter(|one| !one.only_sends()).cloned().ok_or_else(|| unknown(name))
-            })
-            .collect::<Result<_, _>>()?;
+        let find =
+            |name| named(&all, name).filter(|one| !one.only_sends()).cloned().ok_or_else(|| unknown(name));
+        all = names.map(find).collect::<Result<_, _>>()?;
     } else if let Some(wearable) = wearable {
         // The gateway says what is wrong with a name.
         let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
-        let slower = wanted.question(&[before]).map_or_else(String::new, |_| format!("\n{SLOWER}"));
+        let slower = or_empty(wanted.question(&[before]), |_| format!("\n{SLOWER}"));
         let waits = upload.is_none() && wanted.over(before).upload_ms > wanted.over(before).sample_ms;
         let waits = if waits { "\nto have its values sooner, give --upload, too" } else { "" };
         let said = |set: &SettingsView| if set.kept_live { said(set) } else { said(set) + &slower + waits };
-        return common.print(&request(wearable, before), said).await.map(drop);
+        return common.print(request(wearable, before), said).await;
     }
     all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
     all.retain(|wearable| !wearable.only_sends());
     if let Some(question) = wanted.question(&all.iter().map(cadence_of).collect::<Vec<_>>()) {
-        agreed(yes, || question)?;
+        agreed(yes, &question)?;
     }
     let mut done: Vec<SettingsView> = Vec::new();
     for wearable in all {
-        let set = gateway.ask(&request(wearable.id.clone(), cadence_of(&wearable))).await?;
+        let set = gateway.ask(&request(wearable.id.clone(), cadence_of(&wearable)).into()).await?;
         if !common.json {
             line(&said(&set))?;
         }
@@ -204,7 +201,7 @@ pub(super) async fn settings(
     }
 }
 
-pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Result<Vec<ClockSet>, Stop> {
+pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Result<(), Stop> {
     let called = device_names(common).await;
     let said = |set: &Vec<ClockSet>| {
         let said = |set: &ClockSet| {
@@ -213,7 +210,7 @@ pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Resu
         let none = "no wearable that is connected and can be told is without a time; see: gateway wearables";
         if set.is_empty() { none.into() } else { set.iter().map(said).collect::<Vec<_>>().join("\n") }
     };
-    common.print(&Request::SetClock { name: wearable }, said).await
+    common.print(op::SetClock { name: wearable }, said).await
 }
 
 fn said_of_settings(set: &SettingsView, name: &str) -> String {
@@ -246,8 +243,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let offered = image::split(&image)
                 .map(|(header, _)| Offered::of(header.hardware(), header.version(), &wearables))
                 .unwrap_or_default();
-            let request = Request::PublishFirmware { image: hex::encode(image), key, only };
-            let published: ImageView = common.ask(&request).await?;
+            let published = common.call(op::PublishFirmware { image: hex::encode(image), key, only }).await?;
             let offered = if published.behind.is_some() { Offered::default() } else { offered };
             if common.json {
                 let told =
@@ -268,15 +264,11 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             }
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
             if offered.higher > 0 {
-                line(&format!(
-                    "NOT TAKEN by {} with a higher version. {NO_WAY_BACK}",
-                    several(offered.higher, "wearable")
-                ))?;
+                let wearables = several(offered.higher, "wearable");
+                line(&format!("NOT TAKEN by {wearables} with a higher version. {NO_WAY_BACK}"))?;
             }
-            if let Some(tried) = tried
-                .iter()
-                .find(|one| (&one.hardware, one.version) == (hardware, *version) && one.image != *image)
-            {
+            let mut same = tried.iter().filter(|one| (&one.hardware, one.version) == (hardware, *version));
+            if let Some(tried) = same.find(|one| one.image != *image) {
                 line(&format!("it takes the place of image {}, which was for a few", tried.image))?;
             }
             if offered.fits + offered.unknown > 0 {
@@ -294,10 +286,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
         }
         FirmwareVerb::List { common } => {
             let called = device_names(&common).await;
-            common
-                .print(&Request::Firmware {}, |images: &Vec<ImageView>| firmware(images, &called))
-                .await
-                .map(drop)
+            common.print(op::Firmware {}, |images| firmware(images, &called)).await
         }
         FirmwareVerb::Withdraw { common, image } => {
             let all = common.call(op::Firmware {}).await?;
@@ -309,7 +298,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             if !meant.is_empty() {
                 let said =
                     format!("there is no image {image}, and nothing was withdrawn; {}", meant.join(", "));
-                return Err(Stop::new(Exit::Failed, said));
+                return Err(error::failed(said));
             }
             let what = known.map(|known| format!(" (version {} for {})", known.version, known.hardware));
             let next =
@@ -322,35 +311,30 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let kept = kept.map(|kept| format!("{kept}\n{NO_WAY_BACK}"));
             let [what, next, kept] = [what, next, kept].map(Option::unwrap_or_default);
             let said = |image: &u32| format!("image {image}{what} is offered no more{next}{kept}");
-            common.print(&Request::WithdrawFirmware { image }, said).await.map(drop)
+            common.print(op::WithdrawFirmware { image }, said).await
         }
     }
 }
 
 /// A line about those that have told that they run an image.
 fn kept_by(image: &ImageView, wearables: &[WearableView]) -> Option<String> {
-    let runs = |one: &&WearableView| {
-        one.status
-            .as_ref()
-            .is_some_and(|is| is.hardware == image.hardware && is.firmware_version == image.version)
-    };
-    let names: Vec<&str> = wearables.iter().filter(runs).map(WearableView::name_or_id).collect();
+    let runs = |is: &StatusView| is.hardware == image.hardware && is.firmware_version == image.version;
+    let running = wearables.iter().filter(|one| one.status.as_ref().is_some_and(runs));
+    let names: Vec<&str> = running.map(WearableView::name_or_id).collect();
     (!names.is_empty()).then(|| format!("\nSTILL RUNNING IT: {}", names.join(", ")))
 }
 
 fn read(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
-    file::read(path, limit).map_err(|error| Stop::new(Exit::Usage, format!("{}: {error}", path.display())))
+    file::read(path, limit).map_err(|error| error::in_file(Exit::Usage, path, error))
 }
 
 /// The text of a maker's public key.
 pub(super) fn read_public_key(path: &Path) -> Result<String, Stop> {
-    let usage = |why: String| Stop::new(Exit::Usage, format!("{} {why}", path.display()));
-    let text = file::text(&read(path, MAX_KEY_FILE)?)
-        .map_err(|error| usage(format!("is no maker's key: {error}")))?;
+    let (bytes, path) = (read(path, MAX_KEY_FILE)?, path.display());
+    let text = file::text(&bytes).map_err(|why| error::usage(format!("{path} is no maker's key: {why}")))?;
     if text.starts_with("secret ") {
-        return Err(usage(format!(
-            "is the private key; here belongs its public half, {}.pub",
-            path.display()
+        return Err(error::usage(format!(
+            "{path} is the private key; here belongs its public half, {path}.pub"
         )));
     }
     Ok(text.trim().to_owned())

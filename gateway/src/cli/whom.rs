@@ -3,10 +3,11 @@
 
 use clap::Args;
 use gateway_model::{request::operations as op, view::WearableView};
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use protocol::{credential::ClientKind, id::PatientId};
 
 use super::Common;
+use crate::error;
 
 /// A patient.
 #[derive(Debug, Args)]
@@ -21,7 +22,7 @@ pub struct Whose {
 
 impl Whose {
     pub(super) fn id(self) -> Result<PatientId, Stop> {
-        self.whose.or(self.patient).ok_or_else(|| Stop::new(Exit::Usage, "say whose, for example P001"))
+        self.whose.or(self.patient).ok_or_else(|| error::usage("say whose, for example P001"))
     }
 }
 
@@ -58,7 +59,7 @@ pub(super) async fn meant(
         return Ok(Some(typed));
     };
     let next = worn_by(&wearables, unknown).unwrap_or_else(|| "`gateway wearables` lists them".into());
-    Err(Stop::new(Exit::Failed, format!("no wearable called {unknown} is paired; {next}")))
+    Err(error::failed(format!("no wearable called {unknown} is paired; {next}")))
 }
 
 /// For whoever typed a patient where a device is meant.
@@ -81,14 +82,11 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
         (false, true) => Ok((ClientKind::Wearable, typed)),
         (true, true) => {
             let said = format!("{typed} is a patient and a device; add --patient or --wearable before it");
-            Err(Stop::new(Exit::Usage, said))
+            Err(error::usage(said))
         }
-        (false, false) => {
-            let said = format!(
-                "there is no patient or device {typed}; one that is revoked is gone already (if a lost one turns up, erase it before it is paired again). `gateway patient list` and `gateway wearables` list the others"
-            );
-            Err(Stop::new(Exit::Failed, said))
-        }
+        (false, false) => Err(error::failed(format!(
+            "there is no patient or device {typed}; one that is revoked is gone already (if a lost one turns up, erase it before it is paired again). `gateway patient list` and `gateway wearables` list the others"
+        ))),
     }
 }
 

@@ -8,14 +8,9 @@ use gateway_model::{
 use host::{plain, text::wrap};
 use protocol::time::UnixMillis;
 
-use super::behind;
+use super::{behind, name_and_id, or_dash};
 
 const INDENT: &str = "   ";
-
-/// `Patient C (P003)`, or the id alone.
-pub(in crate::cli) fn correspondent(ConversationView { patient, name, .. }: &ConversationView) -> String {
-    name.as_ref().map_or_else(|| patient.clone(), |name| format!("{name} ({patient})"))
-}
 
 /// Who has written, without a word of it.
 pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -> String {
@@ -32,7 +27,7 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
             Computer::None => "NONE",
         };
         let unread = if one.unread == 0 { "-".into() } else { one.unread.to_string() };
-        let name = one.name.clone().unwrap_or_else(|| "-".into());
+        let name = or_dash(&one.name);
         [one.patient.clone(), name, time(&one.question_since), unread, time(&one.last), computer.into()]
     });
     let table = table(["PATIENT", "NAME", "WAITS SINCE", "UNREAD", "LAST", "COMPUTER"], rows);
@@ -42,7 +37,7 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
 /// Its messages, the oldest first, and what to type next. `before`: what was asked for.
 pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, now: UnixMillis) -> String {
     let (id, width) = (&one.patient, plain::width().unwrap_or(usize::MAX));
-    let mut lines = wrap(&format!("{}: {}", correspondent(one), said::computer(one.computer)), width);
+    let mut lines = wrap(&format!("{}: {}", name_and_id(&one.name, id), said::computer(one.computer)), width);
     let label =
         said::unread_before(one).map_or_else(|| "Earlier: ".into(), |unread| format!("Earlier, {unread}: "));
     let earlier = one.before.map(|first| behind(&label, &format!("gateway messages {id} --before {first}")));

@@ -10,10 +10,13 @@ use gateway_model::{
     time,
     view::{PatientView, Reading, Without},
 };
-use host::Clock;
 use protocol::{time::Readable, vitals::KnownQuantity};
 
-use super::vitals::{is_all_skin, label, with_quality};
+use super::{
+    duration, or_dash, or_empty,
+    vitals::{is_all_skin, label, with_quality},
+};
+use crate::cli::now;
 
 /// What a line about a patient has room for.
 const SIGNS: [KnownQuantity; 9] = [
@@ -39,24 +42,13 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     if is_wide {
         return wide(patients);
     }
-    let bed = |patient| Bed::new(patient, Duration::ZERO);
+
     let rows = patients.iter().map(|patient| {
         let [heart, oxygen, respiration, temperature] =
             Sign::ALL.map(|sign| bed(patient).number(sign).short());
-        let [name, room] =
-            [&patient.name, &patient.room].map(|text| text.clone().unwrap_or_else(|| "-".into()));
-        let age = bed(patient).age().map_or_else(|| "-".into(), |age| Readable(age).to_string());
-        [
-            patient.id.clone(),
-            name,
-            room,
-            heart,
-            oxygen,
-            respiration,
-            temperature,
-            age,
-            computer(patient).into(),
-        ]
+        let (id, name, room) = (patient.id.clone(), or_dash(&patient.name), or_dash(&patient.room));
+        let age = or_dash(&bed(patient).age().map(Readable));
+        [id, name, room, heart, oxygen, respiration, temperature, age, computer(patient).into()]
     });
     let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| label(sign, says_skin(patients)));
     let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
@@ -73,8 +65,12 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     table + &if below.is_empty() { below } else { format!("\n{}\n", below) }
 }
 
+fn bed(patient: &PatientView) -> Bed<'_> {
+    Bed::new(patient, Duration::ZERO)
+}
+
 fn says_skin(patients: &[PatientView]) -> bool {
-    is_all_skin(patients.iter().map(|patient| Bed::new(patient, Duration::ZERO).number(Sign::Temperature)))
+    is_all_skin(patients.iter().map(|patient| bed(patient).number(Sign::Temperature)))
 }
 
 fn widened<T>(row: [T; 9], pressure: T, anomaly: T) -> [T; 11] {
@@ -84,26 +80,19 @@ fn widened<T>(row: [T; 9], pressure: T, anomaly: T) -> [T; 11] {
 
 /// What needs somebody, and what the marks in the table mean.
 fn below(patients: &[PatientView]) -> String {
-    let now = Clock::start().now().wall;
-    let bed = |patient| Bed::new(patient, Duration::ZERO);
+    let now = now();
+
     let mut lines = Vec::new();
     for patient in patients {
         let clock = patient.clock_ahead_ms.map(|ahead| format!("computer's clock {}", how_far(ahead)));
-        let words = bed(patient).words(now);
-        let origin = bed(patient).origin();
-        let only = (origin.is_some() && bed(patient).has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
-        let words: Vec<String> = words
-            .iter()
-            .map(Word::whole)
-            .chain(bed(patient).notes())
-            .chain(only)
-            .chain(bed(patient).rhythm_note())
-            .chain(clock)
-            .collect();
+        let bed = bed(patient);
+        let only = (bed.origin().is_some() && bed.has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
+        let mut words: Vec<String> = bed.words(now).iter().map(Word::whole).chain(bed.notes()).collect();
+        words.extend(only.into_iter().chain(bed.rhythm_note()).chain(clock));
         if !words.is_empty() {
             let alarm =
                 if patient.needs.iter().any(|need| need.priority == Priority::High) { "ALARM " } else { "" };
-            let name = patient.name.as_ref().map_or_else(String::new, |name| format!(" {name}"));
+            let name = or_empty(patient.name.as_ref(), |name| format!(" {name}"));
             lines.push(format!("{alarm}{}{name}: {}", patient.id, words.join("; ")));
         }
     }
@@ -160,8 +149,8 @@ fn wide(patients: &[PatientView]) -> String {
         let clock = patient.clock_ahead_ms.map(|ahead| format!(", clock {}", how_far(ahead)));
         let question = if patient.question_since.is_some() { ", question waits" } else { "" };
         let state = format!("{}{}{question}", computer(patient), clock.unwrap_or_default());
-        let name = patient.name.clone().unwrap_or_else(|| "-".into());
-        let bed = Bed::new(patient, Duration::ZERO);
+        let name = or_dash(&patient.name);
+        let bed = bed(patient);
         let rhythm = bed.rhythm().iter().map(ToString::to_string).collect();
         let vitals = [vec![newest_vitals(patient)], bed.notes(), rhythm].concat();
         [patient.id.clone(), name, state, since, vitals.join("; ")]
@@ -175,20 +164,14 @@ fn newest_vitals(patient: &PatientView) -> String {
         |reading: &&Reading| reading.current && SIGNS.iter().any(|known| known.name == reading.quantity.name);
     let current: Vec<&Reading> = patient.readings.iter().filter(is_sign).collect();
     let Some(oldest) = current.iter().map(|reading| reading.age_ms).max() else {
-        return format!(
-            "-- {}",
-            patient
-                .without
-                .unwrap_or(Without::Lost)
-                .sentence(patient.vitals_age_ms.map(Duration::from_millis))
-        );
+        let age = patient.vitals_age_ms.map(Duration::from_millis);
+        return format!("-- {}", patient.without.unwrap_or(Without::Lost).sentence(age));
     };
     let simulated = if current.iter().any(|reading| reading.simulated) { "SIMULATED " } else { "" };
-    let origin =
-        |reading: &Reading| reading.origin.as_ref().map(|origin| format!(" ({origin})")).unwrap_or_default();
+    let origin = |reading: &Reading| or_empty(reading.origin.as_ref(), |origin| format!(" ({origin})"));
     let values =
         current.iter().map(|reading| with_quality(&reading.quantity) + &origin(reading)).collect::<Vec<_>>();
-    format!("{simulated}{} ({} ago)", values.join(", "), Readable(Duration::from_millis(oldest)))
+    format!("{simulated}{} ({} ago)", values.join(", "), duration(oldest))
 }
 
 #[cfg(test)]

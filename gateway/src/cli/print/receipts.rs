@@ -5,9 +5,8 @@ use gateway_model::{
     time,
     view::{AlertKind, AlertReport, Missing},
 };
-use host::Clock;
 
-use crate::cli::ask::Called;
+use crate::cli::{ask::Called, now};
 
 /// So many of those who have read it are named: they must not push out those who have not.
 const NAMED: usize = 30;
@@ -56,7 +55,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
         let more = if report.read.len() > NAMED { ", ...; --json has all" } else { "" };
         text += &format!("  read by: {}{more}\n", named.join(", "));
     }
-    let now = Clock::start().now().wall;
+    let now = now();
     // An older gateway knows only whose computer has not got it.
     let unread = if report.unread.is_empty() { &report.missing } else { &report.unread };
     // Nobody must be told of what was called off.

@@ -12,6 +12,8 @@ use gateway_model::{
 use host::{plain, text::begin};
 use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
 
+use super::or_empty;
+
 /// Columns before the notes.
 const NUMBERS: usize = 19 + 4 * 6 + 2;
 
@@ -58,16 +60,9 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool
         let [.., warmth] = &numbers;
         let other = (warmth.value.is_some() && warmth.is_skin != says_skin)
             .then(|| if warmth.is_skin { "SKIN, not body" } else { "body, not skin" }.to_owned());
-        let notes: Vec<String> = simulated
-            .into_iter()
-            .chain(sample.origin.clone())
-            .chain(rhythm.map(|rhythm| rhythm.said() + &per_minute(rate)))
-            .chain(other)
-            .chain(reckoned)
-            .chain(whys)
-            .chain(pressure)
-            .chain(anomaly)
-            .collect();
+        let rhythm = rhythm.map(|rhythm| rhythm.said() + &per_minute(rate));
+        let notes = [simulated, sample.origin.clone(), rhythm, other, reckoned].into_iter().flatten();
+        let notes: Vec<String> = notes.chain(whys).chain(pressure).chain(anomaly).collect();
         row(&time(sample), numbers.each_ref().map(Number::short), &notes.join("; "))
     });
     head.into_iter().chain(rows).collect()
@@ -89,19 +84,19 @@ pub(in crate::cli) fn every_quantity(samples: &[SampleView], number_width: &mut 
     for sample in samples {
         let time = time(sample);
         let reckoned = if sample.time_by_gateway.is_some() { "  (time by the gateway)" } else { "" };
-        text += &format!("{time:<19}  {:<width$}  {}{reckoned}\n", sample.seq, sample_line(sample, |_| true));
+        text += &format!("{time:<19}  {:<width$}  {}{reckoned}\n", sample.seq, sample_line(sample));
     }
     text
 }
 
 pub(super) fn with_quality(quantity: &QuantityView) -> String {
     let quality = quantity.measured().and_then(|measured| measured.quality);
-    quantity.said() + &quality.map_or_else(String::new, |quality| format!(" [{quality}]"))
+    quantity.said() + &or_empty(quality, |quality| format!(" [{quality}]"))
 }
 
-fn sample_line(sample: &SampleView, is_wanted: impl Fn(&&QuantityView) -> bool) -> String {
+fn sample_line(sample: &SampleView) -> String {
     let simulated = if sample.simulated { "SIMULATED " } else { "" };
-    let values: Vec<String> = sample.quantities.iter().filter(is_wanted).map(with_quality).collect();
-    let origin = sample.origin.as_ref().map_or_else(String::new, |origin| format!("{origin}: "));
+    let values: Vec<String> = sample.quantities.iter().map(with_quality).collect();
+    let origin = or_empty(sample.origin.as_ref(), |origin| format!("{origin}: "));
     format!("{simulated}{origin}{}", values.join(", "))
 }

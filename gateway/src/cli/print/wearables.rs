@@ -1,7 +1,5 @@
 //! The wearables: whose they are, whether their samples come, and what of each takes a sentence.
 
-use std::time::Duration;
-
 use alarms::Condition;
 use gateway_console::table::{table, wide_table};
 use gateway_model::{
@@ -15,7 +13,7 @@ use protocol::{
     time::{Readable, UnixMillis},
 };
 
-use super::behind;
+use super::{behind, duration, or_dash};
 use crate::cli::ask::Called;
 
 /// The wearables by patient. `patients`: what is known of their beds.
@@ -79,10 +77,8 @@ fn summary(wearables: &[&WearableView]) -> Vec<String> {
     let is_low = |one: &WearableView| {
         one.status.as_ref().and_then(|told| told.battery).is_some_and(|percent| percent <= BATTERY_LOW.0)
     };
-    those("silent", |one| !one.connected || one.overdue)
-        .into_iter()
-        .chain(those("low on battery", is_low))
-        .collect()
+    let silent = those("silent", |one| !one.connected || one.overdue);
+    silent.into_iter().chain(those("low on battery", is_low)).collect()
 }
 
 fn state(wearable: &WearableView) -> &'static str {
@@ -111,7 +107,7 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
             called.of(&wearable.patient),
             [state(wearable)].into_iter().chain(wearable.origin.as_deref()).collect::<Vec<_>>().join(", "),
             wearable.status.as_ref().map_or_else(|| untold(wearable), battery),
-            last.map_or_else(|| "-".into(), |age| format!("{} ago", Readable(Duration::from_millis(age)))),
+            last.map_or_else(|| "-".into(), |age| format!("{} ago", duration(age))),
         ]
     });
     let head = ["DEVICE", "PATIENT", "STATE", "BATTERY", "LAST DATA"];
@@ -134,7 +130,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
         let told = wearable.status.as_ref();
         let of = |say: &dyn Fn(&StatusView) -> String| told.map_or_else(|| untold(wearable), say);
         [
-            wearable.name.clone().unwrap_or_else(|| "-".into()),
+            or_dash(&wearable.name),
             wearable.id.chars().take(8).collect(),
             wearable.patient.clone(),
             state(wearable).into(),
@@ -145,33 +141,31 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
             of(&|told| format!("{}/{}", told.waiting, told.lost)),
             of(&|told| told.firmware_version.to_string()),
             of(&|told| told.update.as_ref().map_or_else(|| "-".into(), update)),
-            of(&|told| Readable(Duration::from_millis(told.age_ms)).to_string()),
+            of(&|told| duration(told.age_ms)),
             match (wearable.suite, wearable.post_quantum) {
                 (Some(suite), Some(true)) => format!("{suite} yes"),
                 (Some(suite), Some(false)) => format!("{suite} NO"),
                 _ if wearable.brokered => "through a broker".into(),
-                _ => wearable.origin.clone().unwrap_or_else(|| "-".into()),
+                _ => or_dash(&wearable.origin),
             },
         ]
     });
-    wide_table(
-        [
-            "DEVICE",
-            "UUID",
-            "PATIENT",
-            "STATE",
-            "SINCE",
-            "INTERVALS",
-            "BATTERY",
-            "dBm/DROPS",
-            "WAIT/LOST",
-            "FW",
-            "UPDATE",
-            "TOLD",
-            "SUITE PQ",
-        ],
-        rows,
-    )
+    let head = [
+        "DEVICE",
+        "UUID",
+        "PATIENT",
+        "STATE",
+        "SINCE",
+        "INTERVALS",
+        "BATTERY",
+        "dBm/DROPS",
+        "WAIT/LOST",
+        "FW",
+        "UPDATE",
+        "TOLD",
+        "SUITE PQ",
+    ];
+    wide_table(head, rows)
 }
 
 /// What of a wearable takes a sentence.
@@ -203,10 +197,8 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         let is_low =
             told.charging != Some(true) && told.battery.is_none_or(|percent| percent <= BATTERY_LOW.0);
         let todo = if is_low { "; charge the device" } else { "" };
-        format!(
-            "firmware {version}: the battery was too low; it is tried again within {}{todo}",
-            Readable(OFFER_AGAIN)
-        )
+        let delay = Readable(OFFER_AGAIN);
+        format!("firmware {version}: the battery was too low; it is tried again within {delay}{todo}")
     });
     let set = wearable.set.filter(|set| *set != (told.sample_ms, told.upload_ms));
     // Only the wide table has the mark that this explains.
@@ -243,8 +235,7 @@ fn battery(told: &StatusView) -> String {
 }
 
 fn link(told: &StatusView) -> String {
-    let signal = told.signal_dbm.map_or_else(|| "-".into(), |dbm| dbm.to_string());
-    format!("{signal}/{}", told.reconnects)
+    format!("{}/{}", or_dash(&told.signal_dbm), told.reconnects)
 }
 
 fn update(UpdateView { state, version, received, length, .. }: &UpdateView) -> String {
