@@ -16,84 +16,45 @@ use crate::{
 #[derive(Debug)]
 pub(crate) enum Screen {
     /// A patient's own screen.
-    Bed {
-        patient: String,
-        span: Span,
-    },
+    Bed { patient: String, span: Span },
     /// Patients' computers.
-    Computers {
-        first: usize,
-    },
-    Messages {
-        /// By id: a new message must not shift what a key is about.
-        chosen: Option<String>,
-    },
+    Computers { first: usize },
+    /// Sent messages. `chosen` is an id: a new message must not shift the selection.
+    Messages { chosen: Option<String> },
     /// Who has read a message.
-    Receipts {
-        message: String,
-        first: usize,
-    },
-    Refusals {
-        first: usize,
-    },
+    Receipts { message: String, first: usize },
+    /// Refused connections.
+    Refusals { first: usize },
     /// How often alarms called somebody.
-    Shifts {
-        first: usize,
-    },
-    Help {
-        first: usize,
-    },
-    OldDevices {
-        devices: Vec<OldDevice>,
-        chosen: usize,
-    },
+    Shifts { first: usize },
+    /// All keys.
+    Help { first: usize },
+    /// Legacy devices, to assign or take back.
+    OldDevices { devices: Vec<OldDevice>, chosen: usize },
+    /// A choice by letter.
     Menu(Menu),
+    /// A choice of patients.
     Pick(Picker),
+    /// A patient's details or an observation.
     Form(Form),
     /// The text of a message.
-    Write {
-        draft: Draft,
-        field: Field,
-    },
+    Write { draft: Draft, field: Field },
     /// The conversation with a patient.
     Talk(Box<Talk>),
     /// A line that is typed for it.
-    Prompt {
-        patient: String,
-        what: Prompt,
-        field: Field,
-    },
+    Prompt { patient: String, what: Prompt, field: Field },
     /// Until when nobody needs to watch over a patient.
-    Until {
-        patient: String,
-        field: Field,
-    },
+    Until { patient: String, field: Field },
     /// The code that a patient's device shows; without one, this screen shows one.
-    Code {
-        patient: String,
-        field: Field,
-    },
+    Code { patient: String, field: Field },
     /// An open code.
-    Offered {
-        code: String,
-    },
-    Ask {
-        question: Question,
-        first: usize,
-    },
-    /// Which of these wants that.
-    Who {
-        ask: Ask,
-        names: Vec<String>,
-        /// Absent: nobody is more likely than the others.
-        chosen: Option<usize>,
-    },
+    Offered { code: String },
+    /// A yes-or-no question.
+    Ask { question: Question, first: usize },
+    /// Asks which staff member makes a request. `chosen` is absent if none is more likely than the others.
+    Who { ask: Ask, names: Vec<String>, chosen: Option<usize> },
     /// The PIN of whoever wants that.
-    Pin {
-        ask: Ask,
-        name: String,
-        field: Field,
-    },
+    Pin { ask: Ask, name: String, field: Field },
 }
 
 impl Screen {
@@ -266,60 +227,35 @@ pub(crate) struct Line {
 /// Something that is done only after a `y`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Question {
+    /// To send a message or an emergency.
     Send(Draft),
     /// To do this in a conversation.
-    Talk {
-        patient: String,
-        deed: Deed,
-    },
-    CallOff {
-        message: String,
-    },
+    Talk { patient: String, deed: Deed },
+    /// To cancel a sent message.
+    CallOff { message: String },
     /// To have an emergency no more on the ward that not everybody has read.
-    PutAway {
-        message: String,
-    },
+    PutAway { message: String },
     /// To lose what was typed in the screen below.
     Forget,
     /// To admit somebody with the name and the room of a patient.
-    Again {
-        person: Details,
-    },
+    Again { person: Details },
     /// To let another computer take the place of a patient's.
-    Replace {
-        patient: String,
-    },
-    Discharge {
-        patient: String,
-    },
+    Replace { patient: String },
+    /// To discharge a patient, which ends monitoring.
+    Discharge { patient: String },
     /// To have no alarms of a patient for a while.
-    Standby {
-        patient: String,
-        until: UnixMillis,
-    },
+    Standby { patient: String, until: UnixMillis },
     /// To withdraw an observation; `said`: what, when and by whom.
-    WithdrawObservation {
-        patient: String,
-        number: u64,
-        said: String,
-    },
+    WithdrawObservation { patient: String, number: u64, said: String },
     /// To watch over a patient again.
-    Watch {
-        patient: String,
-    },
-    TakeBack {
-        code: String,
-    },
+    Watch { patient: String },
+    /// To cancel a pairing code.
+    TakeBack { code: String },
     /// To give an old device to a patient.
-    Give {
-        device: String,
-        patient: String,
-    },
+    Give { device: String, patient: String },
     /// To take it from them.
-    TakeOff {
-        device: String,
-        patient: String,
-    },
+    TakeOff { device: String, patient: String },
+    /// To disconnect all patients' computers.
     DisconnectAll,
     /// To end the gateway of this process.
     Stop,

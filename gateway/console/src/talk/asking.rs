@@ -19,25 +19,18 @@ const PAGE: u32 = 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Deed {
     /// `at` tells its answer from that to somebody before; `reason`: for an emergency access.
-    Open {
-        at: Monotonic,
-        reason: Option<String>,
-    },
+    Open { at: Monotonic, reason: Option<String> },
     /// The last messages, again.
     Latest,
     /// Those before a number.
     Earlier(u64),
     /// `reader`: who gets the text back if it is refused.
-    Write {
-        text: String,
-        file: Option<String>,
-        reader: Option<String>,
-    },
-    Save {
-        message: u64,
-        to: String,
-    },
+    Write { text: String, file: Option<String>, reader: Option<String> },
+    /// Saves a message's attachment at the path `to`.
+    Save { message: u64, to: String },
+    /// Withdraws the message with this number.
     Withdraw(u64),
+    /// Closes the patient's open questions.
     NeedsNoAnswer,
 }
 
