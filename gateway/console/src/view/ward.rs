@@ -32,6 +32,8 @@ use crate::{
 const TREND: usize = 20;
 /// Columns of a number, with its mark.
 const SIGN: usize = 5;
+/// Columns of an owner's name where the whole name does not fit.
+const OWNER: usize = 7;
 /// Columns of an age: `12min`.
 const AGE: usize = 6;
 /// These explain marks, where there is room and where there is little.
@@ -340,12 +342,19 @@ fn line(
     Line::from(spans)
 }
 
+/// The shortest form of an alarm with its owner, whose name is cut to `width` columns: `VF (Ann)`.
+fn with_owner(word: &Word, width: usize) -> String {
+    let least = word.least();
+    let owner = least.strip_prefix(&word.text).and_then(|rest| rest.strip_prefix(" (")?.strip_suffix(')'));
+    owner.map_or_else(|| word.terse.clone(), |owner| format!("{} ({})", word.terse, cut(owner, width)))
+}
+
 fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
     words.map(|word| word.terse.as_str()).collect::<Vec<_>>().join("; ")
 }
 
 /// As much as fits, the most urgent first: for how long it has been so goes before a word does, and the last words before the first. What
-/// calls somebody loses its values before any of it goes, and then leaves its mark: `2 more!!!`, or `+2!!!`.
+/// calls somebody loses its values, then its owner, before any of it goes, and then leaves its mark: `2 more!!!`, or `+2!!!`.
 pub(super) fn fitting(words: &[Word], width: usize) -> String {
     let hidden = |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", mark);
     let more = |count: usize| match words.len().saturating_sub(count) {
@@ -356,10 +365,14 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
         let word = |(at, word): (usize, &Word)| if at < lasting { word.short() } else { word.brief() };
         words.iter().enumerate().take(count).map(word).collect::<Vec<_>>().join("; ")
     };
-    let terse = |count: usize| tersely(words.iter().take(count));
+    let terse = |count: usize| {
+        let shown = || words.iter().take(count);
+        let owned = |width| shown().map(|word| with_owner(word, width)).collect::<Vec<_>>().join("; ");
+        [owned(width), owned(OWNER), tersely(shown())]
+    };
     let calling = words.iter().filter(|word| word.calls.is_some()).count();
     let ways = (1..=words.len()).rev().flat_map(|count| {
-        let last = (calling > 1 && count <= calling).then(|| terse(count));
+        let last = (calling > 1 && count <= calling).then(|| terse(count)).into_iter().flatten();
         let texts = [count, 1, 0].map(|lasting| said(count, lasting)).into_iter().chain(last);
         texts.flat_map(move |text| more(count).map(|more| text.clone() + &more))
     });

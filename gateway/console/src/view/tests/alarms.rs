@@ -272,3 +272,18 @@ fn standby_is_shown_before_a_long_alarm_text() {
     ward.patients[2].needs[0].course.latch = Some(::alarms::Latch::Standby);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["STANDBY NO HEARTBEAT"]);
 }
+
+#[test]
+fn abbreviated_alarms_keep_their_owner() {
+    let alarm = |condition: &str, text| AlarmView {
+        priority: Priority::High,
+        ..need(condition.parse().unwrap(), text)
+    };
+    let vf = alarm("ventricular_fibrillation", "VENTRICULAR FIBRILLATION");
+    let vf = AlarmView { owner: Some("Night Nurse A".into()), state: ::alarms::State::Ack, ..vf };
+    let words = [vf, alarm("ventricular_tachycardia", "ventricular tachycardia 180 /min")]
+        .map(|alarm| gateway_model::bed::Word::of(&alarm, std::time::Duration::ZERO));
+    assert_eq!(ward::fitting(&words, 26), "VF (Night Nurse A); VT");
+    assert_eq!(ward::fitting(&words, 20), "VF (Night …); VT");
+    assert_eq!(ward::fitting(&words, 10), "VF; VT", "an owner never hides an alarm");
+}
