@@ -8,7 +8,10 @@ use gateway_model::{
     view::{News2View, PatientView, WearableView},
 };
 use host::text::columns;
-use protocol::time::{Now, UnixMillis};
+use protocol::{
+    time::{Now, UnixMillis},
+    vitals::KnownQuantity,
+};
 use ratatui::{
     Frame,
     layout::{
@@ -149,6 +152,12 @@ fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, cx: Context<'_>)
     frame.render_widget(Line::styled(format!("  {}", cut(&words, width)), style), area);
 }
 
+/// The label of a sign. A skin temperature keeps its label when it is stale, because its trend is still shown.
+pub(super) fn label(bed: &Bed<'_>, sign: Sign) -> &'static str {
+    let only_skin = bed.has(KnownQuantity::SKIN_TEMPERATURE) && !bed.has(KnownQuantity::BODY_TEMPERATURE);
+    if sign == Sign::Temperature && (only_skin || bed.number(sign).is_skin) { "SKIN" } else { sign.label() }
+}
+
 fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette) {
     let columns = Layout::horizontal([Fill(1); 4]).split(area);
     for (sign, area) in Sign::ALL.into_iter().zip(columns.iter()) {
@@ -162,8 +171,7 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
                 format!("{}{unit}{mark}", sign.label())
             }
             (true, true) => "pulse /min".into(),
-            (false, true) if number.is_skin => format!("SKIN {}", sign.unit()),
-            (false, true) => format!("{} {}", sign.label(), sign.unit()),
+            (false, true) => format!("{} {}", label(bed, sign), sign.unit()),
         };
         let shown = number.value.as_deref().unwrap_or("--");
         let (mark, above, large) = if number.is_beyond {

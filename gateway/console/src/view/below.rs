@@ -22,7 +22,7 @@ use ratatui::{
 
 use super::{
     Context,
-    bed::equipment,
+    bed::{equipment, label},
     chart,
     fit::{Row, called, cells, cut, pad, shorten},
     palette::{Palette, strong},
@@ -174,9 +174,8 @@ pub(super) fn past(
             Some((low, high)) if low == high => format!("{word} {low}{mark}"),
             Some((low, high)) => format!("{word} {low} to {high}{mark}"),
         };
-        let is_skin =
-            cx.state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).number(sign).is_skin);
-        let label = if is_skin { "SKIN" } else { sign.label() };
+        let bed = cx.state.patient(patient).map(|patient| Bed::new(patient, Duration::ZERO));
+        let label = bed.map_or_else(|| sign.label(), |bed| label(&bed, sign));
         let bars = match height {
             1 => vec![chart::bars(&middles, sign, width)],
             height => chart::ranges(points, sign, width, height),

@@ -553,3 +553,16 @@ fn the_bed_of_somebody_who_has_left_offers_no_key_for_them() {
     let screen = drawn(&mut beds, (80, 24), START);
     assert!(screen.contains("Esc back") && !screen.contains("m message"), "{screen}");
 }
+
+#[test]
+fn a_stale_skin_temperature_keeps_its_label() {
+    let mut skin = sample(1, START);
+    skin.quantities[3].name = "skin temperature".into();
+    let mut bed = measured(patient("P001"), skin);
+    bed.readings.iter_mut().for_each(|reading| reading.current = false);
+    let mut ward = state(picture(vec![bed], Vec::new()));
+    ward.trends.take("P001".into(), screen::Span::Hour, Some(trend()), START);
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["RESP SKIN", "\n  SKIN  "]);
+    keys(&mut ward, "\n");
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["SKIN °C", "\n  SKIN  "]);
+}
