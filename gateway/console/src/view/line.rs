@@ -33,6 +33,8 @@ pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)>
 
 /// Columns that where and who should have.
 const WHO: usize = 18;
+/// Columns of an alarm's text that a count never takes: `at 14:03:22 NO HEARTBEAT…`.
+const TEXT: usize = 25;
 
 /// Draws it; whether it had room for the keys.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
@@ -126,5 +128,14 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
         Some(room) => format!("{room}, {}", called(&name, left - columns(&room) - 2)),
         None => called(&name, left),
     };
-    cut(&format!("{before}{who}{what}"), width)
+    let whole = format!("{before}{who}{what}");
+    if columns(&whole) <= width || short.is_empty() {
+        return cut(&whole, width);
+    }
+    // A count is shown whole, or in a shorter form: the end of a long text gives way to it.
+    let start = format!("{before}{who}: ");
+    let spare = width.saturating_sub(columns(&start) + columns(&word.text).min(TEXT));
+    let counts = [short, format!("; +{}", others().count())];
+    let count = counts.into_iter().find(|count| count.len() <= spare).unwrap_or_default();
+    cut(&(start + &word.text), width - count.len()) + &count
 }

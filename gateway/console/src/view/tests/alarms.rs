@@ -287,3 +287,16 @@ fn abbreviated_alarms_keep_their_owner() {
     assert_eq!(ward::fitting(&words, 20), "VF (Night …); VT");
     assert_eq!(ward::fitting(&words, 10), "VF; VT", "an owner never hides an alarm");
 }
+
+#[test]
+fn banner_never_cuts_the_count_of_other_alarms() {
+    let mut ward = called();
+    ward.calls.list.alarms[1].call = Some(::alarms::Standing::Unanswered {});
+    ward.calls.list.alarms[0].text =
+        "NO HEARTBEAT for 20 s, put on standby by Nurse A: check the patient".into();
+    for (size, end) in [((80, 24), "…; +1 UNANSWERED"), ((60, 16), "…; +1"), ((40, 12), "…")] {
+        let screen = drawn(&mut ward, size, START);
+        let banner = screen.lines().nth(1).unwrap();
+        assert!(banner.contains("NO HEARTBEAT") && banner.ends_with(end), "{banner}");
+    }
+}
