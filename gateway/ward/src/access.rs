@@ -48,7 +48,7 @@ impl AccessService<'_> {
 
     /// Whose an alarm is that stands.
     pub fn whose_alarm(self, number: u64) -> Option<PatientId> {
-        self.ward.state().monitor.alarms().iter().find(|alarm| alarm.number == number)?.patient.clone()
+        self.ward.state().monitor.alarm(number)?.patient.clone()
     }
 
     /// Who wears a device that is in session.
@@ -131,12 +131,8 @@ impl AccessService<'_> {
         if !by.is_member() || matches!(self.tie(by, patient), Tie::Ward | Tie::Given) {
             return Err(ConsultError::HasAccess(by.to_string(), patient.clone()));
         }
-        let entry = self.ward.messaging().sign(
-            patient,
-            MessageId::from_bytes(random()),
-            Body::EmergencyAccess(reason.clone()),
-            by,
-        )?;
+        let notice = Body::EmergencyAccess(reason.clone());
+        let entry = self.ward.messaging().sign(patient, MessageId::from_bytes(random()), notice, by)?;
         let since = self.ward.now().wall;
         let until = since + EMERGENCY;
         let grant = Grant {

@@ -13,7 +13,6 @@ use gateway_store::{
     tokens::TokenRecord,
     wearers::Wearers,
 };
-use host::entropy::system_rng;
 use protocol::{
     alert::Priority,
     cadence::{Cadence, Settings},
@@ -32,14 +31,15 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 use provision::certificate::Certificate;
-use rand_core::Rng;
 use tokio::{
     sync::{SetOnce, mpsc},
     time::timeout,
 };
 
 use crate::{
-    Ward, local, provisioning,
+    Ward,
+    inputs::random,
+    local, provisioning,
     services::SessionService,
     state::sessions::{
         LeavingSession, SessionEnd,
@@ -103,18 +103,22 @@ pub struct Admitted {
 #[derive(Debug)]
 pub(crate) struct SessionGuard {
     pub(crate) ward: Arc<Ward>,
-    pub(crate) client: ClientId,
-    pub(crate) patient: PatientId,
-    pub(crate) session: SessionId,
+    pub(crate) of: LeavingSession,
+}
+
+impl SessionGuard {
+    pub(crate) fn new(ward: &Ward, client: ClientId, patient: PatientId, session: SessionId) -> Self {
+        Self { ward: ward.shared(), of: LeavingSession { client, patient, session } }
+    }
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
         let now = self.ward.now().mono;
-        let was_left_behind = self.ward.state().sessions.release(&self.client, self.session, now);
+        let was_left_behind = self.ward.state().sessions.release(&self.of.client, self.of.session, now);
         if was_left_behind {
             let end = SessionEnd::Lost("its login was given up".into());
-            self.ward.happened(disconnected(&self.client, &self.patient, &end));
+            self.ward.happened(disconnected(&self.of, &end));
         }
     }
 }
@@ -251,8 +255,7 @@ impl SessionService<'_> {
             return Err(Fault::DeniedUnknown);
         }
         let now = self.ward.now();
-        let mut token = [0; 16];
-        system_rng().fill_bytes(&mut token);
+        let token = random();
         let token_expires = now.wall + TOKEN_LIFETIME;
         let record = TokenRecord {
             client: client.clone(),
@@ -290,8 +293,7 @@ impl SessionService<'_> {
         let worn = wearers.since();
 
         let (queue, inbox) = mpsc::channel(QUEUE);
-        let ended = Arc::new(SetOnce::new());
-        let end = Arc::clone(&ended);
+        let end = Arc::new(SetOnce::new());
         let handle = SessionHandle {
             session: session.id(),
             since: now.wall,
@@ -303,7 +305,7 @@ impl SessionService<'_> {
             trusts: Some(trusts),
             has_next_keys: false,
             queue,
-            end,
+            end: Arc::clone(&end),
         };
         let session_id = session.id();
         let seat = {
@@ -323,18 +325,10 @@ impl SessionService<'_> {
             state.sessions.link_mut(&client).takes_orders = session.peer().takes(Opcode::Provision);
             state.sessions.link_mut(&client).converses = session.peer().takes(Opcode::Consult);
             if let ClientId::Wearable(device) = client {
-                state.devices.entry(device, now.mono).enter(
-                    session.peer().takes(Opcode::Clock),
-                    wearers,
-                    now.mono,
-                );
+                let takes_clock = session.peer().takes(Opcode::Clock);
+                state.devices.entry(device, now.mono).enter(takes_clock, wearers, now.mono);
             }
-            SessionGuard {
-                ward: self.ward.shared(),
-                client: client.clone(),
-                patient: patient.clone(),
-                session: session_id,
-            }
+            SessionGuard::new(self.ward, client.clone(), patient.clone(), session_id)
         };
         self.refuse_if_ended_meanwhile(&client, key).await?;
         if first_login {
@@ -364,7 +358,7 @@ impl SessionService<'_> {
             paired: worn.unwrap_or(paired),
             session_id,
             queue: inbox,
-            end: ended,
+            end,
             _seat: seat,
         };
         Ok((admitted, Welcome { session, token, token_expires }))
@@ -391,12 +385,9 @@ impl SessionService<'_> {
         let id = client.clone();
         // First: what is written down meanwhile would be in neither.
         let is_revoked = self.ward.state().sessions.is_revoked(client, key);
-        let read = self.ward.store.read(move |view| view.client(&id)).await;
-        let still = read.map(|found| !is_revoked && found.is_some_and(|found| found.key_id == key));
-        if matches!(still, Ok(true)) {
-            return Ok(());
-        }
-        Err(still.map_or_else(|error| local(&error), |_| Fault::DeniedUnknown))
+        let stored = self.ward.store.read(move |view| view.client(&id)).await.map_err(|e| local(&e))?;
+        let is_paired = !is_revoked && stored.is_some_and(|stored| stored.key_id == key);
+        if is_paired { Ok(()) } else { Err(Fault::DeniedUnknown) }
     }
 
     /// Keeps what a login leaves behind, as far as the disk takes it in time. Whose it is, and whether it is the first one.
@@ -504,19 +495,15 @@ impl SessionService<'_> {
         self.ward.monitoring().check_patients(std::slice::from_ref(&admitted.patient));
         // Who was displaced is in session.
         let is_told = was_current || !matches!(reason, SessionEnd::ByWard(Farewell::Displaced));
-        let end = is_told.then(|| disconnected(&admitted.client, &admitted.patient, reason));
+        let end = is_told.then(|| disconnected(admitted, reason));
         end.iter().for_each(|end| self.ward.publish(end.clone()));
-        let noted_end = end.clone();
-        let (id, ends_resumption) = (
-            admitted.client.clone(),
-            // The token of a newer session is not this one's to take.
-            !is_back
-                && matches!(
-                    reason,
-                    SessionEnd::ByClient(Farewell::EndedByPatient)
-                        | SessionEnd::ByWard(Farewell::EndedByDoctor)
-                ),
-        );
+        let (id, noted_end) = (admitted.client.clone(), end.clone());
+        // The token of a newer session is not this one's to take.
+        let ends_resumption = !is_back
+            && matches!(
+                reason,
+                SessionEnd::ByClient(Farewell::EndedByPatient) | SessionEnd::ByWard(Farewell::EndedByDoctor)
+            );
         let noted = self.ward.store.write(move |ledger| {
             if ends_resumption {
                 ledger.delete_tokens(&id)?;
@@ -551,7 +538,7 @@ fn begin_intervals(ledger: &Ledger<'_>, client: &ClientId, now: UnixMillis) -> R
     ledger.note(&Happening::Settings { device: *device, sample_ms, upload_ms, by: None }, now)
 }
 
-fn disconnected(client: &ClientId, patient: &PatientId, end: &SessionEnd) -> Happening {
+fn disconnected(LeavingSession { client, patient, .. }: &LeavingSession, end: &SessionEnd) -> Happening {
     Happening::Disconnected {
         client: Client { id: client.clone(), patient: patient.clone() },
         reason: end.to_string(),

@@ -9,18 +9,17 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use crypto::identity::VerifyingKey;
 use gateway_model::{actor::By, errors::ErrorCode, journal::Happening, view::AlertKind};
 use gateway_store::{Ledger, StoreError, alerts::ReceiptOutcome};
-use host::entropy::system_rng;
 use protocol::{
     alert::{Alert, Audience, Draft, NoReceipt, Priority, UnverifiedReceipt},
     error::Fault,
-    id::{AlertId, ClientId, PatientId},
+    id::{AlertId, PatientId},
 };
-use rand_core::Rng;
 use thiserror::Error;
 
 use crate::{
+    inputs::random,
     journal::{DISK_LIMIT, while_committing},
-    local,
+    local, millis,
     services::BroadcastService,
     state::{
         State,
@@ -119,9 +118,7 @@ impl BroadcastService<'_> {
             return Err(AlertError::Text);
         }
         let now = self.ward.now();
-        let mut random = [0; 10];
-        system_rng().fill_bytes(&mut random);
-        let id = AlertId::new(now.wall, random);
+        let id = AlertId::new(now.wall, random());
         let Addressed { audience, recipients, without, sequence } = self.address(to, cancels).await?;
         let sequence = self.ward.state().broadcasts.next_sequence(sequence);
         let draft = Draft {
@@ -178,11 +175,7 @@ impl BroadcastService<'_> {
             }
         };
         // Who logs in for the first time at this moment may not have been there for the disk.
-        let present = state.sessions.roster().sessions().filter_map(|(client, _)| match client {
-            ClientId::Patient(patient) => Some(patient.clone()),
-            ClientId::Wearable(_) => None,
-        });
-        paired.extend(present);
+        paired.extend(state.sessions.roster().patients().map(|(patient, _)| patient.clone()));
         for revoked in state.sessions.revoked_patients() {
             paired.remove(revoked);
         }
@@ -339,8 +332,7 @@ impl BroadcastService<'_> {
             (broadcasts.hear(alert, &patient, now.mono), is_unwritten)
         };
         // It was delivered before this start, or long ago.
-        let after = after.unwrap_or_else(|| now.wall.since(alert.made()));
-        let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
+        let after_ms = millis(after.unwrap_or_else(|| now.wall.since(alert.made())));
         let happening = Happening::Receipt { alert, patient: patient.clone(), stage, after_ms };
         let received = Received { receipt, at: now.wall, happenings: vec![happening.clone()] };
         let stored = match is_unwritten {

@@ -11,11 +11,11 @@ use gateway_model::{
     view::{AlarmList, AlarmView, EpisodeView, StepView},
 };
 use gateway_reports::ecg;
-use gateway_store::{Ledger, StoreError, View, alarms::Episode, staff::key};
+use gateway_store::{StoreError, View, alarms::Episode, staff::key};
 use protocol::id::PatientId;
 use thiserror::Error;
 
-use crate::{pairing::PeopleError, services::MonitoringService, state::monitor::Monitor};
+use crate::{millis, pairing::PeopleError, services::MonitoringService};
 
 /// Why an alarm was not answered, or limits were not changed.
 #[derive(Debug, Error)]
@@ -100,7 +100,7 @@ impl MonitoringService<'_> {
         AlarmList {
             alarms,
             sound: state.monitor.alarms().loudest().filter(|_| silent.is_none() && !state.sessions.is_off()),
-            silent_ms: silent.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
+            silent_ms: silent.map(millis),
             on_duty: state.directory.on_duty(None),
             staff,
         }
@@ -116,20 +116,21 @@ impl MonitoringService<'_> {
         limit: u32,
     ) -> Result<Vec<AlarmView>, StoreError> {
         self.ward.await_journal().await;
-        let past = self.ward.store.list(move |view| {
-            let past = view.past_alarms(patient.as_ref(), limit)?.into_iter();
-            past.map(|episode| Ok((view.follows_mistake(&episode.alarm)?, episode)))
-                .collect::<Result<Vec<_>, _>>()
+        self.episode_views(move |view| view.past_alarms(patient.as_ref(), limit)).await
+    }
+
+    /// The views of the stored alarms that `select` returns.
+    pub(crate) async fn episode_views(
+        self,
+        select: impl FnOnce(&View<'_>) -> Result<Vec<Episode>, StoreError> + Send + 'static,
+    ) -> Result<Vec<AlarmView>, StoreError> {
+        let read = self.ward.store.list(move |view| {
+            select(view)?.into_iter().map(|one| Ok((view.follows_mistake(&one.alarm)?, one))).collect()
         });
-        let past = past.await?;
-        let now = self.ward.now();
-        let state = self.ward.state();
-        Ok(past
-            .iter()
-            .map(|(is_mistake, episode)| {
-                state.monitor.episode_view(state.context(), episode, *is_mistake, now)
-            })
-            .collect())
+        let episodes: Vec<(bool, Episode)> = read.await?;
+        let (now, state) = (self.ward.now(), self.ward.state());
+        let view = |(is_mistake, one)| state.monitor.episode_view(state.context(), &one, is_mistake, now);
+        Ok(episodes.into_iter().map(view).collect())
     }
 
     /// All that there is to tell of an alarm.
@@ -171,8 +172,7 @@ impl MonitoringService<'_> {
         }
         let typed = name.ok_or(AlarmError::Nameless)?;
         let member = all.iter().find(|known| key(known) == key(typed));
-        let alarm = state.monitor.alarms().iter().find(|alarm| alarm.number == number);
-        let alarm = alarm.ok_or(NotTaken::Over(number))?;
+        let alarm = state.monitor.alarm(number).ok_or(NotTaken::Over(number))?;
         if let Some(owner) = alarm.call.owner().filter(|owner| key(owner) != key(typed)) {
             return Err(NotTaken::Taken { by: owner.to_owned() }.into());
         }
@@ -208,10 +208,8 @@ impl MonitoringService<'_> {
         self.ward.await_journal().await;
         let now = self.ward.now();
         let state = self.ward.state();
-        let alarm = state.monitor.alarms().iter().find(|alarm| alarm.number == number);
-        Ok(alarm
-            .map(|alarm| state.monitor.alarm_view(state.context(), alarm, now))
-            .ok_or(NotTaken::Over(number))?)
+        let alarm = state.monitor.alarm(number).ok_or(NotTaken::Over(number))?;
+        Ok(state.monitor.alarm_view(state.context(), alarm, now))
     }
 
     /// No sound for a while; for how long.
@@ -256,13 +254,11 @@ impl MonitoringService<'_> {
         if !reminders.are_valid() {
             return Err(AlarmError::Reminders);
         }
-        let event = Happening::AlarmReminders { reminders, by: by.clone() };
-        self.save_setting(
-            event,
-            move |ledger| ledger.save_alarm_reminders(&reminders),
-            |monitor| monitor.set_reminders(reminders),
-        )
-        .await?;
+        let (event, now) = (Happening::AlarmReminders { reminders, by: by.clone() }, self.ward.now().wall);
+        let saved = self.ward.record(&event, now, move |ledger| ledger.save_alarm_reminders(&reminders));
+        saved.await.map_err(PeopleError::from)?;
+        self.ward.with_alarms(|state, _| state.monitor.set_reminders(reminders));
+        self.ward.publish(event);
         Ok(reminders)
     }
 
@@ -280,27 +276,11 @@ impl MonitoringService<'_> {
         if !times.are_in_order() {
             return Err(AlarmError::Times);
         }
-        let event = Happening::AlarmTimes { times, by: by.clone() };
-        self.save_setting(
-            event,
-            move |ledger| ledger.keep_alarm_times(&times),
-            |monitor| monitor.set_times(times),
-        )
-        .await?;
-        Ok(times)
-    }
-
-    /// Stores a setting with its journal entry, and then applies it.
-    async fn save_setting(
-        self,
-        event: Happening,
-        save: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
-        apply: impl FnOnce(&mut Monitor) + Send,
-    ) -> Result<(), PeopleError> {
-        let (now, recorded) = (self.ward.now().wall, event.clone());
-        self.ward.store.write(move |ledger| save(ledger).and_then(|()| ledger.note(&recorded, now))).await?;
-        self.ward.with_alarms(|state, _| apply(&mut state.monitor));
+        let (event, now) = (Happening::AlarmTimes { times, by: by.clone() }, self.ward.now().wall);
+        let saved = self.ward.record(&event, now, move |ledger| ledger.keep_alarm_times(&times));
+        saved.await.map_err(PeopleError::from)?;
+        self.ward.with_alarms(|state, _| state.monitor.set_times(times));
         self.ward.publish(event);
-        Ok(())
+        Ok(times)
     }
 }

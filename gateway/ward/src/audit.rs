@@ -228,19 +228,14 @@ impl AuditService<'_> {
         loop {
             match self.ward.store.list(move |view| view.verify_more(chain)).await {
                 Ok(Some(further)) => chain = further,
-                Ok(None) => {
-                    return Ok(JournalProof {
-                        rows: chain.n,
-                        hash: hex::encode(chain.hash),
-                        broken_at: None,
-                    });
-                }
+                Ok(None) => break,
                 Err(StoreError::JournalBroken(n)) => {
                     return Ok(JournalProof { rows: n - 1, hash: String::new(), broken_at: Some(n) });
                 }
                 Err(error) => return Err(error),
             }
         }
+        Ok(JournalProof { rows: chain.n, hash: hex::encode(chain.hash), broken_at: None })
     }
 
     /// What comes in a stream after `done`, or after what the reader had dealt with when it last said so; where there is nothing

@@ -148,14 +148,9 @@ impl Both {
         // Nobody sets the clock back in a rehearsal.
         self.now = self.now.max(Monotonic(came.received.0));
         let time = Now { wall: UnixMillis(self.now.0), mono: self.now };
-        let limit = paces.entry(came.device).or_default().limit(came.received);
-        let heard = Heard {
-            patient: &bed.patient,
-            device: came.device,
-            sample: came.sample,
-            taken: came.taken,
-            limit,
-        };
+        let Came { device, sample, taken, received, .. } = *came;
+        let limit = paces.entry(device).or_default().limit(received);
+        let heard = Heard { patient: &bed.patient, device, sample, taken, limit };
         *measured += now.hear(&heard, time);
         then.hear(&heard, time);
     }
@@ -227,15 +222,8 @@ impl MonitoringService<'_> {
         while let Some(done) = heard.join_next().await {
             let (place, person, rehearsed) = done.map_err(|_| PeopleError::from(StoreError::Panicked))?;
             let limits = person.limits.clone().changed(profile, own);
-            views.insert(
-                place,
-                RehearsalView::new(
-                    &person,
-                    &limits,
-                    &rehearsed.map_err(PeopleError::from)?,
-                    (since, now.wall),
-                ),
-            );
+            let rehearsed = rehearsed.map_err(PeopleError::from)?;
+            views.insert(place, RehearsalView::new(&person, &limits, &rehearsed, (since, now.wall)));
         }
         Ok(views.into_values().collect())
     }

@@ -212,14 +212,7 @@ impl ProvisioningService<'_> {
     }
 
     async fn install(self, client: &ClientId, serial: [u8; 16]) -> Result<(), ProvisionError> {
-        let by = self
-            .ward
-            .state()
-            .sessions
-            .link_mut(client)
-            .renewal
-            .as_mut()
-            .and_then(|renewal| renewal.by.take());
+        let by = self.ward.state().sessions.link_mut(client).take_requester();
         let (id, now) = (client.clone(), self.ward.now().wall);
         let installed = self.ward.store.write(move |ledger| {
             let Some(installed) = ledger.install_certificate(&id, Some(serial))? else { return Ok(None) };
@@ -243,14 +236,7 @@ impl ProvisioningService<'_> {
             Some(Answer::Erasing) => self.confirm_erasing(client),
             Some(Answer::Installed(serial)) => self.install(client, serial).await?,
             Some(Answer::SigningRequest(request)) => {
-                let is_asked = self
-                    .ward
-                    .state()
-                    .sessions
-                    .link_mut(client)
-                    .renewal
-                    .as_mut()
-                    .is_some_and(|asked| std::mem::take(&mut asked.awaits_request));
+                let is_asked = self.ward.state().sessions.link_mut(client).accept_signing_request();
                 if is_asked {
                     self.send_certificate(client, &requested_key(&request)?).await?;
                 }
@@ -270,10 +256,8 @@ impl ProvisioningService<'_> {
         let renewed = self.ward.next_happening(|happening| matches!(happening, Happening::CertificateRenewed { client, .. } if *client == device.id));
         self.renew(&device.id, Some(by.clone())).await?;
         timeout(ANSWER_LIMIT, renewed).await.map_err(|_| ProvisionError::NoAnswer)?;
-        Ok(CertificateView {
-            name: name_of(&device),
-            ..view(&self.installed(&device.id).await?, self.ward.now().wall)
-        })
+        let installed = self.installed(&device.id).await?;
+        Ok(CertificateView { name: name_of(&device), ..view(&installed, self.ward.now().wall) })
     }
 
     /// Certificates that are in use or revoked, by device.

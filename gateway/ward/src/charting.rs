@@ -7,6 +7,7 @@ use gateway_model::{
     journal::Happening,
     news2::{Risk, Total},
     observation::BadObservation,
+    person::Person,
     view::{News2View, ObservedView},
 };
 use gateway_store::{StoreError, observations::Observed};
@@ -18,20 +19,13 @@ impl ObservationService<'_> {
     /// Reads what was observed last of those who are here.
     pub(crate) async fn load_observations(self) -> Result<(), StoreError> {
         let now = self.ward.now();
-        let here: Vec<(PatientId, UnixMillis)> = self
-            .ward
-            .state()
-            .directory
-            .people()
-            .values()
-            .map(|person| (person.patient.clone(), person.admitted))
-            .collect();
+        let admission = |person: &Person| (person.patient.clone(), person.admitted);
+        let here: Vec<_> = self.ward.state().directory.people().values().map(admission).collect();
         let all = self.ward.store.read(move |view| {
             let of = |(patient, admitted)| Ok((view.observed_since(&patient, admitted)?, patient));
             here.into_iter().map(of).collect::<Result<Vec<_>, StoreError>>()
         });
-        let all = all.await?;
-        for (observed, patient) in all {
+        for (observed, patient) in all.await? {
             self.ward.change_monitor(|monitor, cx| monitor.load_chart(cx, patient, &observed, now));
         }
         Ok(())

@@ -89,10 +89,8 @@ impl RecordService<'_> {
             Ok((view.walk(&id, of)?, view.had(&id)?, journal_since, view.lives()?.own))
         });
         let (walk, had, journal_since, restored) = read.await?;
-        let (person, limits) = (
-            self.ward.admissions().refresh(&patient).await?,
-            self.ward.admissions().limits_of(&patient).await?,
-        );
+        let person = self.ward.admissions().refresh(&patient).await?;
+        let limits = self.ward.admissions().limits_of(&patient).await?;
         let since = (span.start.0 > 0).then(|| rfc3339(span.start));
         let until = (span.end.0 < u64::MAX).then(|| rfc3339(span.end));
         let head = Head {
@@ -105,9 +103,7 @@ impl RecordService<'_> {
             until: until.clone(),
         };
         let happening = Happening::RecordExported { patient, since, until, conversation, by: by.clone() };
-        let (noted, now) = (happening.clone(), self.ward.now().wall);
-        self.ward.store.write(move |ledger| ledger.note(&noted, now)).await?;
-        self.ward.publish(happening);
+        self.ward.note_now(happening).await?;
         let came = had.iter().map(|had| had.since).chain(time::parsed(&person.admitted)).min();
         let was_here = restored > span.start && came.is_some_and(|came| came < restored);
         let mut entries =
@@ -218,12 +214,9 @@ fn entries(view: &View<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, 
             let events = view.events_of(patient, after)?;
             let next = events.last().map_or(Next::Observations(span.start, 0), |last| Next::Events(last.n));
             let events = events.into_iter().filter(|event| span.contains(&event.time));
-            (
-                events
-                    .map(|one| Entry::Event { time: rfc3339(one.time), happening: one.happening })
-                    .collect(),
-                next,
-            )
+            let entries =
+                events.map(|one| Entry::Event { time: rfc3339(one.time), happening: one.happening });
+            (entries.collect(), next)
         }
         Next::Observations(time, n) => {
             let observed = view.observed_of(patient, (time, n), span.end)?;

@@ -22,7 +22,6 @@ use protocol::{
 
 use crate::{
     local,
-    pairing::PeopleError,
     services::UpdateService,
     state::{
         State,
@@ -42,13 +41,10 @@ impl UpdateService<'_> {
         device: DeviceId,
         runs: Firmware,
     ) -> Result<Option<FirmwareOffer>, Fault> {
-        let tried = self
-            .ward
-            .state()
-            .trials
-            .newest_for(device, &runs)
-            .map(|trial| (trial.image.version, trial.offer()));
-        let (above, tried) = tried.map_or((runs.version, None), |(version, offer)| (version, Some(offer)));
+        let (above, tried) = match self.ward.state().trials.newest_for(device, &runs) {
+            Some(trial) => (trial.image.version, Some(trial.offer())),
+            None => (runs.version, None),
+        };
         let newer = self.ward.store.read(move |view| view.firmware_for(&runs.hardware, above)).await;
         Ok(newer.map_err(|error| local(&error))?.or(tried))
     }
@@ -66,16 +62,12 @@ impl UpdateService<'_> {
             let news = |(id, device): (&DeviceId, &mut Device)| (*id, device.update.poll_news(now));
             state.devices.iter_mut().map(news).filter(|(_, news)| !news.is_empty()).collect()
         };
-        let ends = |(device, news): &(DeviceId, Vec<FirmwareStatus>)| -> Vec<(DeviceId, Happening)> {
-            let ends = news.iter().filter(|update| is_end(update));
-            ends.map(|update| (*device, updated(*device, *update))).collect()
-        };
-        let ends: Vec<(DeviceId, Happening)> = news.iter().flat_map(ends).collect();
+        let updates = news.iter().flat_map(|(device, news)| news.iter().map(|update| (*device, *update)));
+        let ends: Vec<_> = updates.filter(|(_, update)| is_end(update)).collect();
         if !ends.is_empty() {
             let now = self.ward.now().wall;
             let noted = self.ward.store.write(move |ledger| {
-                let mut ends = ends.iter();
-                ends.try_for_each(|(device, end)| ledger.note_update(*device, end, now))
+                ends.into_iter().try_for_each(|(id, end)| ledger.note_update(id, &updated(id, end), now))
             });
             if let Err(error) = noted.await {
                 tracing::warn!(%error, "the ends of updates could not be noted; they will be");
@@ -93,8 +85,7 @@ impl UpdateService<'_> {
     /// Offers images again to those in session that could not take them at their time.
     pub(crate) async fn offer_again(self, now: Monotonic) {
         let due: Vec<(DeviceId, Firmware)> = {
-            let mut state = self.ward.state();
-            let State { sessions, devices, .. } = &mut *state;
+            let State { sessions, devices, .. } = &mut *self.ward.state();
             let due = |(id, device): (&DeviceId, &mut Device)| {
                 sessions.get(&ClientId::Wearable(*id))?;
                 device.update.poll_offer(now).then(|| Some((*id, device.firmware()?.clone())))?
@@ -158,11 +149,7 @@ impl UpdateService<'_> {
         maker.map_or(Ok(()), |key| header.verify(key)).map_err(WearableError::Image)?;
         let mut named = BTreeSet::new();
         for name in only {
-            let device = self.ward.devices().wearable(name).await?;
-            if self.ward.state().devices.only_sends(device) {
-                return Err(PeopleError::OnlySends(name.clone()).into());
-            }
-            named.insert(device);
+            named.insert(self.ward.devices().controllable(name).await?);
         }
         let _in_order = self.ward.setting.lock().await;
         if self.ward.state().trials.have_another(&header) {
@@ -257,18 +244,15 @@ impl UpdateService<'_> {
     pub async fn withdraw_firmware(self, image: u32, by: &By) -> Result<u32, WearableError> {
         let now = self.ward.now().wall;
         let told = Happening::FirmwareWithdrawn { image, by: by.clone() };
-        let noted = told.clone();
         let gone =
             self.firmware().await?.into_iter().find(|known| known.image == image && known.behind.is_none());
         let was_tried = self.ward.state().trials.withdraw(image);
-        let withdrawn = self.ward.store.write(move |ledger| {
-            let is_gone = was_tried || ledger.withdraw_firmware(image)?;
-            if is_gone { ledger.note(&noted, now).map(|()| true) } else { Ok(false) }
+        let withdrawn = self.ward.commit_if_changed(now, move |ledger| {
+            Ok((was_tried || ledger.withdraw_firmware(image)?).then_some(told))
         });
         if !withdrawn.await? {
             return Err(WearableError::NoSuchImage(image));
         }
-        self.ward.publish(told);
         // An older one may have waited behind it.
         let was_offered = |(id, device): (&DeviceId, &Device)| {
             let (runs, gone) = (device.firmware()?, gone.as_ref()?);

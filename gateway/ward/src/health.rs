@@ -1,6 +1,6 @@
 //! The status that integrations and replication report to the ward.
 
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use gateway_model::{
     event::rfc3339,
@@ -9,7 +9,7 @@ use gateway_model::{
 use gateway_store::mirror::Step;
 use protocol::time::UnixMillis;
 
-use crate::{Ward, state::health::Health};
+use crate::{Ward, lock, state::health::Health};
 
 #[derive(Debug, Default)]
 pub struct ReplicaStatus {
@@ -32,7 +32,7 @@ impl ReplicaStatus {
 
 impl Ward {
     pub fn replica_status(&self) -> MutexGuard<'_, ReplicaStatus> {
-        self.replica.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.replica)
     }
 
     /// The replica's status, if there is a replica.

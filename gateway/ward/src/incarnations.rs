@@ -11,7 +11,7 @@ use crate::services::FailoverService;
 impl FailoverService<'_> {
     /// What clients that trust this alert key are told of the life that this gateway lives.
     pub fn life(self, key: &SigningKey) -> Life {
-        let own = self.ward.state().sessions.lives().own;
+        let own = self.own_life();
         if own > UnixMillis(0) { Life::sign(own, key) } else { Life::default() }
     }
 
@@ -46,11 +46,7 @@ impl FailoverService<'_> {
         }
         let replaced = Happening::Replaced { since: rfc3339(began) };
         self.ward.publish(replaced.clone());
-        let (noted, now) = (replaced.clone(), self.ward.now().wall);
-        let kept = self.ward.store.write(move |ledger| {
-            ledger.hear_life(began)?;
-            ledger.note(&noted, now)
-        });
+        let kept = self.ward.record(&replaced, self.ward.now().wall, move |ledger| ledger.hear_life(began));
         if let Err(error) = kept.await {
             tracing::warn!(%error, "that this gateway is an old copy could not be kept; after a restart clients say it again");
             self.ward.note_later(replaced);
@@ -63,13 +59,7 @@ impl FailoverService<'_> {
     /// The store's; then nothing has changed.
     pub async fn begin_life(self, by: &By) -> Result<String, StoreError> {
         let (took_over, now) = (Happening::TookOver { by: by.clone() }, self.ward.now().wall);
-        let noted = took_over.clone();
-        let began = self.ward.store.write(move |ledger| {
-            let began = ledger.begin_life(now)?;
-            ledger.note(&noted, now)?;
-            Ok(began)
-        });
-        let began = began.await?;
+        let began = self.ward.record(&took_over, now, move |ledger| ledger.begin_life(now)).await?;
         let sessions = &mut self.ward.state().sessions;
         sessions.set_lives(Lives { own: began, ..sessions.lives() });
         self.ward.publish(took_over);

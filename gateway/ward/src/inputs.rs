@@ -2,6 +2,7 @@
 //! evaluates and stores.
 
 use std::{
+    slice,
     sync::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
@@ -32,7 +33,7 @@ use crate::{
     state::{
         devices::{capabilities::Capabilities, device::Device},
         sessions::{
-            LeavingSession, SessionEnd,
+            SessionEnd,
             roster::{End, Outbound, QUEUE, SessionHandle},
         },
     },
@@ -63,7 +64,7 @@ pub struct Feed {
 
 impl Feed {
     pub fn patient(&self) -> &PatientId {
-        &self.seat.patient
+        &self.seat.of.patient
     }
 
     /// Identifies this session in its samples.
@@ -92,13 +93,7 @@ impl Feed {
         let sample = Sample { seq, boot: self.boot, taken, simulated, quantities };
         // After a revocation the source may be on another patient.
         if self.end.get() != Some(&End::Farewell(Farewell::Revoked)) {
-            ward.show_vitals(
-                self.device,
-                self.patient(),
-                self.assigned,
-                std::slice::from_ref(&sample),
-                false,
-            );
+            ward.show_vitals(self.device, self.patient(), self.assigned, slice::from_ref(&sample), false);
         }
         sample
     }
@@ -117,13 +112,8 @@ impl Feed {
         // A hash chain would only prove what this gateway says itself.
         let batch = |samples: &[Sample]| VitalsBatch { previous: [0; 32], samples: samples.into() };
         let batches = Arc::new(samples.chunks(MAX_SAMPLES).map(batch).collect());
-        while self
-            .seat
-            .ward
-            .store_vitals(self.device, Arc::clone(&batches), delay, own_rows.clone())
-            .await?
-            .is_none()
-        {
+        let ward = &self.seat.ward;
+        while ward.store_vitals(self.device, Arc::clone(&batches), delay, own_rows.clone()).await?.is_none() {
             tokio::time::sleep(RETRY).await;
         }
         Ok(())
@@ -145,12 +135,7 @@ impl Feed {
     /// Ends the session without waiting for the disk.
     pub fn close(self, reason: SessionEnd) {
         let seat = self.seat;
-        let session = LeavingSession {
-            client: seat.client.clone(),
-            patient: seat.patient.clone(),
-            session: seat.session,
-        };
-        tokio::spawn(async move { seat.ward.sessions().leave(&session, &reason).await });
+        tokio::spawn(async move { seat.ward.sessions().leave(&seat.of, &reason).await });
     }
 }
 
@@ -219,8 +204,7 @@ impl InputService<'_> {
             enrolled.only_sends() && !self.ward.state().sessions.is_revoked(&client, enrolled.key_id)
         });
         let Some(enrolled) = enrolled else { return Ok(None) };
-        let ((queue, inbox), ended) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
-        let end = Arc::clone(&ended);
+        let ((queue, inbox), end) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
         let session = SessionId::from_bytes(random());
         let handle = SessionHandle {
             session,
@@ -233,7 +217,7 @@ impl InputService<'_> {
             trusts: None,
             has_next_keys: false,
             queue,
-            end,
+            end: Arc::clone(&end),
         };
         let (seat, next) = {
             let mut state = self.ward.state();
@@ -244,12 +228,7 @@ impl InputService<'_> {
             let known = state.devices.entry(device, now.mono);
             known.enter(false, wearers, now.mono);
             known.expected = cadence;
-            let seat = SessionGuard {
-                ward: self.ward.shared(),
-                client: client.clone(),
-                patient: enrolled.patient.clone(),
-                session,
-            };
+            let seat = SessionGuard::new(self.ward, client.clone(), enrolled.patient.clone(), session);
             (Arc::new(seat), known.counter(enrolled.key_id, next))
         };
         self.ward.sessions().refuse_if_ended_meanwhile(&client, enrolled.key_id).await?;
@@ -261,7 +240,7 @@ impl InputService<'_> {
             source: source.into(),
         });
         let (boot, inbox) = (BootId(u64::from_le_bytes(random())), Arc::new(inbox.into()));
-        Ok(Some(Feed { seat, device, boot, assigned: enrolled.paired_at, next, inbox, end: ended }))
+        Ok(Some(Feed { seat, device, boot, assigned: enrolled.paired_at, next, inbox, end }))
     }
 }
 

@@ -5,6 +5,7 @@ use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
 use gateway_model::{arguments::Stream, journal::Happening};
 use gateway_store::{Ledger, StoreError};
+use protocol::time::UnixMillis;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{Ward, state::journal::Queued};
@@ -26,20 +27,51 @@ impl Ward {
     /// # Errors
     /// If the store fails.
     pub async fn note_now(&self, happening: Happening) -> Result<(), StoreError> {
-        let (noted, now) = (happening.clone(), self.now().wall);
-        self.store.write(move |ledger| ledger.note(&noted, now)).await?;
-        self.publish(happening);
-        Ok(())
+        self.commit(happening, self.now().wall, |_| Ok(())).await
+    }
+
+    /// Stores a change and its journal event in one transaction. The caller applies the change, and then publishes the event.
+    pub(crate) async fn record<T: Send + 'static>(
+        &self,
+        event: &Happening,
+        at: UnixMillis,
+        change: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let event = event.clone();
+        let recorded = self.store.write(move |ledger| {
+            let done = change(ledger)?;
+            ledger.note(&event, at).map(|()| done)
+        });
+        recorded.await
+    }
+
+    /// Stores a change and its journal event in one transaction, and publishes the event.
+    pub(crate) async fn commit(
+        &self,
+        event: Happening,
+        at: UnixMillis,
+        change: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<(), StoreError> {
+        self.record(&event, at, change).await.map(|()| self.publish(event))
+    }
+
+    /// Like [`Self::commit`], for a change that returns an event only if it had an effect. Returns whether it had.
+    pub(crate) async fn commit_if_changed(
+        &self,
+        at: UnixMillis,
+        change: impl FnOnce(&Ledger<'_>) -> Result<Option<Happening>, StoreError> + Send + 'static,
+    ) -> Result<bool, StoreError> {
+        let event = self.store.write(move |ledger| {
+            let Some(event) = change(ledger)? else { return Ok(None) };
+            ledger.note(&event, at).map(|()| Some(event))
+        });
+        Ok(event.await?.map(|event| self.publish(event)).is_some())
     }
 
     /// The disk did not take it together with what it tells; whoever watches was told.
     pub(crate) fn note_later(&self, happening: Happening) {
         let now = self.now().wall;
         self.state().journal.note(now, happening);
-        self.wake_journal();
-    }
-
-    pub(crate) fn wake_journal(&self) {
         self.events.wake_writer();
     }
 

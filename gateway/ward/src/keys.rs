@@ -83,8 +83,8 @@ impl KeyService<'_> {
         let fresh = names.iter().map(|name| Ok((*name, self.fresh_key(*name)?)));
         let fresh = fresh.collect::<Result<Vec<_>, StoreError>>()?;
         let rotated = Happening::OwnKeysRotated { keys: names.clone(), by: by.clone() };
-        let (noted, now) = (rotated.clone(), self.ward.now());
-        let kept = self.ward.store.write(move |ledger| {
+        let now = self.ward.now();
+        let kept = self.ward.commit(rotated, now.wall, move |ledger| {
             for (name, key) in &fresh {
                 ledger.add_key(*name, key, now.wall)?;
                 match name {
@@ -93,10 +93,9 @@ impl KeyService<'_> {
                     _ => {}
                 }
             }
-            ledger.note(&noted, now.wall)
+            Ok(())
         });
         kept.await?;
-        self.ward.publish(rotated);
         let backed_up = backed_up.await;
         self.read_keys().await?;
         if names.contains(&KeyName::Group) {

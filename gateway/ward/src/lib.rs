@@ -317,7 +317,11 @@ fn local(error: &StoreError) -> Fault {
 
 /// Milliseconds between two monotonic times.
 pub fn elapsed_ms(now: Monotonic, since: Monotonic) -> u64 {
-    u64::try_from(now.since(since).as_millis()).unwrap_or(u64::MAX)
+    millis(now.since(since))
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ impl Ward {
         self.keys().load_keys().await?;
         self.admissions().load_people().await?;
         self.personnel().load_staff().await?;
-        self.messaging().load_conversations().await?;
+        self.messaging().load_conversations(None).await?;
         self.legacy().load_legacy().await?;
         self.mqtt().load_monitors().await?;
         self.broadcasts().load_paired().await;
@@ -48,14 +48,8 @@ impl Ward {
         state.broadcasts.set_lost_alerts(left.unrecorded.alerts > 0);
         for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
             let EnrolledClient { id: client, patient, key_id: key, .. } = client;
-            state.sessions.revoke(Revoked {
-                client,
-                patient,
-                key,
-                by: None,
-                at,
-                is_lost: left.lost.contains(&key),
-            });
+            let is_lost = left.lost.contains(&key);
+            state.sessions.revoke(Revoked { client, patient, key, by: None, at, is_lost });
         }
         Ok(())
     }

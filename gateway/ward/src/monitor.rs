@@ -100,25 +100,21 @@ impl MonitoringService<'_> {
             let of_spots: Vec<_> =
                 with_spots.flat_map(|(patient, _)| past(Some(patient), RECENT_OF_PATIENT)).collect();
             let recent = past(None, RECENT);
-            Ok((people, view.alarm_reminders()?, monitoring, recent, of_spots))
+            let departed =
+                people.into_iter().flatten().filter(|person| person.discharged.is_some()).collect();
+            let reminders = view.alarm_reminders()?;
+            Ok(StoredAlarms { alarms, last, times, reminders, monitoring, departed, recent, of_spots })
         });
-        let (people, reminders, monitoring, recent, of_spots) = read.await?;
-        let departed = people.into_iter().flatten().filter(|person| person.discharged.is_some()).collect();
-        self.ward.state().restore(
-            StoredAlarms { alarms, last, times, reminders, monitoring, departed, recent, of_spots },
-            self.ward.now(),
-        );
+        let stored = read.await?;
+        self.ward.state().restore(stored, self.ward.now());
         Ok(())
     }
 
     /// Whether a patient has called for help, and nobody has taken that.
     pub fn has_unanswered_call(self, patient: &PatientId) -> bool {
-        self.ward
-            .state()
-            .monitor
-            .alarms()
-            .get(Some(patient), Condition::Help)
-            .is_some_and(|call| call.call.owner().is_none())
+        let state = self.ward.state();
+        let call = state.monitor.alarms().get(Some(patient), Condition::Help);
+        call.is_some_and(|call| call.call.owner().is_none())
     }
 
     /// A patient's program says that the patient calls for help, or needs none any more.
@@ -137,24 +133,16 @@ impl MonitoringService<'_> {
     /// [`PeopleError::NoPatient`].
     pub async fn unmonitor(self, patient: &PatientId, sign: Sign, by: &By) -> Result<Vec<Sign>, PeopleError> {
         self.ward.admissions().known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        // Respiration is derived from the oximeter's pulse wave, and is lost with it.
-        let has_lost_respiration = self
-            .ward
-            .state()
-            .monitor
-            .alarms()
-            .get(Some(patient), Condition::SignLost(Sign::Respiration))
-            .is_some();
-        let mut stopped = Vec::new();
-        for sign in [sign]
-            .into_iter()
-            .chain((sign == Sign::SpO2 && has_lost_respiration).then_some(Sign::Respiration))
-            .rev()
-        {
+        let stop = |sign| {
             self.ward.happened(Happening::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
-            stopped =
-                self.ward.with_monitor(|monitor, cx, now| monitor.unmonitor(cx, patient, sign, by, now));
+            self.ward.with_monitor(|monitor, cx, now| monitor.unmonitor(cx, patient, sign, by, now))
+        };
+        // Respiration is derived from the oximeter's pulse wave, and is lost with it.
+        let lost = Condition::SignLost(Sign::Respiration);
+        if sign == Sign::SpO2 && self.ward.state().monitor.alarms().get(Some(patient), lost).is_some() {
+            stop(Sign::Respiration);
         }
+        let stopped = stop(sign);
         // It is in effect already, and a failed write is retried.
         self.save_monitoring().await.ok();
         Ok(stopped)
@@ -177,14 +165,12 @@ impl MonitoringService<'_> {
     pub(crate) fn send_own_vitals(self) {
         let now = self.ward.now();
         let state = self.ward.state();
-        let present = state.sessions.roster().sessions().filter_map(|(client, _)| match client {
-            ClientId::Patient(patient) => {
-                Some((client, state.monitor.own_vitals(state.context(), patient, now)?))
+        for (client, _) in state.sessions.roster().sessions() {
+            if let ClientId::Patient(patient) = client
+                && let Some(vitals) = state.monitor.own_vitals(state.context(), patient, now)
+            {
+                state.sessions.roster().send_if_room(client, Outbound::OwnVitals(vitals.into()));
             }
-            ClientId::Wearable(_) => None,
-        });
-        for (client, vitals) in present {
-            state.sessions.roster().send_if_room(client, Outbound::OwnVitals(vitals.into()));
         }
     }
 }

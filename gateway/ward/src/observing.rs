@@ -5,13 +5,13 @@ use gateway_model::{
     actor::By,
     journal::Happening,
     observation::{BadObservation, Observation},
-    person::Order,
+    person::{Order, Person},
     view::News2View,
 };
-use gateway_store::{StoreError, observations::Observed};
+use gateway_store::observations::Observed;
 use protocol::id::PatientId;
 
-use crate::{pairing::PeopleError, people::StayError, services::ObservationService};
+use crate::{pairing::PeopleError, services::ObservationService};
 
 impl ObservationService<'_> {
     /// The score of a patient, or of all of whom something was observed.
@@ -22,12 +22,8 @@ impl ObservationService<'_> {
         let now = self.ward.now();
         let state = self.ward.state();
         let Some(patient) = patient else {
-            return Ok(state
-                .directory
-                .people()
-                .keys()
-                .filter_map(|patient| state.monitor.score_view(state.context(), patient, now))
-                .collect());
+            let score = |patient| state.monitor.score_view(state.context(), patient, now);
+            return Ok(state.directory.people().keys().filter_map(score).collect());
         };
         if !state.directory.contains(patient) {
             return Err(PeopleError::NoPatient(patient.clone()));
@@ -51,30 +47,21 @@ impl ObservationService<'_> {
     ) -> Result<News2View, PeopleError> {
         observation.signs()?;
         self.ward.admissions().known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        let (now, who) = (self.ward.now(), by.to_string());
-        let score =
-            self.ward.read_monitor(|monitor, cx| monitor.score_with(cx, patient, &observation, &who, now));
-        let observed = Observed {
+        let now = self.ward.now();
+        let mut observed = Observed {
             patient: patient.clone(),
             at: now.wall,
-            by: who.clone(),
+            by: by.to_string(),
             observation: observation.clone(),
-            score,
+            score: None,
             withdrawn_by: None,
         };
-        let happening = Happening::Observed {
-            patient: patient.clone(),
-            observation: observation.clone(),
-            news2: score.map(|score| score.points),
-            by: by.clone(),
-        };
-        let noted = happening.clone();
-        let kept = self.ward.store.write(move |ledger| {
-            ledger.keep_observed(&observed)?;
-            ledger.note(&noted, now.wall)
-        });
-        kept.await?;
-        self.ward.change_monitor(|monitor, cx| monitor.observe(cx, patient, &observation, &who, now));
+        observed.score = self.ward.read_monitor(|monitor, cx| monitor.score_with(cx, &observed, now));
+        let news2 = observed.score.map(|score| score.points);
+        let happening = Happening::Observed { patient: patient.clone(), observation, news2, by: by.clone() };
+        let row = observed.clone();
+        self.ward.record(&happening, now.wall, move |ledger| ledger.keep_observed(&row)).await?;
+        self.ward.change_monitor(|monitor, cx| monitor.observe(cx, &observed, now));
         self.ward.publish(happening);
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
@@ -90,24 +77,12 @@ impl ObservationService<'_> {
         is_low: bool,
         by: &By,
     ) -> Result<News2View, PeopleError> {
-        let (id, now) = (patient.clone(), self.ward.now().wall);
-        let order = is_low.then(|| Order { by: by.to_string(), at: now });
-        let happening =
-            Happening::OxygenScale { patient: id.clone(), scale: if is_low { 2 } else { 1 }, by: by.clone() };
-        let noted = happening.clone();
-        let changed = self.ward.store.write(move |ledger| {
-            let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
-            if person.discharged.is_some() {
-                return Ok(Err(StayError::Gone { id }));
-            }
-            person.low_oxygen = order;
-            ledger.keep_person(&person)?;
-            ledger.note(&noted, now)?;
-            Ok(Ok(()))
-        });
-        changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
-        self.ward.admissions().refresh_by(patient, Some(by)).await?;
-        self.ward.publish(happening);
+        let name = by.to_string();
+        let order =
+            move |person: &mut Person, at| person.low_oxygen = is_low.then_some(Order { by: name, at });
+        let scale = if is_low { 2 } else { 1 };
+        let event = Happening::OxygenScale { patient: patient.clone(), scale, by: by.clone() };
+        self.ward.admissions().change(patient, event, by, false, order).await?;
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }
 }

@@ -257,19 +257,12 @@ impl PairingService<'_> {
     /// # Errors
     /// [`PeopleError::Store`].
     pub async fn cancel_offer(self, selector: Selector, by: &By) -> Result<bool, PeopleError> {
-        let (now, by) = (self.ward.now().wall, by.clone());
-        let cancelled = self.ward.store.write(move |ledger| {
+        let (now, step) = (self.ward.now().wall, Step::Cancelled { by: by.clone() });
+        let cancelled = self.ward.commit_if_changed(now, move |ledger| {
             let closed = ledger.cancel_offer(selector, now)?;
-            let told = closed.map(|(kind, patient)| Happening::Pairing {
-                step: Step::Cancelled { by },
-                kind,
-                patient,
-            });
-            told.iter().try_for_each(|told| ledger.note(told, now))?;
-            Ok(told)
+            Ok(closed.map(|(kind, patient)| Happening::Pairing { step, kind, patient }))
         });
-        let told = cancelled.await?;
-        Ok(told.map(|told| self.ward.publish(told)).is_some())
+        Ok(cancelled.await?)
     }
 
     /// Takes back a client's right to log in: its session ends and the group key changes before anything else is sealed. It

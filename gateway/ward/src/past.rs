@@ -71,18 +71,7 @@ impl RecordService<'_> {
             before = last.alarm.number;
             page.retain(|one| one.alarm.patient.as_ref().is_none_or(&is_visible));
             page.truncate(limit - found.len());
-            let page = self.ward.store.list(move |view| {
-                page.into_iter()
-                    .map(|one| Ok((view.follows_mistake(&one.alarm)?, one)))
-                    .collect::<Result<Vec<_>, _>>()
-            });
-            let page = page.await?;
-            let (now, state) = (self.ward.now(), self.ward.state());
-            found.extend(
-                page.iter().map(|(is_mistake, one)| {
-                    state.monitor.episode_view(state.context(), one, *is_mistake, now)
-                }),
-            );
+            found.extend(self.ward.monitoring().episode_views(|_| Ok(page)).await?);
         }
         Ok(found)
     }

@@ -4,7 +4,7 @@ use std::{
     cmp::Reverse,
     collections::BTreeSet,
     io,
-    sync::{Arc, Mutex, PoisonError, atomic::Ordering},
+    sync::{Arc, Mutex, atomic::Ordering},
     time::Duration,
 };
 
@@ -15,7 +15,7 @@ use host::datadir::DataDir;
 use protocol::{alert::UnverifiedAlert, id::PatientId, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 
-use crate::{Ward, journal::DISK_LIMIT, state::broadcasts::pending::Raised};
+use crate::{Ward, journal::DISK_LIMIT, lock, state::broadcasts::pending::Raised};
 
 /// Pause between two updates of the copy.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -71,7 +71,7 @@ impl Pending {
     /// # Errors
     /// If the file cannot be accessed.
     pub fn save(&self, ward: &Ward) -> io::Result<()> {
-        let (file, saved) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (file, saved) = &mut *lock(&self.0);
         let (life, version, snapshot) = {
             let state = ward.state();
             let alarms = state.journal.alarms().cloned().collect();
@@ -157,12 +157,8 @@ impl Ward {
                         let alert = keys.iter().find_map(|key| {
                             UnverifiedAlert::decode(&signed).ok()?.verify(&key.verifying_key()).ok()
                         });
-                        alerts.extend(alert.map(|alert| Raised {
-                            alert: Arc::new(alert),
-                            recipients,
-                            without,
-                            by,
-                        }));
+                        let Some(alert) = alert.map(Arc::new) else { continue };
+                        alerts.push(Raised { alert, recipients, without, by });
                     }
                 }
             }

@@ -172,12 +172,11 @@ impl PatientService<'_> {
         if !all {
             return Ok(self.ward.state().directory.people().values().map(view).collect());
         }
-        let (mut people, mut last) = (Vec::new(), String::new());
+        let (mut people, mut after) = (Vec::new(), String::new());
         loop {
-            let after = last.clone();
             let more = self.ward.store.list(move |view| view.people_after(&after, PAGE)).await?;
             let Some(newest) = more.last() else { return Ok(people) };
-            last = newest.patient.to_string();
+            after = newest.patient.to_string();
             people.extend(more.iter().map(view));
         }
     }
@@ -214,7 +213,7 @@ impl PatientService<'_> {
             let mut person = ledger.admit(&patient, now)?;
             person.details.change(details);
             ledger.keep_person(&person)?;
-            ledger.note(&Happening::Patient { step: Stay::Admitted {}, patient, by: by.clone() }, now)?;
+            ledger.note(&stay_event(Stay::Admitted {}, &patient, &by), now)?;
             Ok(Ok((person, by)))
         });
         let (person, by) = admitted.await??;
@@ -237,7 +236,8 @@ impl PatientService<'_> {
         let moves =
             details.room.is_some() && (Details { room: None, ..details.clone() } == Details::default());
         let step = if moves { Stay::Moved {} } else { Stay::Edited {} };
-        self.change(patient, step, by, true, move |person| person.details.change(details)).await
+        let event = stay_event(step, patient, by);
+        self.change(patient, event, by, true, move |person, _| person.details.change(details)).await
     }
 
     /// Nobody needs to watch over a patient until then, or somebody does again.
@@ -255,33 +255,33 @@ impl PatientService<'_> {
             return Err(StayError::Standby.into());
         }
         let step = until.map_or(Stay::Watched {}, |until| Stay::Standby { until: rfc3339(until) });
-        self.change(patient, step, by, false, move |person| person.standby = until).await
+        let event = stay_event(step, patient, by);
+        self.change(patient, event, by, false, move |person, _| person.standby = until).await
     }
 
-    async fn change(
+    /// Changes a patient's record and journals `event`. `also_gone`: the patient may have been discharged.
+    pub(crate) async fn change(
         self,
         patient: &PatientId,
-        step: Stay,
+        event: Happening,
         by: &By,
         also_gone: bool,
-        change: impl FnOnce(&mut Person) + Send + 'static,
+        change: impl FnOnce(&mut Person, UnixMillis) + Send + 'static,
     ) -> Result<PersonView, PeopleError> {
-        let (id, now) = (patient.clone(), self.ward.now().wall);
-        let happening = Happening::Patient { step, patient: id.clone(), by: by.clone() };
-        let noted = happening.clone();
+        let (id, now, noted) = (patient.clone(), self.ward.now().wall, event.clone());
         let changed = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             if person.discharged.is_some() && !also_gone {
                 return Ok(Err(StayError::Gone { id }));
             }
-            change(&mut person);
+            change(&mut person, now);
             ledger.keep_person(&person)?;
             ledger.note(&noted, now)?;
             Ok(Ok(()))
         });
         changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
         let view = self.refresh_by(patient, Some(by)).await?;
-        self.ward.publish(happening);
+        self.ward.publish(event);
         Ok(view)
     }
 
@@ -366,16 +366,14 @@ impl PatientService<'_> {
         let name = tidied(name, "name").map_err(StayError::from)?;
         let phone = tidied(phone, "telephone number").map_err(StayError::from)?;
         let (now, happening) = (self.ward.now().wall, Happening::ClinicNamed { by: by.clone() });
-        let noted = happening.clone();
         let _alone = self.ward.refreshing.lock().await;
-        let named = self.ward.store.write(move |ledger| {
+        let named = self.ward.record(&happening, now, move |ledger| {
             let (before, number) = ledger.clinic()?;
             let changed = |change: Option<String>, before| {
                 change.map_or(before, |change| Some(change).filter(|text| !text.is_empty()))
             };
             let clinic = ClinicView { name: changed(name, before), phone: changed(phone, number) };
             ledger.name_clinic(clinic.name.as_deref(), clinic.phone.as_deref())?;
-            ledger.note(&noted, now)?;
             Ok(clinic)
         });
         let clinic = named.await?;
@@ -399,18 +397,13 @@ impl PatientService<'_> {
     /// [`PeopleError::Store`].
     pub async fn let_network_in(self, on_network: bool, by: &By) -> Result<(), PeopleError> {
         let (now, happening) = (self.ward.now().wall, Happening::Pages { on_network, by: by.clone() });
-        let noted = happening.clone();
-        let kept = self.ward.store.write(move |ledger| {
-            let is_new = Some(on_network) != ledger.is_on_network()?;
-            if is_new {
-                ledger.let_network_in(on_network)?;
-                ledger.note(&noted, now)?;
+        let kept = self.ward.commit_if_changed(now, move |ledger| {
+            if ledger.is_on_network()? == Some(on_network) {
+                return Ok(None);
             }
-            Ok(is_new)
+            ledger.let_network_in(on_network).map(|()| Some(happening))
         });
-        if kept.await? {
-            self.ward.publish(happening);
-        }
+        kept.await?;
         Ok(())
     }
 }
@@ -435,4 +428,8 @@ fn shut_out(
     }
     ledger.cancel_offers_for(patient, now)?;
     Ok((gone, happened))
+}
+
+pub(crate) fn stay_event(step: Stay, patient: &PatientId, by: &By) -> Happening {
+    Happening::Patient { step, patient: patient.clone(), by: by.clone() }
 }

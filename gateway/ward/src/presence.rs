@@ -100,16 +100,13 @@ impl SessionService<'_> {
         };
         if let Some(client) = client {
             let (at, mut state) = (self.ward.now().mono, self.ward.state());
-            if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey)
-                && state.sessions.get(client).is_none()
-                // Old keys may knock while the device that is paired is off.
-                && !state.is_paired(client)
-            {
-                state.refusals.turn_away(client, source, at);
-            }
             // A session's end is counted when it leaves, and a name that was never in is nobody's.
             if state.sessions.get(client).is_none() {
                 state.sessions.count(client, 0, 1);
+                // Old keys may knock while the device that is paired is off.
+                if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey) && !state.is_paired(client) {
+                    state.refusals.turn_away(client, source, at);
+                }
             }
         }
         if *fault == Fault::DeniedCodeUnknown {
@@ -134,11 +131,8 @@ impl SessionService<'_> {
     /// Ends the sessions of all patients; their clients stay out until their people ask to return. Wearables go on.
     pub fn disconnect_all(self, by: &By) -> usize {
         self.ward.happened(Happening::SessionsEnded { by: by.clone() });
-        self.ward
-            .state()
-            .sessions
-            .roster_mut()
-            .end_all(Farewell::EndedByDoctor, |client| matches!(client, ClientId::Patient(_)))
+        let is_patient = |client: &ClientId| matches!(client, ClientId::Patient(_));
+        self.ward.state().sessions.roster_mut().end_all(Farewell::EndedByDoctor, is_patient)
     }
 
     /// Whether everybody has gone and was told what had to be told.

@@ -18,17 +18,16 @@ use gateway_reports::{
     proof::{Entry, Proved},
 };
 use gateway_store::{clients::Computer, drills::DrillRecord};
-use host::entropy::system_rng;
 use protocol::{
     alert::{Alert, Audience, Draft, Priority, UnverifiedReceipt},
-    id::{AlertId, ClientId, PatientId},
-    time::Now,
+    id::{AlertId, PatientId},
+    time::{Now, UnixMillis},
 };
-use rand_core::Rng;
 use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     alerts::{Addressed, AlertError},
+    inputs::random,
     services::BroadcastService,
     state::{
         State,
@@ -62,12 +61,10 @@ impl BroadcastService<'_> {
             return Err(AlertError::NotRecorded);
         }
         let report = self.report(id).await?;
-        let mut why: BTreeMap<String, String> = BTreeMap::new();
         let without = report.no_computer.into_iter().map(|patient| (patient, "has no computer".to_owned()));
         let because = |Missing { patient, reason, .. }| (patient, reason);
-        why.extend(without);
-        why.extend(report.missing.into_iter().map(because));
-        why.extend(report.unread.into_iter().map(because));
+        let mut why: BTreeMap<String, String> = without.collect();
+        why.extend(report.missing.into_iter().chain(report.unread).map(because));
         let read = self.ward.store.list(move |view| {
             let receipts = view.receipts(id)?;
             let patients = receipts.iter().map(|(patient, _)| patient);
@@ -81,7 +78,19 @@ impl BroadcastService<'_> {
                 reason.push_str("; their present stay began after it was sent");
             }
         }
-        let (keyring, now) = (self.ward.keyring(), self.ward.now().wall);
+        self.write_proof(alert, receipts.into_iter(), why, computers, self.ward.now().wall).await
+    }
+
+    /// Verifies each recipient's encoded receipts and signs the proof. `why` explains the missing ones, by patient.
+    async fn write_proof(
+        self,
+        alert: Alert,
+        recipients: impl Iterator<Item = (PatientId, Vec<Vec<u8>>)> + Send + 'static,
+        mut why: BTreeMap<String, String>,
+        computers: BTreeMap<PatientId, Vec<Computer>>,
+        now: UnixMillis,
+    ) -> Result<String, AlertError> {
+        let keyring = self.ward.keyring();
         // Of a large ward that is a second's work for a core.
         let written = tokio::task::spawn_blocking(move || {
             let key = keyring.signer(alert.signer())?;
@@ -92,7 +101,7 @@ impl BroadcastService<'_> {
                 let missing = why.remove(patient.as_str());
                 Entry { receipts: receipts.collect(), missing, patient }
             };
-            let entries: Vec<Entry> = receipts.into_iter().map(entry).collect();
+            let entries: Vec<Entry> = recipients.map(entry).collect();
             Some(proof::write(&alert, &entries, now, key))
         });
         written.await.ok().flatten().ok_or(AlertError::Seal)
@@ -112,15 +121,11 @@ impl BroadcastService<'_> {
         let concerned = all.clone();
         let read = self.ward.store.read(move |view| view.computers(concerned.iter()));
         let computers = timeout(KEEP_LIMIT, read).await.ok().and_then(Result::ok);
-        let of = |patient: &PatientId| {
-            let all = computers.as_ref().and_then(|all| all.get(patient));
-            all.map(Vec::as_slice).unwrap_or_default()
-        };
         let missing = |patient: &PatientId| {
             let state = self.ward.state();
-            let session = state.sessions.get(&ClientId::Patient(patient.clone()));
-            let seen = of(patient).iter().filter_map(|computer| computer.last_seen).max();
-            match session {
+            let own = computers.iter().filter_map(|all| all.get(patient)).flatten();
+            let seen = own.filter_map(|computer| computer.last_seen).max();
+            let reason = match state.sessions.roster().patient(patient) {
                 _ if without.contains(patient) => "has no computer".into(),
                 _ if drill.cannot_keep.contains(patient) => {
                     "the computer can store nothing: its disk is full or read-only".into()
@@ -134,54 +139,25 @@ impl BroadcastService<'_> {
                     || "never connected".into(),
                     |seen| format!("not connected since {}", rfc3339(seen)),
                 ),
-            }
-        };
-        let missing: BTreeMap<PatientId, String> = all
-            .iter()
-            .filter(|patient| !drill.receipts.contains_key(*patient))
-            .map(|patient| (patient.clone(), missing(patient)))
-            .collect();
-        let (keyring, now, held) = (self.ward.keyring(), self.ward.now().wall, probe.clone());
-        let (receipts, why) = (drill.receipts.clone(), missing.clone());
-        let (concerned, keys) = (all.clone(), computers.clone().unwrap_or_default());
-        // Of a large ward that is a second's work for a core.
-        let written = tokio::task::spawn_blocking(move || {
-            let key = keyring.signer(held.signer())?;
-            let gateway = (key.verifying_key(), keyring.verifiers());
-            let entry = |patient: PatientId| {
-                let own = keys.get(&patient).map(Vec::as_slice).unwrap_or_default();
-                let signed = receipts.get(&patient).map(|(receipt, _)| receipt.encode());
-                let receipts = signed.and_then(|signed| proved(&signed, &patient, own, &gateway));
-                Entry {
-                    receipts: receipts.into_iter().collect(),
-                    missing: why.get(&patient).cloned(),
-                    patient,
-                }
             };
-            let entries: Vec<Entry> = concerned.into_iter().map(entry).collect();
-            Some(proof::write(&held, &entries, now, key))
-        });
-        let file = written.await.ok().flatten().ok_or(AlertError::Seal)?;
-        let happening = Happening::Drill {
-            drill: probe.id(),
-            recipients: all.len(),
-            reached: drill.receipts.len(),
-            by: by.clone(),
+            Missing { patient: patient.to_string(), reason, cause: None }
         };
-        let record = DrillRecord {
-            drill: probe.id(),
-            held: probe.created(),
-            recipients: all.len(),
-            reached: drill.receipts.len(),
-            file,
-        };
-        let noted = happening.clone();
-        let kept = self.ward.store.write(move |ledger| {
-            ledger.keep_drill(&record)?;
-            ledger.note(&noted, now)
+        let missing: Vec<Missing> =
+            all.iter().filter(|patient| !drill.receipts.contains_key(*patient)).map(missing).collect();
+        let (recipients, reached, now) = (all.len(), drill.receipts.len(), self.ward.now().wall);
+        let latencies = Latencies::of(drill.receipts.values().map(|(_, after)| *after).collect());
+        let receipts = all.into_iter().map(move |patient| {
+            let signed = drill.receipts.get(&patient).map(|(receipt, _)| receipt.encode());
+            (patient, Vec::from_iter(signed))
         });
+        let why = missing.iter().map(|one| (one.patient.clone(), one.reason.clone())).collect();
+        let keys = computers.clone().unwrap_or_default();
+        let file = self.write_proof(probe.clone(), receipts, why, keys, now).await?;
+        let happening = Happening::Drill { drill: probe.id(), recipients, reached, by: by.clone() };
+        let record = DrillRecord { drill: probe.id(), held: probe.created(), recipients, reached, file };
+        let keep = || self.ward.record(&happening, now, move |ledger| ledger.keep_drill(&record));
         // Without the patients' keys it would prove nothing.
-        let kept = if computers.is_some() { Some(timeout(KEEP_LIMIT, kept).await) } else { None };
+        let kept = if computers.is_some() { Some(timeout(KEEP_LIMIT, keep()).await) } else { None };
         let recorded = matches!(kept, Some(Ok(Ok(()))));
         if recorded || matches!(kept, Some(Err(_))) {
             // What the disk takes late is noted with it.
@@ -189,16 +165,12 @@ impl BroadcastService<'_> {
         } else {
             self.ward.happened(happening);
         }
-        let latencies = Latencies::of(drill.receipts.values().map(|(_, after)| *after).collect());
         Ok(DrillView {
             drill: probe.id().to_string(),
             time: rfc3339(probe.created()),
-            recipients: all.len(),
-            reached: drill.receipts.len(),
-            missing: missing
-                .into_iter()
-                .map(|(patient, reason)| Missing { patient: patient.to_string(), reason, cause: None })
-                .collect(),
+            recipients,
+            reached,
+            missing,
             p50_ms: latencies.p50,
             p99_ms: latencies.p99,
             last_ms: latencies.last,
@@ -224,10 +196,8 @@ impl BroadcastService<'_> {
     }
 
     fn sign_probe(self, priority: Priority, now: Now) -> Option<Alert> {
-        let mut random = [0; 10];
-        system_rng().fill_bytes(&mut random);
         let draft = Draft {
-            id: AlertId::new(now.wall, random),
+            id: AlertId::new(now.wall, random()),
             sequence: 0,
             created: now.wall,
             expires: now.wall + PROVED_FOR,

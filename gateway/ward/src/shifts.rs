@@ -11,7 +11,7 @@ use gateway_store::StoreError;
 use host::plain::local;
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{past::PAGE, services::RecordService};
+use crate::{millis, past::PAGE, services::RecordService};
 
 /// When shifts begin, by the clock on the wall.
 const BEGIN: [i8; 3] = [22, 14, 6];
@@ -71,7 +71,7 @@ fn counted(calls: &[&Called]) -> CallsView {
         alarms: count(|_| true),
         urgent: count(|called| called.is_urgent),
         unanswered: count(|called| called.is_unanswered),
-        taken_after_ms: median.map(|after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX)),
+        taken_after_ms: median.copied().map(millis),
     }
 }
 
@@ -109,10 +109,8 @@ impl RecordService<'_> {
     }
 
     fn counted(self, shifts: &[UnixMillis], calls: &[Called]) -> ShiftsView {
-        let mut names: BTreeMap<PatientId, Option<String>> = BTreeMap::new();
-        for patient in calls.iter().filter_map(|called| called.patient.as_ref()) {
-            names.entry(patient.clone()).or_default();
-        }
+        let mut names: BTreeMap<PatientId, Option<String>> =
+            calls.iter().filter_map(|called| Some((called.patient.clone()?, None))).collect();
         let state = self.ward.state();
         for (patient, person) in state.directory.people() {
             // Who wears a device and had no alarm counts, too.

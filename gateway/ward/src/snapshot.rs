@@ -24,7 +24,12 @@ use protocol::{
     time::Monotonic,
 };
 
-use crate::{elapsed_ms, services::OverviewService, state::broadcasts::Broadcasts};
+use crate::{
+    devices::name_of,
+    elapsed_ms,
+    services::OverviewService,
+    state::{broadcasts::Broadcasts, sessions::Sessions},
+};
 
 /// Patients who are looked at before somebody else has a turn: samples wait meanwhile.
 pub const AT_ONCE: usize = 25;
@@ -36,6 +41,13 @@ pub struct Paired {
     settings: BTreeMap<DeviceId, Settings>,
     last_drill: Option<LastDrill>,
     images: Vec<PublishedImage>,
+}
+
+impl Paired {
+    /// The patient of each client that is not revoked.
+    pub(crate) fn owners(&self, sessions: &Sessions) -> BTreeMap<&ClientId, &PatientId> {
+        sessions.valid(&self.clients).map(|client| (&client.id, &client.patient)).collect()
+    }
 }
 
 impl OverviewService<'_> {
@@ -91,11 +103,8 @@ impl OverviewService<'_> {
     /// Whose beds there are, by id.
     pub fn all_beds(self, paired: &Paired) -> Vec<PatientId> {
         let state = self.ward.state();
-        let all = state
-            .directory
-            .people()
-            .keys()
-            .chain(state.sessions.valid(&paired.clients).map(|client| &client.patient));
+        let with_clients = state.sessions.valid(&paired.clients).map(|client| &client.patient);
+        let all = state.directory.people().keys().chain(with_clients);
         all.collect::<BTreeSet<_>>().into_iter().cloned().collect()
     }
 
@@ -133,10 +142,7 @@ impl OverviewService<'_> {
             let (has_computer, wearables) = equipment.entry(client.patient.clone()).or_default();
             match &client.id {
                 ClientId::Patient(_) => *has_computer = true,
-                ClientId::Wearable(device) => {
-                    wearables
-                        .push(client.name.as_ref().map_or_else(|| device.to_string(), ToString::to_string));
-                }
+                ClientId::Wearable(_) => wearables.push(name_of(client)),
             }
         }
         equipment
@@ -160,6 +166,7 @@ impl OverviewService<'_> {
             let status = device.and_then(|device| device.view(now));
             let tried = state.trials.iter().filter(|trial| trial.only.contains(&id));
             let offered = paired.images.iter().chain(tried.map(|trial| &trial.image));
+            let capabilities = state.devices.capabilities(id);
             Some(WearableView {
                 id: id.to_string(),
                 name: client.name.as_ref().map(ToString::to_string),
@@ -175,12 +182,8 @@ impl OverviewService<'_> {
                 kept_live: state.monitor.needs_live(state.context(), &client.patient, id),
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),
-                origin: state
-                    .devices
-                    .capabilities(id)
-                    .has_insecure_link
-                    .then(|| Method::INSECURE_LINK.to_string()),
-                brokered: state.devices.capabilities(id).uses_broker,
+                origin: capabilities.has_insecure_link.then(|| Method::INSECURE_LINK.to_string()),
+                brokered: capabilities.uses_broker,
                 copied: device.is_some_and(|device| device.copies.are_known(now)),
                 has_no_time: device.is_some_and(|device| device.uptime.has_no_time()),
                 takes_clock: device.is_some_and(|device| device.takes_clock),

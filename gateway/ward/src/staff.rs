@@ -134,13 +134,8 @@ impl StaffService<'_> {
     pub fn access(self, hash: &[u8; 32]) -> Option<Access> {
         let now = self.ward.now().wall;
         let state = self.ward.state();
-        state
-            .directory
-            .staff()
-            .access
-            .iter()
-            .find(|access| access.hash == *hash && access.expires > now)
-            .cloned()
+        let tokens = &state.directory.staff().access;
+        tokens.iter().find(|access| access.hash == *hash && access.expires > now).cloned()
     }
 
     /// Who works here, by name.

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use gateway_model::{
     storage::StoreHealth,
-    view::{CentralStatus, MqttStatus},
+    view::{CentralStatus, MqttStatus, SecondState},
 };
 use protocol::id::PatientId;
 
@@ -38,10 +38,7 @@ impl OverviewService<'_> {
             samples_stored: state.health.samples_stored(),
             unanswered: state.monitor.alarms().iter().filter(|alarm| alarm.is_unanswered()).count(),
             is_replaced: state.sessions.lives().replaced_since().is_some(),
-            second_is_in_step: self
-                .ward
-                .second_view()
-                .map(|second| second.state == gateway_model::view::SecondState::InStep),
+            second_is_in_step: self.ward.second_view().map(|second| second.state == SecondState::InStep),
         }
     }
 

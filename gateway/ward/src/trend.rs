@@ -12,7 +12,7 @@ use protocol::{
     time::UnixMillis,
 };
 
-use crate::{lock, pairing::PeopleError, services::RecordService};
+use crate::{lock, millis, pairing::PeopleError, services::RecordService};
 
 /// Most points that are drawn.
 pub(crate) const MOST: u64 = 2_000;
@@ -46,7 +46,7 @@ impl RecordService<'_> {
         until: UnixMillis,
         step: Duration,
     ) -> Result<TrendView, PeopleError> {
-        let step_ms = u64::try_from(step.as_millis()).unwrap_or(u64::MAX);
+        let step_ms = millis(step);
         let length = until.0.saturating_sub(since.0);
         let points = length.checked_div(step_ms).filter(|points| *points <= MOST);
         let longest = if step_ms >= KEPT_MS { LONGEST } else { LONGEST_OF_SAMPLES };

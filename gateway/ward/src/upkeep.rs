@@ -134,13 +134,8 @@ impl MaintenanceService<'_> {
     pub async fn hold(self, patient: &PatientId, held: bool, by: &By) -> Result<Vec<HoldView>, PeopleError> {
         let (id, now) = (patient.clone(), self.ward.now().wall);
         let happening = Happening::Hold { patient: id.clone(), held, by: by.clone() };
-        let written = happening.clone();
-        let done = self.ward.store.write(move |ledger| {
-            ledger.hold(&id, held, now)?;
-            ledger.note(&written, now)
-        });
+        let done = self.ward.commit(happening, now, move |ledger| ledger.hold(&id, held, now));
         done.await.map_err(|error| PeopleError::of_patient(error, patient))?;
-        self.ward.publish(happening);
         Ok(self.holds().await?)
     }
 }

@@ -21,7 +21,10 @@ use protocol::{
     vitals::{Sample, VitalsBatch},
 };
 
-use crate::{Ward, local, lock, state::State};
+use crate::{
+    Ward, local, lock,
+    state::{State, monitor::Incoming},
+};
 
 /// How long samples may wait for others to share their commit: it is most of what is written for them. Nobody misses the
 /// acknowledgement meanwhile, and screens have them already.
@@ -47,7 +50,7 @@ fn evaluate_assigned(
         let (mut state, now, patient) = (lock(state), clock.now(), former.unwrap_or(&appended.patient));
         if state.devices.entry(device, now.mono).unassigned.remove(&sample.seq) {
             let (monitor, cx) = state.split();
-            monitor.evaluate_late(cx, device, patient, former.is_some(), sample, now);
+            monitor.evaluate_late(cx, Incoming { device, patient, sample }, former.is_some(), now);
         }
         if state.monitor.alarms().has_news() {
             state.settle(Some(patient), now);
@@ -192,7 +195,7 @@ impl Ward {
                 let mut state = self.state();
                 state.health.count_stored(appended.stored.len());
                 let (monitor, cx) = state.split();
-                monitor.show(cx, device, &appended.patient, newest, now)
+                monitor.show(cx, Incoming { device, patient: &appended.patient, sample: newest }, now)
             };
             // It takes longer to word than to store.
             if self.events.has_subscribers() {
@@ -237,19 +240,12 @@ fn remarks(device: DeviceId, appended: &Appended) -> Vec<Happening> {
     if appended.unworn > 0 {
         remarks.push(Happening::UnwornSamples { device, count: appended.unworn });
     }
-    let late = appended.earlier.iter();
-    remarks.extend(late.map(|(patient, count)| Happening::LateSamples {
-        patient: patient.clone(),
-        device,
-        count: *count,
-    }));
-    let gaps = appended.gaps.iter();
-    remarks.extend(gaps.map(|(Seq(first), Seq(last))| Happening::Gap {
-        patient: patient(),
-        device,
-        first: *first,
-        last: *last,
-        between: appended.gap_times.get(&Seq(*first)).map(|times| times.map(rfc3339)),
-    }));
+    for (patient, count) in &appended.earlier {
+        remarks.push(Happening::LateSamples { patient: patient.clone(), device, count: *count });
+    }
+    for (first, last) in &appended.gaps {
+        let between = appended.gap_times.get(first).map(|times| times.map(rfc3339));
+        remarks.push(Happening::Gap { patient: patient(), device, first: first.0, last: last.0, between });
+    }
     remarks
 }

@@ -8,7 +8,7 @@ use gateway_model::{
     text::own_clock,
     view::{ClockSet, SettingsView, WaveformAsked},
 };
-use gateway_store::StoreError;
+use gateway_store::{StoreError, clients::EnrolledClient};
 use protocol::{
     cadence::{Cadence, Settings},
     credential::ClientKind,
@@ -27,7 +27,7 @@ use crate::{
     local,
     pairing::PeopleError,
     services::DeviceService,
-    state::{State, audit::Reading, sessions::roster::Outbound},
+    state::{State, audit::Reading},
 };
 
 /// Why a wearable was not told something, or an image not published.
@@ -139,30 +139,16 @@ impl DeviceService<'_> {
     /// # Errors
     /// [`WearableError::People`].
     pub async fn set(self, name: &str, settings: Settings, by: &By) -> Result<SettingsView, WearableError> {
-        let device = self.wearable(name).await?;
-        if self.ward.state().devices.only_sends(device) {
-            return Err(PeopleError::OnlySends(name.to_owned()).into());
-        }
+        let device = self.controllable(name).await?;
         let now = self.ward.now().wall;
         let Cadence { sample_ms, upload_ms } = settings.cadence();
         let told = Happening::Settings { device, sample_ms, upload_ms, by: Some(by.clone()) };
         let _in_order = self.ward.setting.lock().await;
-        let noted = told.clone();
-        let kept = self.ward.store.write(move |ledger| {
-            ledger.set(device, settings)?;
-            ledger.note(&noted, now)
-        });
-        kept.await?;
-        self.ward.publish(told);
+        self.ward.commit(told, now, move |ledger| ledger.set(device, settings)).await?;
         let effective = self.effective_settings(device, Some(settings)).unwrap_or(settings);
         let told = self.instruct(device, Instruction::Settings(effective));
-        Ok(SettingsView {
-            wearable: device.to_string(),
-            sample_ms,
-            upload_ms,
-            told,
-            kept_live: effective != settings,
-        })
+        let kept_live = effective != settings;
+        Ok(SettingsView { wearable: device.to_string(), sample_ms, upload_ms, told, kept_live })
     }
 
     /// Vouches for this gateway's clock: the wearable takes its time, also when it remembers a later one. `None`: all that are
@@ -173,54 +159,36 @@ impl DeviceService<'_> {
     /// [`WearableError::People`].
     pub async fn set_clock(self, name: Option<&str>, by: &By) -> Result<Vec<ClockSet>, WearableError> {
         let chosen = match name {
-            Some(name) => {
-                Some((name.to_owned(), self.ward.pairing().find(ClientKind::Wearable, name).await?))
-            }
+            Some(name) => Some((name.to_owned(), self.find(name).await?)),
             None => None,
         };
         let now = self.ward.now();
-        let told: Vec<ClientId> = {
-            let state = self.ward.state();
-            state.clocks.own_error(now).map_or(Ok(()), |ahead| Err(WearableError::OwnClock(ahead)))?;
-            let device = |id: &ClientId| match id {
-                ClientId::Wearable(device) => state.devices.get(device),
-                ClientId::Patient(_) => None,
-            };
-            let takes_clock = |id: &ClientId| device(id).is_some_and(|device| device.takes_clock);
-            let told = match chosen {
-                Some((name, client)) if client.only_sends() => {
-                    return Err(PeopleError::OnlySends(name).into());
-                }
-                Some((name, client)) if state.sessions.get(&client.id).is_none() => {
-                    return Err(WearableError::NotConnected(name));
-                }
-                Some((name, client)) if !takes_clock(&client.id) => {
-                    return Err(WearableError::KeepsItsTime(name, client.patient));
-                }
-                Some((_, client)) => vec![client.id],
-                None => {
-                    let has_no_time =
-                        |id: &&ClientId| device(id).is_some_and(|device| device.uptime.has_no_time());
-                    let connected = state.sessions.roster().sessions().map(|(id, _)| id);
-                    connected.filter(has_no_time).filter(|id| takes_clock(id)).cloned().collect()
-                }
-            };
-            for id in &told {
-                state.sessions.roster().send(id, Outbound::Instruction(Instruction::Clock(now.wall)));
+        let state = self.ward.state();
+        state.clocks.own_error(now).map_or(Ok(()), |ahead| Err(WearableError::OwnClock(ahead)))?;
+        let devices = match chosen {
+            Some((name, (_, client))) if client.only_sends() => {
+                return Err(PeopleError::OnlySends(name).into());
             }
-            told
+            Some((name, (id, _))) if !state.sessions.is_connected(id) => {
+                return Err(WearableError::NotConnected(name));
+            }
+            Some((_, (id, _))) if state.devices.get(&id).is_some_and(|device| device.takes_clock) => vec![id],
+            Some((name, (_, client))) => return Err(WearableError::KeepsItsTime(name, client.patient)),
+            None => {
+                let connected = state.devices.iter().filter(|(id, _)| state.sessions.is_connected(**id));
+                let unset = connected.filter(|(_, device)| device.uptime.has_no_time() && device.takes_clock);
+                unset.map(|(id, _)| *id).collect()
+            }
         };
-        let time = rfc3339(now.wall);
-        for id in &told {
-            if let ClientId::Wearable(device) = id {
-                self.ward.happened(Happening::ClockSet {
-                    device: *device,
-                    set_to: time.clone(),
-                    by: by.clone(),
-                });
-            }
+        for &device in &devices {
+            state.sessions.instruct(device, Instruction::Clock(now.wall));
         }
-        Ok(told.iter().map(|id| ClockSet { wearable: id.to_string(), time: time.clone() }).collect())
+        drop(state);
+        let time = rfc3339(now.wall);
+        for &device in &devices {
+            self.ward.happened(Happening::ClockSet { device, set_to: time.clone(), by: by.clone() });
+        }
+        Ok(devices.iter().map(|id| ClockSet { wearable: id.to_string(), time: time.clone() }).collect())
     }
 
     /// Asks a wearable for a signal, or to stop; what comes is published as [`WardEvent::Waveform`].
@@ -234,7 +202,7 @@ impl DeviceService<'_> {
         seconds: u16,
         by: &By,
     ) -> Result<WaveformAsked, WearableError> {
-        let (device, patient) = self.worn(name).await?;
+        let (device, EnrolledClient { patient, .. }) = self.find(name).await?;
         if !self.ward.state().devices.capabilities(device).sends_waveforms {
             return Err(PeopleError::OnlySends(name.to_owned()).into());
         }
@@ -242,13 +210,11 @@ impl DeviceService<'_> {
         let asked = {
             let now = self.ward.now().mono;
             let mut state = self.ward.state();
-            let client = ClientId::Wearable(device);
-            state.sessions.get(&client).is_some() && {
-                let request = WaveformRequest { signal, seconds };
-                goes_on =
-                    seconds > 0 && state.devices.entry(device, now).waveforms.are_watched_by(signal, by, now);
-                let request = state.devices.entry(device, now).waveforms.ask(request, by, now);
-                state.sessions.roster().send(&client, Outbound::Instruction(Instruction::Waveform(request)))
+            state.sessions.is_connected(device) && {
+                let waveforms = &mut state.devices.entry(device, now).waveforms;
+                goes_on = seconds > 0 && waveforms.are_watched_by(signal, by, now);
+                let request = waveforms.ask(WaveformRequest { signal, seconds }, by, now);
+                state.sessions.instruct(device, Instruction::Waveform(request))
             }
         };
         if !asked {
@@ -271,16 +237,18 @@ impl DeviceService<'_> {
         Ok(WaveformAsked { device: device.to_string(), signal })
     }
 
-    /// The wearable of a name or the start of a UUID.
-    pub(crate) async fn wearable(self, name: &str) -> Result<DeviceId, PeopleError> {
-        Ok(self.worn(name).await?.0)
+    /// Finds a wearable by its name or the start of its UUID. Fails if it accepts no commands.
+    pub(crate) async fn controllable(self, name: &str) -> Result<DeviceId, PeopleError> {
+        let (device, _) = self.find(name).await?;
+        let only_sends = self.ward.state().devices.only_sends(device);
+        if only_sends { Err(PeopleError::OnlySends(name.to_owned())) } else { Ok(device) }
     }
 
-    /// A wearable, and who wears it.
-    async fn worn(self, name: &str) -> Result<(DeviceId, PatientId), PeopleError> {
+    /// A wearable and its pairing.
+    async fn find(self, name: &str) -> Result<(DeviceId, EnrolledClient), PeopleError> {
         let client = self.ward.pairing().find(ClientKind::Wearable, name).await?;
         match client.id {
-            ClientId::Wearable(device) => Ok((device, client.patient)),
+            ClientId::Wearable(device) => Ok((device, client)),
             ClientId::Patient(_) => {
                 Err(PeopleError::NoSuchClient { kind: ClientKind::Wearable, name: name.to_owned() })
             }

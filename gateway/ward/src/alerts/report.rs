@@ -18,10 +18,7 @@ impl BroadcastService<'_> {
     pub async fn await_receipts(self, id: AlertId, wait: Duration) -> Result<AlertReport, AlertError> {
         let mut events = self.ward.subscribe();
         let complete = async {
-            loop {
-                if self.ward.state().broadcasts.is_complete(id) {
-                    return;
-                }
+            while !self.ward.state().broadcasts.is_complete(id) {
                 // Whatever happened, a receipt may have been among it.
                 if let Err(RecvError::Closed) = events.recv().await {
                     return;

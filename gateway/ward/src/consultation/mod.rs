@@ -78,13 +78,8 @@ fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happeni
 }
 
 impl MessagingService<'_> {
-    /// At the start.
-    pub(crate) async fn load_conversations(self) -> Result<(), StoreError> {
-        self.load_conversations_of(None).await
-    }
-
-    /// Of two at once the later one stays.
-    async fn load_conversations_of(self, patient: Option<&PatientId>) -> Result<(), StoreError> {
+    /// Loads one patient's conversation state, or all. Of two concurrent loads the later one wins.
+    pub(crate) async fn load_conversations(self, patient: Option<&PatientId>) -> Result<(), StoreError> {
         let (_alone, of) = (self.ward.refreshing.lock().await, patient.cloned());
         let beds: Vec<PatientId> = patient.map_or_else(
             || self.ward.state().directory.people().keys().cloned().collect(),
@@ -122,7 +117,7 @@ impl MessagingService<'_> {
         if happened.is_empty() {
             return Ok(done);
         }
-        if let Err(error) = self.load_conversations_of(Some(patient)).await {
+        if let Err(error) = self.load_conversations(Some(patient)).await {
             tracing::error!(%error, %patient, "what waits in a conversation could not be read");
         }
         // What the patient's program did itself is no news to it.

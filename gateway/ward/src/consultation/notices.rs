@@ -80,14 +80,8 @@ impl MessagingService<'_> {
             else {
                 return Ok(());
             };
-            self.mark(
-                patient,
-                NOTICE.to_vec(),
-                number,
-                number,
-                if stage == Stage::Acknowledged { number } else { 0 },
-            )
-            .await?;
+            let read = if stage == Stage::Acknowledged { number } else { 0 };
+            self.mark(patient, NOTICE.to_vec(), number, number, read).await?;
             self.send_notice(patient).await;
             Ok::<_, StoreError>(())
         };

@@ -160,11 +160,8 @@ impl MqttService<'_> {
         heard.key = opened.mark.map(|(key, _)| key);
         heard.taken += 1;
         heard.decrypted += u64::from(opened.mark.is_some());
-        log(
-            opened,
-            score,
-            self.ward.profile().map_or(session.is_new, |profile| profile == Profile::Development),
-        );
+        let is_usual = self.ward.profile().map_or(session.is_new, |profile| profile == Profile::Development);
+        log(opened, score, is_usual);
 
         let unsaved =
             unsaved.entry((device.stored.id, device.stored.name.clone())).or_insert_with(|| Unsaved {

@@ -88,14 +88,9 @@ impl MqttService<'_> {
     /// [`KeyError`] names the cause.
     pub async fn keys(self, only: Option<&str>) -> Result<Vec<KeyView>, KeyError> {
         let (paired, now) = (self.ward.overview().paired().await?, self.ward.now().wall);
-        let wearers: BTreeMap<_, _> = self
-            .ward
-            .state()
-            .sessions
-            .valid(&paired.clients)
-            .map(|client| (client.id.clone(), client.patient.clone()))
-            .collect();
-        let view = |device: &Device| device.view(wearers.get(&ClientId::Wearable(device.stored.id)), now);
+        let wearers = paired.owners(&self.ward.state().sessions);
+        let view =
+            |device: &Device| device.view(wearers.get(&ClientId::Wearable(device.stored.id)).copied(), now);
         let mut all: Vec<KeyView> = self.hospital().devices.values().map(view).collect();
         all.extend(self.ward.legacy().legacy_devices().await?.devices.into_iter().map(KeyView::from));
         // 2 before 10.
@@ -202,11 +197,7 @@ impl MqttService<'_> {
             some => some.iter().map(|typed| self.keyed_device(typed)).collect::<Result<_, _>>()?,
         };
         let keys: Keys = devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect();
-        let told = |device: &WearableName| Happening::Key {
-            step: KeyStep::Exported {},
-            device: device.clone(),
-            by: by.clone(),
-        };
+        let told = |device| key_event(KeyStep::Exported {}, device, by);
         let (happened, now) = (keys.keys().map(told).collect::<Vec<_>>(), self.ward.now().wall);
         let noted = self.ward.store.write(move |ledger| {
             happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
@@ -226,6 +217,10 @@ impl MqttService<'_> {
             if is_pico { KeyError::Pico(name) } else { unknown() }
         })
     }
+}
+
+pub(super) fn key_event(step: KeyStep, device: &WearableName, by: &By) -> Happening {
+    Happening::Key { step, device: device.clone(), by: by.clone() }
 }
 
 fn quoted(typed: &str) -> String {
@@ -248,7 +243,7 @@ struct Edit<'a> {
 
 impl Edit<'_> {
     fn keep(&mut self, device: &HospitalDevice, step: KeyStep) -> Result<(), StoreError> {
-        let happening = Happening::Key { step, device: device.name.clone(), by: self.by.clone() };
+        let happening = key_event(step, &device.name, &self.by);
         self.ledger.keep_hospital_device(device)?;
         self.ledger.note(&happening, self.now)?;
         self.happened.push(happening);
@@ -301,6 +296,9 @@ impl Edit<'_> {
     ) -> Result<(), StoreError> {
         view.sample_keys.extend((entry.is_active && entry.key.is_sample()).then(|| name.clone()));
         let is_known = self.ledger.holder_of(&entry.key)?.is_some();
+        let made = entry.rotated.or(entry.created);
+        let is_older =
+            |than: &HospitalDevice| made.is_some_and(|made| made < than.rotated.unwrap_or(than.created));
         match self.ledger.hospital_device(&name)? {
             Some(device) if device.key.1 == entry.key && device.revoked.is_none() == entry.is_active => {
                 view.unchanged += 1;
@@ -311,14 +309,7 @@ impl Edit<'_> {
             }
             Some(_) if is_known => view.outdated.push(name),
             // A stale file must not end the key that is in use.
-            Some(device)
-                if device.revoked.is_none()
-                    && (!entry.is_active
-                        || entry
-                            .rotated
-                            .or(entry.created)
-                            .is_some_and(|made| made < device.rotated.unwrap_or(device.created))) =>
-            {
+            Some(device) if device.revoked.is_none() && (!entry.is_active || is_older(&device)) => {
                 view.outdated.push(name);
             }
             Some(device) if device.revoked.is_none() => {

@@ -12,7 +12,7 @@ mod seating;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{MutexGuard, PoisonError},
+    sync::MutexGuard,
     time::Duration,
 };
 
@@ -30,7 +30,7 @@ use protocol::{
 
 pub use self::keys::{GRACE, KeyChange, KeyError};
 use self::{drops::Drops, latencies::Latencies, seating::Session};
-use crate::{services::MqttService, state::devices::capabilities::MQTT_MONITOR};
+use crate::{lock, services::MqttService, state::devices::capabilities::MQTT_MONITOR};
 
 /// Of a device that is silent for so long, only the last mark is kept.
 const FORGOTTEN: Duration = Duration::from_secs(24 * 3_600);
@@ -113,7 +113,7 @@ impl Hospital {
 
 impl<'a> MqttService<'a> {
     pub fn hospital(self) -> MutexGuard<'a, Hospital> {
-        self.ward.hospital.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.ward.hospital)
     }
 
     /// At the start.
@@ -189,22 +189,17 @@ impl<'a> MqttService<'a> {
                 .map(|(name, _)| name.clone())
                 .collect()
         };
+        let sending = hospital.sessions.values().filter(|session| now.since(session.heard) <= session.limit);
+        let lacks_bed =
+            |device: &&Device| device.is_nobodys && device.stored.hospital.is_none() && !is_storing;
+        let without_bed = hospital.devices.values().filter(lacks_bed);
         (hospital.is_subscribed || keys > 0).then(|| HospitalStatus {
             subscribed: hospital.is_subscribed,
             keys,
-            sending: hospital
-                .sessions
-                .values()
-                .filter(|session| now.since(session.heard) <= session.limit)
-                .count(),
+            sending: sending.count(),
             late: those(|session| session.is_late),
             undated: those(|session| session.is_undated),
-            without_bed: hospital
-                .devices
-                .values()
-                .filter(|device| device.is_nobodys && device.stored.hospital.is_none() && !is_storing)
-                .map(|device| device.stored.name.clone())
-                .collect(),
+            without_bed: without_bed.map(|device| device.stored.name.clone()).collect(),
             dropped: hospital.drops.view(now),
         })
     }

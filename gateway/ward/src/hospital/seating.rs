@@ -15,9 +15,14 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 
-use super::{Hospital, Source, keys::KeyError, opening::Opened};
+use super::{
+    Hospital, Source,
+    keys::{KeyError, key_event},
+    opening::Opened,
+};
 use crate::{
     inputs::{Feed, random},
+    people::stay_event,
     services::MqttService,
     state::sessions::SessionEnd,
 };
@@ -68,15 +73,8 @@ impl Hospital {
         };
         let is_alone = self.devices.keys().filter(has_ending).count() == 1;
         let patient = if is_alone { Some(bed.patient.clone()) } else { bed.device.as_str().parse().ok() };
-        Some((
-            bed.device.clone(),
-            Greeting {
-                hospital: bed.hospital.clone(),
-                patient,
-                is_simulated: vitals.simulated,
-                taken: opened.taken(),
-            },
-        ))
+        let (hospital, taken) = (bed.hospital.clone(), opened.taken());
+        Some((bed.device.clone(), Greeting { hospital, patient, is_simulated: vitals.simulated, taken }))
     }
 }
 
@@ -102,25 +100,12 @@ impl Greeting {
             if is_new {
                 ledger.admit(&patient, now)?;
                 device.is_made_up = self.is_simulated;
-                happened.push(Happening::Patient {
-                    step: Stay::Admitted {},
-                    patient: patient.clone(),
-                    by: by.clone(),
-                });
+                happened.push(stay_event(Stay::Admitted {}, &patient, &by));
             }
             if is_new || person.is_some_and(|person| person.discharged.is_none()) {
-                ledger.bind_sender(
-                    device.id,
-                    &device.name,
-                    KeyId::from_bytes(random()),
-                    &patient,
-                    self.taken,
-                )?;
-                happened.push(Happening::Key {
-                    step: KeyStep::Assigned { patient },
-                    device: device.name.clone(),
-                    by,
-                });
+                let assignment = KeyId::from_bytes(random());
+                ledger.bind_sender(device.id, &device.name, assignment, &patient, self.taken)?;
+                happened.push(key_event(KeyStep::Assigned { patient }, &device.name, &by));
             }
         }
         ledger.keep_hospital_device(&device)?;
@@ -176,8 +161,7 @@ impl MqttService<'_> {
         by: &By,
     ) -> Result<Vec<KeyView>, KeyError> {
         let HospitalDevice { id, name, .. } = self.keyed_device(name)?;
-        let step = KeyStep::Assigned { patient: patient.clone() };
-        let assigned = Happening::Key { step, device: name.clone(), by: by.clone() };
+        let assigned = key_event(KeyStep::Assigned { patient: patient.clone() }, &name, by);
         let called = name.clone();
         let mark_as_real = move |ledger: &Ledger<'_>| {
             let device = ledger.hospital_device(&called)?;

@@ -30,7 +30,7 @@ use crate::{
     inputs::random,
     lock,
     pairing::PeopleError,
-    people::StayError,
+    people::{StayError, stay_event},
     services::LegacyService,
     snapshot::Paired,
     state::{devices::capabilities::LEGACY, monitor::COMING_BACK, sessions::Sessions},
@@ -191,8 +191,7 @@ impl<'a> LegacyService<'a> {
         let paired = self.ward.overview().paired().await?;
         let (legacy, state) = (self.legacy_state(), self.ward.state());
         let status = legacy.status(&state.sessions, &paired, self.ward.now().mono).unwrap_or_default();
-        let wearers: BTreeMap<_, _> =
-            state.sessions.valid(&paired.clients).map(|client| (&client.id, &client.patient)).collect();
+        let wearers = paired.owners(&state.sessions);
         let view =
             |device: &LegacyDevice| legacy.view(device, wearers.get(&ClientId::Wearable(device.id)).copied());
         let mut devices: Vec<_> =
@@ -249,11 +248,7 @@ impl<'a> LegacyService<'a> {
                 let Some(patient) = patients.get(&device.name) else { continue };
                 if ledger.person(patient)?.is_none() {
                     ledger.admit(patient, now)?;
-                    happened.push(Happening::Patient {
-                        step: Stay::Admitted {},
-                        patient: patient.clone(),
-                        by: by.clone(),
-                    });
+                    happened.push(stay_event(Stay::Admitted {}, patient, &by));
                 }
                 ledger.bind_sender(device.id, &device.name, KeyId::from_bytes(random()), patient, now)?;
                 happened.push(assigned(&device, patient, &by));
@@ -284,10 +279,8 @@ impl<'a> LegacyService<'a> {
         by: &By,
     ) -> Result<LegacyDeviceView, LegacyError> {
         let device = self.find_legacy(name)?;
-        self.ward
-            .inputs()
-            .assign(device.id, &device.name, patient, assigned(&device, patient, by), |_| Ok(()))
-            .await?;
+        let event = assigned(&device, patient, by);
+        self.ward.inputs().assign(device.id, &device.name, patient, event, |_| Ok(())).await?;
         self.legacy_state().known.send_modify(|_| ());
         Ok(self.legacy_state().view(&device, Some(patient)))
     }

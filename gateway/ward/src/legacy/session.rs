@@ -142,10 +142,8 @@ impl LegacyService<'_> {
     ) -> Result<Option<Feed>, Fault> {
         let Some(feed) = self.ward.inputs().attach(device, &source.to_string(), Cadence::UNTOLD).await?
         else {
-            if is_due(
-                &mut self.legacy_state().heard.entry(device).or_default().waiting_told,
-                self.ward.now().mono,
-            ) {
+            let now = self.ward.now().mono;
+            if is_due(&mut self.legacy_state().heard.entry(device).or_default().waiting_told, now) {
                 let step = LegacyStep::Waiting { source: source.to_string() };
                 self.ward.happened(Happening::Legacy { step, name: name.clone() });
             }

@@ -36,7 +36,7 @@ use self::{
     health::Health,
     journal::JournalQueue,
     messaging::Messaging,
-    monitor::Monitor,
+    monitor::{Incoming, Monitor},
     refusals::Refusals,
     sessions::{
         Absence, Sessions,
@@ -104,7 +104,8 @@ impl State {
         self.devices.entry(device, now.mono).upload(samples, is_live, now.mono);
         let (monitor, cx) = self.split();
         monitor.mark_fresh(patient);
-        monitor.find_help_calls(cx, device, patient, worn, samples, now);
+        let input = |sample| Incoming { device, patient, sample };
+        samples.iter().for_each(|sample| monitor.find_help_call(cx, input(sample), worn, now));
         let mut only = Some(patient);
         for sample in samples {
             let sender = self.devices.entry(device, now.mono);
@@ -112,11 +113,12 @@ impl State {
             if taken.is_some_and(|taken| taken >= worn || worn > now.wall) {
                 sender.wearers.confirm(sample.seq);
                 let (monitor, cx) = self.split();
-                let dated = monitor.show(cx, device, patient, sample, now);
-                monitor.evaluate(cx, device, patient, sample, dated, now);
+                let dated = monitor.show(cx, input(sample), now);
+                monitor.evaluate(cx, input(sample), dated, now);
             } else if let Some(wearer) = sender.wearers.of(sample.seq, taken, now.wall).cloned() {
                 let (monitor, cx) = self.split();
-                monitor.evaluate_late(cx, device, &wearer, wearer != *patient, sample, now);
+                let late = Incoming { device, patient: &wearer, sample };
+                monitor.evaluate_late(cx, late, wearer != *patient, now);
                 only = None;
             } else if !is_live {
                 sender.unassigned.insert(sample.seq);
@@ -155,13 +157,10 @@ impl State {
         let (monitor, cx) = self.split();
         monitor.restore(cx, stored, now);
         for alarm in self.monitor.alarms().iter().filter(|alarm| alarm.is_ongoing()) {
-            match (&alarm.patient, alarm.condition) {
-                (Some(patient), Condition::SignedOut) => {
-                    self.sessions.mark_absent(patient, Absence::SignedOut);
-                }
-                (Some(patient), Condition::ComputerLost) => {
-                    self.sessions.mark_absent(patient, Absence::LinkLost);
-                }
+            let Some(patient) = &alarm.patient else { continue };
+            match alarm.condition {
+                Condition::SignedOut => self.sessions.mark_absent(patient, Absence::SignedOut),
+                Condition::ComputerLost => self.sessions.mark_absent(patient, Absence::LinkLost),
                 _ => {}
             }
         }

@@ -25,7 +25,7 @@ const NAMED_FOR: Duration = Duration::from_secs(3_600);
 const SAME_WAIT: Duration = Duration::from_secs(120);
 
 /// The refusals of one start.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Refusals {
     last: VecDeque<RefusalView>,
     total: u64,
@@ -37,24 +37,17 @@ pub(crate) struct Refusals {
     before_pairing: u64,
     not_paired: VecDeque<(ClientId, String, Monotonic)>,
     untold: u64,
-    noise: DefaultDirectRateLimiter,
-    claims: DefaultDirectRateLimiter,
+    noise: Bucket,
+    claims: Bucket,
 }
 
-impl Default for Refusals {
+/// The rate limit for reporting one sort of refusal.
+#[derive(Debug)]
+struct Bucket(DefaultDirectRateLimiter);
+
+impl Default for Bucket {
     fn default() -> Self {
-        let bucket = || RateLimiter::direct(Quota::per_second(TOLD_PER_SECOND));
-        Self {
-            last: VecDeque::new(),
-            total: 0,
-            resumptions: 0,
-            early: VecDeque::new(),
-            before_pairing: 0,
-            not_paired: VecDeque::new(),
-            untold: 0,
-            noise: bucket(),
-            claims: bucket(),
-        }
+        Self(RateLimiter::direct(Quota::per_second(TOLD_PER_SECOND)))
     }
 }
 
@@ -64,7 +57,7 @@ impl Refusals {
         self.total += 1;
         self.resumptions += u64::from(*fault == Fault::DeniedToken);
         self.keep(refusal);
-        let bucket = if is_a_claim(fault) { &self.claims } else { &self.noise };
+        let Bucket(bucket) = if is_a_claim(fault) { &self.claims } else { &self.noise };
         let told = bucket.check().is_ok();
         self.untold += u64::from(!told);
         told

@@ -14,6 +14,8 @@ use protocol::{
     time::{Monotonic, Now, UnixMillis},
 };
 
+use crate::millis;
+
 /// A patient in session whose receipt is missing this long is sent the alert again, in its own session.
 const RESEND_AFTER: Duration = Duration::from_secs(3);
 /// The same where the patient's program shows the alert and cannot keep it.
@@ -87,15 +89,12 @@ impl Deliveries {
         epoch: Option<Epoch>,
         now: Monotonic,
     ) {
-        while self.alerts.len() >= REMEMBERED
-            && let Some(done) = self
-                .alerts
-                .iter()
-                .find(|(_, on)| on.waiting.is_empty())
-                .or_else(|| self.alerts.iter().next())
-                .map(|(id, _)| *id)
-        {
-            self.alerts.remove(&done);
+        while self.alerts.len() >= REMEMBERED {
+            let complete = self.alerts.iter().find(|(_, on)| on.waiting.is_empty()).map(|(id, _)| *id);
+            match complete {
+                Some(id) => drop(self.alerts.remove(&id)),
+                None => drop(self.alerts.pop_first()),
+            }
         }
         let waits = |patient| if sent.contains(patient) { Waiting::Sent(now) } else { Waiting::Absent };
         let waiting = recipients.iter().map(|patient| (patient.clone(), waits(patient))).collect();
@@ -160,7 +159,7 @@ impl Deliveries {
             on_its_way.unread.remove(patient);
         }
         if on_its_way.waiting.remove(patient).is_some() && stage == Stage::Decrypted {
-            on_its_way.latencies.push(u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
+            on_its_way.latencies.push(millis(after));
         }
     }
 

@@ -11,15 +11,18 @@ use gateway_model::view::{ReachView, reach::PROVED_FOR};
 use host::entropy::system_rng;
 use protocol::{
     alert::{Alert, NoReceipt, Receipt},
-    id::{AlertId, ClientId, PatientId},
+    id::{AlertId, PatientId},
     time::{Monotonic, Now},
 };
 use tokio::sync::Notify;
 
 use super::Broadcasts;
-use crate::state::{
-    context::Context,
-    sessions::roster::{Asked, Roster},
+use crate::{
+    millis,
+    state::{
+        context::Context,
+        sessions::roster::{Asked, Roster},
+    },
 };
 
 /// How often somebody is asked.
@@ -102,8 +105,7 @@ impl Broadcasts {
             asked.proved = asked.proved.max(Some(probe.at));
         }
         if let Some(drill) = drills.get_mut(&id).filter(|drill| drill.waiting.contains(patient)) {
-            let after = u64::try_from(now.since(drill.since).as_millis()).unwrap_or(u64::MAX);
-            drill.receipts.insert(patient.clone(), (receipt.clone(), after));
+            drill.receipts.insert(patient.clone(), (receipt.clone(), millis(now.since(drill.since))));
             drill.heard(patient);
         }
         true
@@ -131,15 +133,9 @@ impl Broadcasts {
     /// Patients in session whose programs can answer, by whether they are due.
     pub(crate) fn can_answer(roster: &Roster, now: Option<Monotonic>) -> BTreeSet<PatientId> {
         let is_due = |asked: &Asked| now.is_none_or(|now| now.since(asked.last) >= EVERY);
-        let due = roster.sessions().filter_map(|(client, session)| match client {
-            ClientId::Patient(patient)
-                if session.takes_probes && session.asked.as_ref().is_none_or(is_due) =>
-            {
-                Some(patient.clone())
-            }
-            _ => None,
-        });
-        due.collect()
+        let able = roster.patients().filter(|(_, session)| session.takes_probes);
+        let due = able.filter(|(_, session)| session.asked.as_ref().is_none_or(is_due));
+        due.map(|(patient, _)| patient.clone()).collect()
     }
 
     /// Sends a probe to these. Who has no room for it now has been asked, too: that is no sign of life.
@@ -169,9 +165,7 @@ impl Broadcasts {
     pub(crate) fn reach(cx: Context<'_>, now: Monotonic) -> ReachView {
         let is_fresh = |at: &Monotonic| now.since(*at) < PROVED_FOR;
         let mut view = ReachView { patients: cx.directory.people().len(), ..ReachView::default() };
-        for (_, handle) in
-            cx.sessions.roster().sessions().filter(|(client, _)| matches!(client, ClientId::Patient(_)))
-        {
+        for (_, handle) in cx.sessions.roster().patients() {
             let asked = handle.asked.as_ref();
             // A disk that has filled up since takes it back.
             let proved =
@@ -180,9 +174,8 @@ impl Broadcasts {
             let says_something =
                 |asked: &Asked| is_fresh(&asked.first) || asked.cannot_keep.as_ref().is_some_and(is_fresh);
             if let Some(proved) = proved {
-                let ago = u64::try_from(now.since(proved).as_millis()).unwrap_or(u64::MAX);
                 view.proved += 1;
-                view.proved_ago_ms = view.proved_ago_ms.max(Some(ago));
+                view.proved_ago_ms = view.proved_ago_ms.max(Some(millis(now.since(proved))));
             } else if asked.is_none_or(says_something) {
                 view.unproved += 1;
             }

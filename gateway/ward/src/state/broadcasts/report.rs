@@ -7,7 +7,7 @@ use gateway_model::{
 use gateway_store::alerts::{AlertProgress, RecipientProgress};
 use protocol::{
     alert::{Alert, Priority},
-    id::{AlertId, ClientId},
+    id::AlertId,
     time::Now,
 };
 
@@ -53,7 +53,7 @@ impl Broadcasts {
                 "no longer paired".into()
             } else if let Some(why) = self.deliveries.no_receipt(alert.id(), &recipient.patient) {
                 why.to_string()
-            } else if cx.sessions.get(&ClientId::Patient(recipient.patient.clone())).is_some() {
+            } else if cx.sessions.roster().patient(&recipient.patient).is_some() {
                 "connected, no receipt yet".into()
             } else {
                 recipient.last_seen.map_or_else(
@@ -62,7 +62,7 @@ impl Broadcasts {
                 )
             },
         };
-        let unread = |recipient: &&RecipientProgress| {
+        let unread = |recipient: &RecipientProgress| {
             let code = if cancelled_by.is_some() {
                 "called off".into()
             } else {
@@ -70,7 +70,7 @@ impl Broadcasts {
             };
             let is_off = cancelled_by.is_none()
                 && recipient.is_paired
-                && cx.sessions.get(&ClientId::Patient(recipient.patient.clone())).is_none();
+                && cx.sessions.roster().patient(&recipient.patient).is_none();
             let since = recipient.last_seen.filter(|_| is_off).map(rfc3339);
             let reason = since.as_ref().map_or_else(|| code.clone(), |since| format!("{code} since {since}"));
             Missing {
@@ -80,8 +80,9 @@ impl Broadcasts {
             }
         };
         let latencies = self.deliveries.latencies(alert.id());
-        let read = recipients.iter().filter(|recipient| recipient.acknowledged.is_some());
-        let read: Vec<String> = read.map(|recipient| recipient.patient.to_string()).collect();
+        let (read, not_read): (Vec<_>, Vec<_>) =
+            recipients.iter().copied().partition(|recipient| recipient.acknowledged.is_some());
+        let undelivered = recipients.iter().filter(|recipient| recipient.decrypted.is_none());
         AlertReport {
             alert: alert.id().to_string(),
             text: alert.text().to_owned(),
@@ -91,19 +92,10 @@ impl Broadcasts {
             recipients: recipients.len(),
             decrypted: recipients.iter().filter(|recipient| recipient.decrypted.is_some()).count(),
             acknowledged: read.len(),
-            read,
-            missing: recipients
-                .iter()
-                .filter(|recipient| recipient.decrypted.is_none())
-                .map(missing)
-                .collect(),
+            read: read.iter().map(|recipient| recipient.patient.to_string()).collect(),
+            missing: undelivered.map(missing).collect(),
             kind: AlertKind::of(alert.priority()),
-            unread: recipients
-                .iter()
-                .copied()
-                .filter(|recipient| recipient.acknowledged.is_none() && is_here(recipient))
-                .map(|recipient| unread(&recipient))
-                .collect(),
+            unread: not_read.into_iter().filter(is_here).map(unread).collect(),
             no_computer: without.map(|recipient| recipient.patient.to_string()).collect(),
             addressed: Some(progress.recipients.len()).filter(|all| *all > recipients.len()),
             p50_ms: latencies.p50,
@@ -122,7 +114,7 @@ impl Broadcasts {
         if !is_paired {
             return "has no computer any more".into();
         }
-        let is_on = cx.sessions.get(&ClientId::Patient(patient.clone())).is_some();
+        let is_on = cx.sessions.roster().patient(patient).is_some();
         // What calls another one off waits as a message does.
         let takes_the_screen = alert.priority() == Priority::High && alert.cancels().is_none();
         let is_out = cx.sessions.absence(patient) > Some(Absence::LinkLost);

@@ -105,12 +105,7 @@ impl Devices {
 
     /// Requests the live ECG from a connected device of the alarm's patient.
     fn ask_ecg(&mut self, sessions: &Sessions, alarm: &Alarm, now: Now) {
-        let worn = alarm
-            .patient
-            .as_ref()
-            .map_or(&[][..], |patient| self.worn_by(patient))
-            .iter()
-            .map(|worn| worn.device);
+        let worn = alarm.patient.iter().flat_map(|patient| self.worn_by(patient)).map(|worn| worn.device);
         let here = |device: &DeviceId| !self.only_sends(*device) && sessions.is_connected(*device);
         let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
         let request = WaveformRequest { signal: Signal::ECG, seconds: SECONDS };

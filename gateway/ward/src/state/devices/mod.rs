@@ -122,6 +122,11 @@ impl Devices {
         self.worn_by(patient).iter().any(|worn| worn.device == device)
     }
 
+    /// Whether one of a patient's devices has a capability.
+    pub(crate) fn wears_any(&self, patient: &PatientId, has: impl Fn(Capabilities) -> bool) -> bool {
+        self.worn_by(patient).iter().any(|worn| has(self.capabilities(worn.device)))
+    }
+
     pub(crate) fn worn_devices(&self) -> impl Iterator<Item = (&PatientId, DeviceId)> {
         self.worn.iter().flat_map(|(patient, worn)| worn.iter().map(move |worn| (patient, worn.device)))
     }

@@ -87,6 +87,11 @@ impl Directory {
         self.get(patient).is_some_and(|person| person.on_standby(now).is_some())
     }
 
+    /// A patient who is admitted and not on standby.
+    pub(crate) fn monitored(&self, patient: &PatientId, now: UnixMillis) -> Option<&Person> {
+        self.get(patient).filter(|person| person.on_standby(now).is_none())
+    }
+
     pub(crate) fn limits(&self, patient: &PatientId) -> Limits {
         self.get(patient).map(|person| person.limits.clone()).unwrap_or_default()
     }

@@ -26,17 +26,15 @@ impl Monitor {
     ) {
         self.alarms.administer(Some((reason, by.map(ToString::to_string))));
         change(self);
-        if let Some(person) = cx.directory.get(patient).filter(|person| person.on_standby(now.wall).is_none())
-        {
+        if let Some(person) = cx.directory.monitored(patient, now.wall) {
             let Self { watches, alarms, .. } = self;
             watches.get(patient).into_iter().for_each(|watch| alarms.update_rhythms(patient, watch, now));
             for sign in Sign::ALL {
                 if person.limits.rule(sign).is_none() {
                     alarms.find(Some(patient), Condition::SignLost(sign), None, now);
                 }
-                if let Some(watch) = watches
-                    .get(patient)
-                    .filter(|_| alarms.of(patient).any(|alarm| alarm.condition.sign() == Some(sign)))
+                if let Some(watch) = watches.get(patient)
+                    && alarms.of(patient).any(|alarm| alarm.condition.sign() == Some(sign))
                 {
                     alarms.tell_sign(patient, watch, sign, now);
                 }
@@ -67,11 +65,9 @@ impl Monitor {
         }
         if before.limits != person.limits {
             self.administer(cx, patient, Latch::Limits, by, now, |monitor| {
-                monitor
-                    .watches
-                    .get_mut(patient)
-                    .into_iter()
-                    .for_each(|watch| watch.limit(person.limits.clone()));
+                if let Some(watch) = monitor.watches.get_mut(patient) {
+                    watch.limit(person.limits.clone());
+                }
                 monitor.reevaluate_spots(cx, patient, &before.limits, now);
             });
         }
@@ -83,21 +79,15 @@ impl Monitor {
     /// Stops monitoring a patient who is on standby or has been discharged.
     pub(crate) fn suspend(&mut self, cx: Context<'_>, patient: &PatientId, by: Option<&By>, now: Now) {
         let has_left = !cx.directory.contains(patient);
-        self.administer(
-            cx,
-            patient,
-            if has_left { Latch::Discharge } else { Latch::Standby },
-            by,
-            now,
-            |monitor| {
-                monitor.forget(patient);
-                monitor.alarms.dismiss(patient, now);
-                if has_left {
-                    monitor.alarms.find(Some(patient), Condition::Help, None, now);
-                    monitor.alarms.find(Some(patient), Condition::Question, None, now);
-                }
-            },
-        );
+        let reason = if has_left { Latch::Discharge } else { Latch::Standby };
+        self.administer(cx, patient, reason, by, now, |monitor| {
+            monitor.forget(patient);
+            monitor.alarms.dismiss(patient, now);
+            if has_left {
+                monitor.alarms.find(Some(patient), Condition::Help, None, now);
+                monitor.alarms.find(Some(patient), Condition::Question, None, now);
+            }
+        });
         if has_left && self.monitoring.remove(patient).is_some() {
             self.unsaved.insert(patient.clone());
         }
@@ -115,10 +105,9 @@ impl Monitor {
         self.administer(cx, patient, Latch::DeviceRemoved, by, now, |monitor| {
             let is_last = cx.devices.worn_by(patient).is_empty();
             let Self { watches, last: LastSeen { changed, .. }, alarms, monitoring, unsaved, .. } = monitor;
-            watches
-                .get_mut(patient)
-                .into_iter()
-                .for_each(|watch| alarms.remove_device(patient, watch, device, now));
+            if let Some(watch) = watches.get_mut(patient) {
+                alarms.remove_device(patient, watch, device, now);
+            }
             changed.insert(patient.clone(), now.mono);
             // These may rest on the removed device. They return if they still apply.
             for condition in [Condition::DevicesDisagree, Condition::NoPulse, Condition::CannotAnalyse] {
@@ -142,10 +131,9 @@ impl Monitor {
 
     /// Drops what devices have reported about a patient.
     fn forget(&mut self, patient: &PatientId) {
-        let Self { watches, last: LastSeen { felt, gaps, .. }, .. } = self;
-        watches.remove(patient);
-        felt.remove(patient);
-        gaps.remove(patient);
+        self.watches.remove(patient);
+        self.last.felt.remove(patient);
+        self.last.gaps.remove(patient);
     }
 
     pub(crate) fn discharge(

@@ -183,8 +183,7 @@ impl Beds {
         let mut readings = self.readings_of(patient, |code| *code != KnownQuantity::RHYTHM_RATE.code, now);
         // A rhythm's rate ends with its finding, so both come from one sample.
         if let Some(from) = rhythm_source(&readings) {
-            let rate =
-                from.sample.quantities.iter().find(|rate| rate.code == KnownQuantity::RHYTHM_RATE.code);
+            let rate = find_quantity(&from.sample, &KnownQuantity::RHYTHM_RATE);
             readings.extend(rate.map(|quantity| Reading { from, quantity }));
         }
         readings
@@ -200,11 +199,7 @@ impl Beds {
         let mut samples = self.0.get(patient)?.values().flatten();
         // Nearly every patient has one sample of one device, which needs no ranking.
         let reading = if let (Some(from), None) = (samples.next(), samples.next()) {
-            from.sample
-                .quantities
-                .iter()
-                .find(|quantity| quantity.code == known.code)
-                .map(|quantity| Reading { from, quantity })
+            find_quantity(&from.sample, &known).map(|quantity| Reading { from, quantity })
         } else {
             self.readings_of(patient, |code| *code == known.code, now).pop()
         };
@@ -244,10 +239,7 @@ impl Beds {
 }
 
 fn rhythm_source<'a>(readings: &[Reading<'a>]) -> Option<&'a Newest> {
-    readings
-        .iter()
-        .find(|reading| reading.quantity.code == KnownQuantity::RHYTHM.code)
-        .map(|reading| reading.from)
+    Some(readings.iter().find(|reading| reading.quantity.code == KnownQuantity::RHYTHM.code)?.from)
 }
 
 /// The rhythm of a bed with these readings.
@@ -284,6 +276,10 @@ pub(crate) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) 
         .into_iter()
         .filter(|(sign, shown)| shown.iter().find_map(|known| is_beyond(*sign, known)) == Some(true));
     found.map(|(sign, _)| sign).collect()
+}
+
+pub(super) fn find_quantity<'a>(sample: &'a Sample, known: &KnownQuantity) -> Option<&'a Quantity> {
+    sample.quantities.iter().find(|quantity| quantity.code == known.code)
 }
 
 /// What a sample measures, and in which units.

@@ -11,7 +11,7 @@ use protocol::{
     vitals::{KnownQuantity, Sample},
 };
 
-use super::Monitor;
+use super::{Incoming, Monitor};
 use crate::state::context::Context;
 
 /// Whoever has taken a call may need so long to come. Who presses again meanwhile calls nobody else.
@@ -72,17 +72,16 @@ impl Monitor {
         }
     }
 
-    /// Finds calls for help among samples, however late they come; `worn`: since when the patient wears the device.
-    pub(crate) fn find_help_calls(
+    /// Raises the call for help in a sample, however late it arrives; `worn`: since when the patient wears the device.
+    pub(crate) fn find_help_call(
         &mut self,
         cx: Context<'_>,
-        device: DeviceId,
-        patient: &PatientId,
+        input: Incoming<'_>,
         worn: UnixMillis,
-        samples: &[Sample],
         now: Now,
     ) {
-        for sample in samples.iter().filter(|sample| is_call(sample)) {
+        let Incoming { device, patient, sample } = input;
+        if is_call(sample) {
             let taken = sample.taken.wall.or_else(|| cx.devices.date(device, sample, now));
             // Before, it was somebody else's. One that nobody can date is better heard in vain.
             if taken.is_none_or(|taken| taken >= worn || worn > now.wall) {

@@ -47,10 +47,9 @@ impl Monitor {
         let is_overdue = |worn: &Worn| {
             session(worn) && cx.devices.get(&worn.device).is_some_and(|device| device.is_overdue(now))
         };
-        let standby = cx.directory.get(patient).and_then(|person| person.on_standby(time.wall));
         Some(if worn.is_empty() {
             Without::NoWearable
-        } else if standby.is_some() {
+        } else if cx.directory.is_on_standby(patient, time.wall) {
             Without::Standby
         } else if self.has_only_spot_devices(cx, patient) {
             Without::SpotOnly
@@ -192,8 +191,7 @@ impl Monitor {
     pub(crate) fn check_patient(&mut self, cx: Context<'_>, patient: &PatientId, time: Now) {
         let now = time.mono;
         self.check_question(cx, patient, time);
-        let known = cx.directory.get(patient);
-        if known.is_some_and(|person| person.on_standby(time.wall).is_some()) {
+        if cx.directory.is_on_standby(patient, time.wall) {
             self.last.rested.insert(patient.clone(), now);
             return self.check_score(cx, patient, time);
         }
@@ -271,9 +269,12 @@ impl Monitor {
         let off = first(&|worn| {
             worn.was_here
                 && !self.is_spot_device(patient, worn.device)
-                && cx.sessions.get(&ClientId::Wearable(worn.device)).is_none()
+                && !cx.sessions.is_connected(worn.device)
         });
-        let no_time = first(&|worn| device(worn).is_some_and(|device| device.uptime.has_no_time()));
+        let first_known = |is_so: &dyn Fn(&Device) -> bool| first(&|worn| device(worn).is_some_and(is_so));
+        let no_time = first_known(&|device| device.uptime.has_no_time());
+        let replayed =
+            first_known(&|device| device.replayed_at.is_some_and(|at| now.since(at) < REPLAY_SHOWN));
         let is_wrong = cx.clocks.of(&computer, time).is_some();
         // After a start nobody knows that it was charged until the device has told.
         let is_untold = |worn: &Worn| {
@@ -285,18 +286,8 @@ impl Monitor {
         }
         found.extend([
             (Condition::DeviceOff, off.filter(|_| worn.len() > 1 && without.is_none())),
-            (
-                Condition::DeviceCopied,
-                first(&|worn| device(worn).is_some_and(|device| device.copies.are_known(now))),
-            ),
-            (
-                Condition::Replayed,
-                first(&|worn| {
-                    device(worn)
-                        .and_then(|device| device.replayed_at)
-                        .is_some_and(|at| now.since(at) < REPLAY_SHOWN)
-                }),
-            ),
+            (Condition::DeviceCopied, first_known(&|device| device.copies.are_known(now))),
+            (Condition::Replayed, replayed),
             (Condition::Clock, no_time.or_else(|| low(is_wrong))),
         ]);
         let is_explained = without.is_some() || no_data.flatten().is_some() || has_stopped;

@@ -34,6 +34,7 @@ pub use self::{
 pub(crate) use self::{
     missing::COMING_BACK,
     monitoring::{Monitoring, StoredAlarms},
+    samples::Incoming,
 };
 use super::context::Context;
 
@@ -82,6 +83,11 @@ pub(crate) struct Monitor {
 impl Monitor {
     pub(crate) const fn alarms(&self) -> &Alarms {
         &self.alarms
+    }
+
+    /// The open alarm with this number.
+    pub(crate) fn alarm(&self, number: u64) -> Option<&Alarm> {
+        self.alarms.iter().find(|alarm| alarm.number == number)
     }
 
     #[cfg(any(test, feature = "test-support"))]

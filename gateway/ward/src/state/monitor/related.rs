@@ -61,13 +61,13 @@ impl Monitor {
             && self.group(leader).is_some_and(|group| self.group(other) == Some(group))
     }
 
+    fn of_same_patient<'a>(&'a self, alarm: &'a Alarm) -> impl Iterator<Item = &'a Alarm> {
+        alarm.patient.iter().flat_map(|patient| self.alarms.of(patient))
+    }
+
     /// The alarms that are named in this one's call, and answered with it.
     pub(crate) fn included_in<'a>(&'a self, alarm: &'a Alarm) -> impl Iterator<Item = &'a Alarm> {
-        alarm
-            .patient
-            .iter()
-            .flat_map(|patient| self.alarms.of(patient))
-            .filter(|other| self.includes(alarm, other))
+        self.of_same_patient(alarm).filter(|other| self.includes(alarm, other))
     }
 
     /// Whether an alarm has a call of its own. The call of a later event never replaces it, because it has escalated further.
@@ -75,7 +75,7 @@ impl Monitor {
         let replaces = |leader: &Alarm| {
             leader.call.so_far().0.0 < alarm.call.so_far().0.0 + ONE_EVENT_MS && self.includes(leader, alarm)
         };
-        alarm.is_called() && !alarm.patient.iter().flat_map(|patient| self.alarms.of(patient)).any(replaces)
+        alarm.is_called() && !self.of_same_patient(alarm).any(replaces)
     }
 
     /// An alarm whose text also names the `included` ones.
@@ -95,7 +95,7 @@ impl Monitor {
     }
 
     fn included_numbers(&self, number: u64) -> Vec<u64> {
-        let alarm = self.alarms.iter().find(|alarm| alarm.number == number);
+        let alarm = self.alarm(number);
         alarm.into_iter().flat_map(|alarm| self.included_in(alarm)).map(|other| other.number).collect()
     }
 

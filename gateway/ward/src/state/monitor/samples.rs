@@ -12,7 +12,7 @@ use protocol::{
     vitals::Sample,
 };
 
-use super::{LastSeen, Monitor};
+use super::{LastSeen, Monitor, help::without_call};
 use crate::state::{context::Context, devices::device::Device};
 
 /// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, a lower device score
@@ -37,25 +37,20 @@ fn is_narrower_than_default(limits: &Limits) -> bool {
     limits.own.iter().any(is_narrower)
 }
 
+/// A sample, with the device that sent it and the patient it belongs to.
+#[derive(Clone, Copy)]
+pub(crate) struct Incoming<'a> {
+    pub(crate) device: DeviceId,
+    pub(crate) patient: &'a PatientId,
+    pub(crate) sample: &'a Sample,
+}
+
 impl Monitor {
     /// Shows a sample on its bed. Returns its estimated time, if it has none.
-    pub(crate) fn show(
-        &mut self,
-        cx: Context<'_>,
-        device: DeviceId,
-        patient: &PatientId,
-        sample: &Sample,
-        now: Now,
-    ) -> Option<UnixMillis> {
+    pub(crate) fn show(&mut self, cx: Context<'_>, input: Incoming<'_>, now: Now) -> Option<UnixMillis> {
+        let Incoming { device, patient, sample } = input;
         let dated = cx.devices.date(device, sample, now);
-        self.beds.update(
-            patient,
-            device,
-            &super::help::without_call(sample),
-            dated,
-            cx.devices.cadence(device),
-            now,
-        );
+        self.beds.update(patient, device, &without_call(sample), dated, cx.devices.cadence(device), now);
         dated
     }
 
@@ -63,12 +58,11 @@ impl Monitor {
     pub(crate) fn evaluate(
         &mut self,
         cx: Context<'_>,
-        device: DeviceId,
-        patient: &PatientId,
-        sample: &Sample,
+        input: Incoming<'_>,
         dated: Option<UnixMillis>,
         now: Now,
     ) {
+        let Incoming { device, patient, sample } = input;
         let taken = sample.taken.wall.or(dated).map(|taken| taken.min(now.wall));
         if self.was_on_standby(cx, patient, taken.unwrap_or(now.wall), now.wall) {
             return;
@@ -87,11 +81,7 @@ impl Monitor {
             self.watches.insert(patient.clone(), Watch::new(limits));
         }
         // An old device cannot feel a body: where nothing else is worn, that it sends is all that can be known.
-        let cannot_feel = cx
-            .devices
-            .worn_by(patient)
-            .iter()
-            .all(|worn| !cx.devices.capabilities(worn.device).detects_contact);
+        let cannot_feel = !cx.devices.wears_any(patient, |device| device.detects_contact);
         let may_send_spots = cx.devices.capabilities(device).may_send_spots;
         // Else it only starts the time within which another device has to: it must not hide that one is missing.
         let is_felt = sample.insecure_origin().is_some()
@@ -119,16 +109,10 @@ impl Monitor {
     }
 
     /// Evaluates, as late data, a sample of a patient who no longer wears the device.
-    pub(crate) fn evaluate_former(
-        &mut self,
-        cx: Context<'_>,
-        device: DeviceId,
-        patient: &PatientId,
-        sample: &Sample,
-        now: Now,
-    ) {
+    fn evaluate_former(&mut self, cx: Context<'_>, input: Incoming<'_>, now: Now) {
+        let Incoming { device, patient, sample } = input;
         if cx.directory.contains(patient) {
-            self.find_help_calls(cx, device, patient, UnixMillis(0), std::slice::from_ref(sample), now);
+            self.find_help_call(cx, input, UnixMillis(0), now);
         }
         let taken = sample.taken.wall;
         let counts = !self.was_on_standby(cx, patient, taken.unwrap_or(now.wall), now.wall);
@@ -142,20 +126,11 @@ impl Monitor {
     }
 
     /// Evaluates a previous wearer's sample, or one without a time.
-    pub(crate) fn evaluate_late(
-        &mut self,
-        cx: Context<'_>,
-        device: DeviceId,
-        patient: &PatientId,
-        is_former: bool,
-        sample: &Sample,
-        now: Now,
-    ) {
+    pub(crate) fn evaluate_late(&mut self, cx: Context<'_>, input: Incoming<'_>, is_former: bool, now: Now) {
         if is_former {
-            self.evaluate_former(cx, device, patient, sample, now);
-        } else if sample.taken.wall.is_none() {
-            let dated = cx.devices.date(device, sample, now);
-            self.evaluate(cx, device, patient, sample, dated, now);
+            self.evaluate_former(cx, input, now);
+        } else if input.sample.taken.wall.is_none() {
+            self.evaluate(cx, input, cx.devices.date(input.device, input.sample, now), now);
         }
     }
 

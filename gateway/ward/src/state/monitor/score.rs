@@ -6,7 +6,6 @@ use alarms::{Condition, Finding, Heard, Level, Moment, Priority, Sign};
 use gateway_model::{
     event::rfc3339,
     news2::{Consciousness, Part, Risk, Signs, Total},
-    observation::Observation,
     view::{News2View, PartView},
 };
 use gateway_store::observations::Observed;
@@ -18,6 +17,7 @@ use protocol::{
 
 use super::{
     Monitor,
+    beds::find_quantity,
     chart::{Assessed, Chart, Known},
 };
 use crate::state::context::Context;
@@ -59,10 +59,7 @@ impl Monitor {
     /// Scores a sample with the observations that were known when it was taken, so that late data can raise the score's alarm.
     pub(super) fn score_sample(&mut self, cx: Context<'_>, heard: &Heard<'_>, taken: UnixMillis, now: Now) {
         let Some(chart) = self.charts.get(heard.patient) else { return };
-        let signs = scored_signs(
-            |known| heard.sample.quantities.iter().find(|quantity| quantity.code == known.code),
-            None,
-        );
+        let signs = scored_signs(|known| find_quantity(heard.sample, &known), None);
         let score = chart.score_at(signs, cx.directory.scale(heard.patient), taken);
         let priority = priority(score).filter(|_| !cx.directory.is_child(heard.patient, now));
         if let Some(watch) = self.watches.get_mut(heard.patient) {
@@ -106,28 +103,16 @@ impl Monitor {
         let (known, found) = if let Some(sign) = condition.sign() {
             let known = chart.found.get(&sign)?;
             let (value, rule) = (known.level(), cx.directory.get(patient)?.limits.rule(sign)?);
-            (
-                known,
-                Finding {
-                    value: Some(value),
-                    limit: rule.passed_by(value),
-                    ..Finding::of(rule.priority(value)?)
-                },
-            )
+            let priority = rule.priority(value)?;
+            (known, Finding { value: Some(value), limit: rule.passed_by(value), ..Finding::of(priority) })
         } else {
             // NEWS2 gives an unresponsive adult only 3 points, and a child none.
-            let known = chart
-                .known
-                .get(&Part::Consciousness)
-                .filter(|known| known.value >= Consciousness::Voice.number())?;
-            (
-                known,
-                Finding::of(if known.value >= Consciousness::Pain.number() {
-                    Priority::High
-                } else {
-                    Priority::Medium
-                }),
-            )
+            let known = chart.known.get(&Part::Consciousness)?;
+            match known.value {
+                value if value >= Consciousness::Pain.number() => (known, Finding::of(Priority::High)),
+                value if value >= Consciousness::Voice.number() => (known, Finding::of(Priority::Medium)),
+                _ => return None,
+            }
         };
         let alarm = self.alarms.get(Some(patient), condition);
         let is_unanswered = alarm.is_some_and(|alarm| alarm.is_called() && alarm.call.owner().is_none());
@@ -136,8 +121,7 @@ impl Monitor {
 
     /// What devices measure now. Their thermometers feel the skin, whatever they call it.
     pub(crate) fn measured(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Signs {
-        let is_monitored =
-            cx.directory.get(patient).is_none_or(|person| person.on_standby(now.wall).is_none());
+        let is_monitored = !cx.directory.is_on_standby(patient, now.wall);
         let current =
             |known| Some(self.beds.current(patient, known, now.mono).filter(|_| is_monitored)?.quantity);
         scored_signs(current, self.cuff_pressure(patient, now.wall))
@@ -214,9 +198,8 @@ impl Monitor {
         observed: &[(u64, Observed)],
         now: Now,
     ) -> Option<Chart> {
-        let worn = cx.devices.worn_by(patient);
-        let has_monitor = worn.iter().any(|worn| cx.devices.capabilities(worn.device).reports_pressure);
-        let is_measured = worn.iter().any(|worn| cx.devices.capabilities(worn.device).detects_contact);
+        let has_monitor = cx.devices.wears_any(patient, |device| device.reports_pressure);
+        let is_measured = cx.devices.wears_any(patient, |device| device.detects_contact);
         let (mut made, mut outdone) = (None::<Chart>, BTreeMap::new());
         for (_, Observed { at, by, observation, score, withdrawn_by, .. }) in observed {
             let (Ok(signs), None) = (observation.signs(), withdrawn_by) else { continue };
@@ -286,14 +269,8 @@ impl Monitor {
         self.charts.extend(self.chart_of(cx, &patient, observed, now).map(|chart| (patient, chart)));
     }
 
-    fn chart_with(
-        &self,
-        cx: Context<'_>,
-        patient: &PatientId,
-        observation: &Observation,
-        by: &str,
-        now: Now,
-    ) -> Chart {
+    fn chart_with(&self, cx: Context<'_>, observed: &Observed, now: Now) -> Chart {
+        let Observed { patient, observation, by, .. } = observed;
         let mut chart = self.charts.get(patient).cloned().unwrap_or_default();
         chart.observe(observation, Moment::of(now), by);
         chart.see(&self.measured(cx, patient, now), cx.directory.scale(patient), now);
@@ -301,33 +278,17 @@ impl Monitor {
     }
 
     /// The score that an observation would give.
-    pub(crate) fn score_with(
-        &self,
-        cx: Context<'_>,
-        patient: &PatientId,
-        observation: &Observation,
-        by: &str,
-        now: Now,
-    ) -> Option<Total> {
-        let assessed = self.chart_with(cx, patient, observation, by, now).assess(
-            &self.measured(cx, patient, now),
-            cx.directory.scale(patient),
-            now.mono,
-        );
+    pub(crate) fn score_with(&self, cx: Context<'_>, observed: &Observed, now: Now) -> Option<Total> {
+        let (patient, chart) = (&observed.patient, self.chart_with(cx, observed, now));
+        let assessed = chart.assess(&self.measured(cx, patient, now), cx.directory.scale(patient), now.mono);
         assessed.score.total().filter(|_| !cx.directory.is_child(patient, now))
     }
 
     /// Adds an observation, unless the patient has been discharged meanwhile.
-    pub(crate) fn observe(
-        &mut self,
-        cx: Context<'_>,
-        patient: &PatientId,
-        observation: &Observation,
-        by: &str,
-        now: Now,
-    ) {
+    pub(crate) fn observe(&mut self, cx: Context<'_>, observed: &Observed, now: Now) {
+        let Observed { patient, observation, .. } = observed;
         if cx.directory.contains(patient) {
-            self.charts.insert(patient.clone(), self.chart_with(cx, patient, observation, by, now));
+            self.charts.insert(patient.clone(), self.chart_with(cx, observed, now));
             self.alarms.expect(patient, Condition::Score, now);
             for (sign, _) in observation.limited() {
                 self.replace_reading(patient, sign, now);

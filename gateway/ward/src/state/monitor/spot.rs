@@ -77,11 +77,9 @@ impl Spots {
         for quantity in &sample.quantities {
             let Some((sign, _)) = Sign::measured(quantity) else {
                 // A sensor that reports why it has no value measures continuously.
-                only_spots = if quantity.reading.is_err() && alarms::is_judged(&quantity.code) {
-                    Some(false)
-                } else {
-                    only_spots
-                };
+                if quantity.reading.is_err() && alarms::is_judged(&quantity.code) {
+                    only_spots = Some(false);
+                }
                 continue;
             };
             let is_occasional = may_send_spots && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
@@ -90,11 +88,8 @@ impl Spots {
                 sample.quantities.iter().filter_map(Sign::measured).any(|(sign, _)| sign.is_pressure())
                     && self.is_spot_device(device)
             };
-            let is_spot = (sign.is_pressure() || is_occasional)
-                && !watch.streams(
-                    device,
-                    if sign == Sign::HeartRate && is_cuff() { Sign::Systolic } else { sign },
-                );
+            let series = || if sign == Sign::HeartRate && is_cuff() { Sign::Systolic } else { sign };
+            let is_spot = (sign.is_pressure() || is_occasional) && !watch.streams(device, series());
             only_spots = Some(is_spot && only_spots != Some(false));
             if self.newest.get(&sign).is_some_and(|known| (known.taken, known.seq) >= (taken, sample.seq.0)) {
                 continue;
@@ -163,8 +158,7 @@ impl Monitor {
         now: Now,
         is_new: impl Fn(Sign, &Spot, Breach) -> bool,
     ) {
-        let Some(person) = cx.directory.get(patient).filter(|person| person.on_standby(now.wall).is_none())
-        else {
+        let Some(person) = cx.directory.monitored(patient, now.wall) else {
             return;
         };
         for sign in Sign::ALL {

@@ -38,6 +38,18 @@ pub(crate) struct Link {
     pub(crate) erasing: Option<oneshot::Sender<()>>,
 }
 
+impl Link {
+    /// Takes the actor who requested the pending renewal.
+    pub(crate) fn take_requester(&mut self) -> Option<By> {
+        self.renewal.as_mut()?.by.take()
+    }
+
+    /// Whether a signing request is expected. Each renewal accepts only one.
+    pub(crate) fn accept_signing_request(&mut self) -> bool {
+        self.renewal.as_mut().is_some_and(|renewal| std::mem::take(&mut renewal.awaits_request))
+    }
+}
+
 /// That a device was asked to take its next certificate.
 #[derive(Debug)]
 pub(crate) struct Renewal {

@@ -25,15 +25,9 @@ pub(crate) struct Revoked {
 
 impl Revoked {
     pub(crate) fn happening(&self) -> Happening {
-        Happening::Pairing {
-            step: Step::Revoked {
-                client: Some(self.client.clone()),
-                by: self.by.clone(),
-                lost: self.is_lost,
-            },
-            kind: self.client.kind(),
-            patient: self.patient.clone(),
-        }
+        let step =
+            Step::Revoked { client: Some(self.client.clone()), by: self.by.clone(), lost: self.is_lost };
+        Happening::Pairing { step, kind: self.client.kind(), patient: self.patient.clone() }
     }
 }
 
@@ -64,7 +58,7 @@ impl Sessions {
 
     /// The clients whose pairing is not revoked.
     pub(crate) fn valid<'a>(
-        &'a self,
+        &self,
         clients: &'a [EnrolledClient],
     ) -> impl Iterator<Item = &'a EnrolledClient> {
         clients.iter().filter(|client| !self.is_revoked(&client.id, client.key_id))

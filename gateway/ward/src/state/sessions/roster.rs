@@ -96,6 +96,10 @@ impl SessionHandle {
         }
         queued
     }
+
+    fn send_if_room(&self, outbound: Outbound) -> bool {
+        self.queue.capacity() > QUEUE / 2 && self.send(outbound)
+    }
 }
 
 /// A broadcast that is queued.
@@ -108,18 +112,15 @@ pub(crate) struct Sent {
 
 /// An alert, sealed once for each alert key that members trust. That is one, except for a while after a rotation.
 struct Frames {
+    epoch: Epoch,
     as_signed: Bytes,
     others: BTreeMap<KeyId, Bytes>,
 }
 
 impl Frames {
     fn of(&self, handle: &SessionHandle) -> Bytes {
-        handle
-            .trusts
-            .as_ref()
-            .and_then(|trusts| self.others.get(&trusts.signer))
-            .unwrap_or(&self.as_signed)
-            .clone()
+        let other = handle.trusts.as_ref().and_then(|trusts| self.others.get(&trusts.signer));
+        other.unwrap_or(&self.as_signed).clone()
     }
 }
 
@@ -245,16 +246,16 @@ impl Roster {
         }
     }
 
-    /// The frames of an alert that was sealed as it is signed.
-    fn frames(
+    /// Seals an alert for the group, and queues the new group keys that its frames need.
+    fn seal(
         &mut self,
         alert: &Alert,
-        sealed: Vec<u8>,
         now: Monotonic,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<Frames, Fault> {
-        let members = self.sessions.iter().filter(|(client, _)| matches!(client, ClientId::Patient(_)));
-        let trusted = members.filter_map(|(_, handle)| handle.trusts.as_ref());
+        let sealed = self.group.seal(alert, now, rng)?;
+        self.deliver(sealed.rekeys);
+        let trusted = self.patients().filter_map(|(_, handle)| handle.trusts.as_ref());
         let behind = trusted.filter(|trusts| trusts.signer != alert.signer());
         let behind: BTreeMap<_, _> =
             behind.map(|trusts| (trusts.signer, Arc::clone(&trusts.identity))).collect();
@@ -264,7 +265,7 @@ impl Roster {
             self.deliver(sealed.rekeys);
             others.insert(signer, sealed.frame.into());
         }
-        Ok(Frames { as_signed: sealed.into(), others })
+        Ok(Frames { epoch: sealed.epoch, as_signed: sealed.frame.into(), others })
     }
 
     /// Seals an alert once and queues the same bytes for every member.
@@ -277,19 +278,13 @@ impl Roster {
         now: Monotonic,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<Sent, Fault> {
-        let sealed = self.group.seal(alert, now, rng)?;
-        self.deliver(sealed.rekeys);
-        let frames = self.frames(alert, sealed.frame, now, rng)?;
-        let members = self
+        let frames = self.seal(alert, now, rng)?;
+        let send = |handle: &SessionHandle| handle.send(Outbound::Broadcast(frames.of(handle)));
+        let reached = self
             .group
             .members()
-            .filter(|(patient, session)| {
-                self.current(patient, *session)
-                    .is_some_and(|handle| handle.send(Outbound::Broadcast(frames.of(handle))))
-            })
-            .map(|(patient, _)| patient.clone())
-            .collect();
-        Ok(Sent { epoch: sealed.epoch, members })
+            .filter(|(patient, session)| self.current(patient, *session).is_some_and(send));
+        Ok(Sent { epoch: frames.epoch, members: reached.map(|(patient, _)| patient.clone()).collect() })
     }
 
     /// Seals a probe once and queues the same bytes for some members, as far as that leaves half of their queues for what matters.
@@ -303,37 +298,27 @@ impl Roster {
         now: Monotonic,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<(), Fault> {
-        let sealed = self.group.seal(probe, now, rng)?;
-        self.deliver(sealed.rekeys);
-        let frames = self.frames(probe, sealed.frame, now, rng)?;
-        for client in members.iter().cloned().map(ClientId::Patient) {
-            if let Some(handle) = self.sessions.get(&client) {
-                self.send_if_room(&client, Outbound::Probe(frames.of(handle)));
-            }
+        let frames = self.seal(probe, now, rng)?;
+        for handle in members.iter().filter_map(|patient| self.patient(patient)) {
+            handle.send_if_room(Outbound::Probe(frames.of(handle)));
         }
         Ok(())
     }
 
     /// Queues an alert for one patient's own session; false if there is none.
     pub(crate) fn direct(&self, patient: &PatientId, alert: &Arc<Alert>) -> bool {
-        self.sessions
-            .get(&ClientId::Patient(patient.clone()))
-            .is_some_and(|handle| handle.send(Outbound::Direct(Arc::clone(alert))))
+        self.patient(patient).is_some_and(|handle| handle.send(Outbound::Direct(Arc::clone(alert))))
     }
 
     /// Queues an alert for one patient's own session if it leaves half of the queue for what is new; false if not, or
     /// if there is no session.
     pub(crate) fn direct_if_room(&self, patient: &PatientId, alert: &Arc<Alert>) -> bool {
-        let handle = self.sessions.get(&ClientId::Patient(patient.clone()));
-        handle
-            .filter(|handle| handle.queue.capacity() > QUEUE / 2)
-            .is_some_and(|handle| handle.send(Outbound::Direct(Arc::clone(alert))))
+        self.patient(patient).is_some_and(|handle| handle.send_if_room(Outbound::Direct(Arc::clone(alert))))
     }
 
     /// Queues for a session what may as well be left out, if it leaves half of the queue for what matters.
     pub(crate) fn send_if_room(&self, client: &ClientId, outbound: Outbound) {
-        let handle = self.sessions.get(client).filter(|handle| handle.queue.capacity() > QUEUE / 2);
-        handle.map(|handle| handle.send(outbound));
+        self.sessions.get(client).map(|handle| handle.send_if_room(outbound));
     }
 
     /// Queues something for a client's session; false if there is none, or it does not read.
@@ -351,7 +336,7 @@ impl Roster {
     }
 
     fn current(&self, patient: &PatientId, session: SessionId) -> Option<&SessionHandle> {
-        self.sessions.get(&ClientId::Patient(patient.clone())).filter(|handle| handle.session == session)
+        self.patient(patient).filter(|handle| handle.session == session)
     }
 
     pub(crate) const fn epoch(&self) -> Epoch {
@@ -369,6 +354,17 @@ impl Roster {
 
     pub(crate) fn sessions(&self) -> impl Iterator<Item = (&ClientId, &SessionHandle)> {
         self.sessions.iter()
+    }
+
+    pub(crate) fn patient(&self, patient: &PatientId) -> Option<&SessionHandle> {
+        self.sessions.get(&ClientId::Patient(patient.clone()))
+    }
+
+    pub(crate) fn patients(&self) -> impl Iterator<Item = (&PatientId, &SessionHandle)> {
+        self.sessions.iter().filter_map(|(client, handle)| match client {
+            ClientId::Patient(patient) => Some((patient, handle)),
+            ClientId::Wearable(_) => None,
+        })
     }
 
     /// Ends every session of a kind of client.
