@@ -2,13 +2,12 @@
 
 use alarms::{Alarm, Reminders, Times};
 use protocol::{id::PatientId, time::UnixMillis};
-use rusqlite::{Row, params};
-use serde::{Deserialize, Serialize};
+use rusqlite::{Params, Row, params};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    column::{Millis, Text, damaged, integer, optional_time},
-    error::StoreError,
-    transaction::{Ledger, View},
+    Ledger, Result, View,
+    column::{Millis, Text, damaged, integer, optional_time, to_json},
 };
 
 /// An alarm as it is kept.
@@ -24,49 +23,43 @@ impl View<'_> {
     /// Those that have not ended, and the highest number that was ever given.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn active_alarms(&self) -> Result<(Vec<Alarm>, u64), StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn active_alarms(&self) -> Result<(Vec<Alarm>, u64)> {
         let sql = "SELECT * FROM alarms INDEXED BY active_alarms WHERE ended IS NULL ORDER BY alarm";
-        let active = self.all(sql, [], episode)?;
+        let active = self.episodes(sql, [])?.into_iter().map(|episode| episode.alarm).collect();
         let sql = "SELECT max(last) AS last FROM (SELECT max(alarm) AS last FROM alarms UNION ALL SELECT max(alarm) FROM erased)";
-        let last = self.first(sql, [], |row| {
-            Ok(row.get::<_, Option<i64>>("last")?.map(|last| u64::try_from(last).unwrap_or_default()))
-        })?;
-        Ok((
-            active.into_iter().flatten().map(|episode| episode.alarm).collect(),
-            last.flatten().unwrap_or_default(),
-        ))
+        let last: Option<i64> = self.value(sql, [])?.flatten();
+        Ok((active, last.and_then(|last| u64::try_from(last).ok()).unwrap_or_default()))
     }
 
     /// Up to `limit` of all that there ever were, the newest first; of one patient, if one is said.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn past_alarms(&self, patient: Option<&PatientId>, limit: u32) -> Result<Vec<Episode>, StoreError> {
-        let past = match patient {
+    /// [`crate::StoreError::Damaged`].
+    pub fn past_alarms(&self, patient: Option<&PatientId>, limit: u32) -> Result<Vec<Episode>> {
+        match patient {
             Some(patient) => {
                 let sql = "SELECT * FROM alarms INDEXED BY alarms_of_patient WHERE patient = ?1 ORDER BY alarm DESC LIMIT ?2";
-                self.all(sql, params![Text(patient), limit], episode)
+                self.episodes(sql, params![Text(patient), limit])
             }
-            None => self.all("SELECT * FROM alarms ORDER BY alarm DESC LIMIT ?1", [limit], episode),
-        };
-        Ok(past?.into_iter().flatten().collect())
+            None => self.episodes("SELECT * FROM alarms ORDER BY alarm DESC LIMIT ?1", [limit]),
+        }
     }
 
     /// The last `limit` before one, the newest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn alarms_before(&self, number: u64, limit: u32) -> Result<Vec<Episode>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn alarms_before(&self, number: u64, limit: u32) -> Result<Vec<Episode>> {
         let sql = "SELECT * FROM alarms WHERE alarm < ?1 ORDER BY alarm DESC LIMIT ?2";
-        Ok(self.all(sql, params![integer(number), limit], episode)?.into_iter().flatten().collect())
+        self.episodes(sql, params![integer(number), limit])
     }
 
     /// One of them.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn alarm(&self, number: u64) -> Result<Option<Episode>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn alarm(&self, number: u64) -> Result<Option<Episode>> {
         Ok(self.first("SELECT * FROM alarms WHERE alarm = ?1", [integer(number)], episode)?.flatten())
     }
 
@@ -74,42 +67,48 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn alarms_version(&self) -> Result<i64, StoreError> {
+    pub fn alarms_version(&self) -> Result<i64> {
         let sql = "SELECT version FROM alarms ORDER BY version DESC LIMIT 1";
-        Ok(self.first(sql, [], |row| row.get("version"))?.unwrap_or_default())
+        Ok(self.value(sql, [])?.unwrap_or_default())
     }
 
     /// Whether an alarm was written after that version.
-    fn alarm_is_newer(&self, number: u64, version: i64) -> Result<bool, StoreError> {
+    fn alarm_is_newer(&self, number: u64, version: i64) -> Result<bool> {
         self.exists("SELECT 1 FROM alarms WHERE alarm = ?1 AND version > ?2", [integer(number), version])
     }
 
     /// The signal that was asked for when it began.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn ecg(&self, number: u64) -> Result<Option<Vec<u8>>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn ecg(&self, number: u64) -> Result<Option<Vec<u8>>> {
         let sql = "SELECT ecg FROM alarms WHERE alarm = ?1";
-        Ok(self.first(sql, [integer(number)], |row| row.get("ecg"))?.flatten())
+        Ok(self.value(sql, [integer(number)])?.flatten())
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn alarm_reminders(&self) -> Result<Reminders, StoreError> {
-        let sql = "SELECT alarm_reminders FROM identity WHERE doctor = ?1";
-        let json = self.first(sql, [Text(self.doctor)], |row| row.get::<_, Option<String>>(0))?.flatten();
-        json.map_or_else(|| Ok(Reminders::default()), |json| serde_json::from_str(&json).map_err(damaged))
+    pub fn alarm_reminders(&self) -> Result<Reminders> {
+        self.json_setting("SELECT alarm_reminders FROM identity WHERE doctor = ?1")
     }
 
     /// After which times alarms go on.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn alarm_times(&self) -> Result<Times, StoreError> {
-        let sql = "SELECT alarm_times FROM identity WHERE doctor = ?1";
-        let kept = self.first(sql, [Text(self.doctor)], |row| row.get::<_, Option<String>>("alarm_times"))?;
-        kept.flatten()
-            .map_or_else(|| Ok(Times::default()), |kept| serde_json::from_str(&kept).map_err(damaged))
+    /// [`crate::StoreError::Damaged`].
+    pub fn alarm_times(&self) -> Result<Times> {
+        self.json_setting("SELECT alarm_times FROM identity WHERE doctor = ?1")
+    }
+
+    /// Reads a setting of this doctor, or its default if none is stored.
+    fn json_setting<T: DeserializeOwned + Default>(&self, sql: &str) -> Result<T> {
+        let stored: Option<String> = self.value(sql, [Text(self.doctor)])?.flatten();
+        stored.map_or_else(|| Ok(T::default()), |stored| serde_json::from_str(&stored).map_err(damaged))
+    }
+
+    /// The readable alarms that a query returns.
+    fn episodes(&self, sql: &str, params: impl Params) -> Result<Vec<Episode>> {
+        Ok(self.all(sql, params, episode)?.into_iter().flatten().collect())
     }
 }
 
@@ -118,8 +117,8 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_alarm(&self, Episode { alarm, ended }: &Episode) -> Result<(), StoreError> {
-        self.execute(
+    pub fn keep_alarm(&self, Episode { alarm, ended }: &Episode) -> Result<()> {
+        self.run(
             "INSERT INTO alarms VALUES (?1, ?2, ?3, ?4, ?5, NULL, (SELECT coalesce(max(version), 0) + 1 FROM alarms))
              ON CONFLICT (alarm) DO UPDATE SET began = excluded.began, ended = excluded.ended, episode = excluded.episode, version = excluded.version",
             params![
@@ -127,17 +126,16 @@ impl Ledger<'_> {
                 alarm.patient.as_ref().map(Text),
                 Millis(alarm.began.wall),
                 ended.map(Millis),
-                serde_json::to_string(alarm).map_err(damaged)?,
+                to_json(alarm)?,
             ],
-        )?;
-        Ok(())
+        )
     }
 
     /// Stores a copy that was taken at `version`, unless the alarm has been stored or its patient erased since then.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn save_alarm_copy(&self, episode: &Episode, version: i64) -> Result<(), StoreError> {
+    pub fn save_alarm_copy(&self, episode: &Episode, version: i64) -> Result<()> {
         let erasure = episode.alarm.patient.as_ref().map(|patient| self.erasure(patient));
         if erasure.transpose()?.flatten().is_none() && !self.alarm_is_newer(episode.alarm.number, version)? {
             self.keep_alarm(episode)?;
@@ -149,35 +147,26 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_ecg(&self, alarm: u64, ecg: &[u8]) -> Result<(), StoreError> {
+    pub fn keep_ecg(&self, alarm: u64, ecg: &[u8]) -> Result<()> {
         let sql =
             "UPDATE alarms SET ecg = ?2, version = (SELECT max(version) + 1 FROM alarms) WHERE alarm = ?1";
-        self.execute(sql, params![integer(alarm), ecg])?;
-        Ok(())
+        self.run(sql, params![integer(alarm), ecg])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn save_alarm_reminders(&self, reminders: &Reminders) -> Result<(), StoreError> {
-        let json = serde_json::to_string(reminders).map_err(damaged)?;
-        self.execute(
-            "UPDATE identity SET alarm_reminders = ?2 WHERE doctor = ?1",
-            params![Text(self.doctor), json],
-        )?;
-        Ok(())
+    pub fn save_alarm_reminders(&self, reminders: &Reminders) -> Result<()> {
+        let sql = "UPDATE identity SET alarm_reminders = ?2 WHERE doctor = ?1";
+        self.run(sql, params![Text(self.doctor), to_json(reminders)?])
     }
 
     /// Keeps after which times alarms go on.
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_alarm_times(&self, times: &Times) -> Result<(), StoreError> {
-        let times = serde_json::to_string(times).map_err(damaged)?;
-        self.execute(
-            "UPDATE identity SET alarm_times = ?2 WHERE doctor = ?1",
-            params![Text(self.doctor), times],
-        )?;
-        Ok(())
+    pub fn keep_alarm_times(&self, times: &Times) -> Result<()> {
+        let sql = "UPDATE identity SET alarm_times = ?2 WHERE doctor = ?1";
+        self.run(sql, params![Text(self.doctor), to_json(times)?])
     }
 }
 

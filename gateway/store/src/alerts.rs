@@ -11,9 +11,8 @@ use protocol::{
 use rusqlite::{Params, params};
 
 use crate::{
-    column::{Millis, Text, damaged, integer, optional_time, text, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
+    Ledger, Result, StoreError, View,
+    column::{Millis, Text, damaged, integer, optional_time, text, to_json},
 };
 
 /// What a receipt changed.
@@ -57,7 +56,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if it does not verify.
-    pub fn alert(&self, id: AlertId) -> Result<Option<Alert>, StoreError> {
+    pub fn alert(&self, id: AlertId) -> Result<Option<Alert>> {
         let sql = "SELECT signed FROM alerts WHERE doctor = ?1 AND alert = ?2";
         Ok(self.verified_alerts(sql, params![Text(self.doctor), Text(id)])?.pop())
     }
@@ -66,7 +65,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn cancelled_by(&self, id: AlertId) -> Result<Option<AlertId>, StoreError> {
+    pub fn cancelled_by(&self, id: AlertId) -> Result<Option<AlertId>> {
         let sql = "SELECT alert FROM alerts WHERE doctor = ?1 AND cancels = ?2 ORDER BY sequence LIMIT 1";
         self.first(sql, params![Text(self.doctor), Text(id)], |row| text(row, "alert"))
     }
@@ -75,7 +74,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if one does not verify.
-    pub fn alerts(&self, limit: u32) -> Result<Vec<Alert>, StoreError> {
+    pub fn alerts(&self, limit: u32) -> Result<Vec<Alert>> {
         let sql = "SELECT signed FROM alerts WHERE doctor = ?1 ORDER BY sequence DESC LIMIT ?2";
         self.verified_alerts(sql, params![Text(self.doctor), limit])
     }
@@ -84,7 +83,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn valid_alerts(&self, now: UnixMillis) -> Result<Vec<Alert>, StoreError> {
+    pub fn valid_alerts(&self, now: UnixMillis) -> Result<Vec<Alert>> {
         let sql = "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2";
         let mut alerts = self.verified_alerts(sql, params![Text(self.doctor), Millis(now)])?;
         for cancelled in BTreeSet::from_iter(alerts.iter().filter_map(Alert::cancels)) {
@@ -99,17 +98,15 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if one does not verify.
-    pub fn undelivered(&self, patient: &PatientId, now: UnixMillis) -> Result<Vec<Alert>, StoreError> {
-        let mut due = self.verified_alerts(
-            "SELECT signed FROM alerts CROSS JOIN recipients USING (doctor, alert)
-             WHERE doctor = ?1 AND patient = ?2 AND expires > ?3
-               AND NOT EXISTS (SELECT 1 FROM receipts AS r
-                               WHERE r.doctor = ?1 AND r.alert = recipients.alert AND r.patient = ?2)
-               AND NOT EXISTS (SELECT 1 FROM alerts AS later
-                               WHERE later.doctor = ?1 AND later.cancels = recipients.alert)
-             ORDER BY sequence",
-            params![Text(self.doctor), Text(patient), Millis(now)],
-        )?;
+    pub fn undelivered(&self, patient: &PatientId, now: UnixMillis) -> Result<Vec<Alert>> {
+        let sql = "SELECT signed FROM alerts CROSS JOIN recipients USING (doctor, alert)
+                   WHERE doctor = ?1 AND patient = ?2 AND expires > ?3
+                     AND NOT EXISTS (SELECT 1 FROM receipts AS r
+                                     WHERE r.doctor = ?1 AND r.alert = recipients.alert AND r.patient = ?2)
+                     AND NOT EXISTS (SELECT 1 FROM alerts AS later
+                                     WHERE later.doctor = ?1 AND later.cancels = recipients.alert)
+                   ORDER BY sequence";
+        let mut due = self.verified_alerts(sql, params![Text(self.doctor), Text(patient), Millis(now)])?;
         if due.iter().any(|alert| alert.cancels().is_some()) {
             let sql = "SELECT min(paired_at) AS first FROM bindings INDEXED BY bindings_of_client
                        WHERE doctor = ?1 AND kind = 'patient' AND client = ?2";
@@ -127,7 +124,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn unread(&self, patient: &PatientId, now: UnixMillis, most: u32) -> Result<Vec<Alert>, StoreError> {
+    pub fn unread(&self, patient: &PatientId, now: UnixMillis, most: u32) -> Result<Vec<Alert>> {
         let mut unread = self.verified_alerts(
             "SELECT signed FROM alerts AS own INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?3 AND cancels IS NULL
                AND (SELECT min(stage) FROM receipts AS r WHERE r.doctor = ?1 AND r.alert = own.alert AND r.patient = ?2) = 'decrypted'
@@ -143,7 +140,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn progress(&self, alert: AlertId) -> Result<Option<AlertProgress>, StoreError> {
+    pub fn progress(&self, alert: AlertId) -> Result<Option<AlertProgress>> {
         let key = params![Text(self.doctor), Text(alert)];
         if !self.exists("SELECT 1 FROM alerts WHERE doctor = ?1 AND alert = ?2", key)? {
             return Ok(None);
@@ -181,7 +178,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn receipts(&self, alert: AlertId) -> Result<Vec<Signed>, StoreError> {
+    pub fn receipts(&self, alert: AlertId) -> Result<Vec<Signed>> {
         let rows = self.all(
             "SELECT r.patient, signed FROM recipients AS r LEFT JOIN receipts USING (doctor, alert, patient)
              WHERE r.doctor = ?1 AND r.alert = ?2 ORDER BY r.patient, stage DESC",
@@ -202,13 +199,13 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn next_alert_sequence(&self) -> Result<u64, StoreError> {
+    pub fn next_alert_sequence(&self) -> Result<u64> {
         let sql = "SELECT sequence + 1 AS next FROM alerts WHERE doctor = ?1 ORDER BY sequence DESC LIMIT 1";
-        let next = self.first(sql, [Text(self.doctor)], |row| unsigned(row, "next"))?.unwrap_or(1);
+        let next = self.number(sql, [Text(self.doctor)])?.unwrap_or(1);
         Ok(next.max(self.lives()?.own.0))
     }
 
-    pub(crate) fn verified_alerts(&self, sql: &str, params: impl Params) -> Result<Vec<Alert>, StoreError> {
+    pub(crate) fn verified_alerts(&self, sql: &str, params: impl Params) -> Result<Vec<Alert>> {
         let signed = self.all(sql, params, |row| row.get::<_, Vec<u8>>("signed"))?;
         if signed.is_empty() {
             return Ok(Vec::new());
@@ -228,7 +225,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if its id or sequence is taken.
-    pub fn record_alert(&self, alert: &Alert, recipients: &BTreeSet<PatientId>) -> Result<(), StoreError> {
+    pub fn record_alert(&self, alert: &Alert, recipients: &BTreeSet<PatientId>) -> Result<()> {
         self.insert(
             "INSERT INTO alerts VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
             params![
@@ -242,15 +239,8 @@ impl Ledger<'_> {
             ],
         )?;
         let recipients: Vec<&str> = recipients.iter().map(PatientId::as_str).collect();
-        self.execute(
-            "INSERT INTO recipients SELECT ?1, ?2, value FROM json_each(?3)",
-            params![
-                Text(self.doctor),
-                Text(alert.id()),
-                serde_json::to_string(&recipients).map_err(damaged)?
-            ],
-        )?;
-        Ok(())
+        let sql = "INSERT INTO recipients SELECT ?1, ?2, value FROM json_each(?3)";
+        self.run(sql, params![Text(self.doctor), Text(alert.id()), to_json(&recipients)?])
     }
 
     /// Records a receipt of `patient`. Receipts only bring an alert further: one that comes late or again changes
@@ -264,12 +254,11 @@ impl Ledger<'_> {
         patient: &PatientId,
         receipt: &Receipt,
         received: UnixMillis,
-    ) -> Result<ReceiptOutcome, StoreError> {
-        let content_hash = self.first(
+    ) -> Result<ReceiptOutcome> {
+        let content_hash = self.value::<[u8; 32]>(
             "SELECT content_hash FROM recipients JOIN alerts USING (doctor, alert)
              WHERE doctor = ?1 AND alert = ?2 AND patient = ?3",
             params![Text(self.doctor), Text(receipt.alert()), Text(patient)],
-            |row| row.get::<_, [u8; 32]>("content_hash"),
         )?;
         if content_hash.ok_or(StoreError::UnknownAlert)? != receipt.content_hash() {
             return Err(StoreError::OtherContent);

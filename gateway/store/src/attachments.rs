@@ -10,10 +10,9 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Millis, Text},
-    error::StoreError,
     reserve,
-    transaction::{Ledger, View},
 };
 
 /// For so long a file waits for its message.
@@ -47,7 +46,7 @@ impl Upload {
 impl View<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn upload(&self, patient: &PatientId, message: MessageId) -> Result<Option<Upload>, StoreError> {
+    pub fn upload(&self, patient: &PatientId, message: MessageId) -> Result<Option<Upload>> {
         let sql = "SELECT * FROM attachments WHERE patient = ?1 AND message = ?2";
         self.first(sql, params![Text(patient), message.as_bytes()], |row| {
             Ok(Upload {
@@ -64,7 +63,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn file_bytes(&self, upload: &Upload, offset: u32, most: u32) -> Result<Vec<u8>, StoreError> {
+    pub fn file_bytes(&self, upload: &Upload, offset: u32, most: u32) -> Result<Vec<u8>> {
         let (mut bytes, begin) = (Vec::new(), offset - offset % CHUNK);
         let sql =
             "SELECT bytes FROM chunks WHERE attachment = ?1 AND start >= ?2 AND start < ?3 ORDER BY start";
@@ -80,7 +79,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn lacking_files(&self, patient: &PatientId) -> Result<Vec<(MessageId, u32)>, StoreError> {
+    pub fn lacking_files(&self, patient: &PatientId) -> Result<Vec<(MessageId, u32)>> {
         let sql = "SELECT message, held FROM attachments INDEXED BY open_attachments
                    WHERE patient = ?1 AND NOT given_up AND (held < size OR draft IS NOT NULL) AND draft IS NULL ORDER BY n DESC LIMIT ?2";
         self.all(sql, params![Text(patient), LACKS], |row| {
@@ -100,18 +99,18 @@ impl Ledger<'_> {
         message: MessageId,
         size: u32,
         draft: Option<UnixMillis>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let sql = "INSERT INTO attachments (patient, message, size, held, draft, given_up, version)
                    VALUES (?1, ?2, ?3, 0, ?4, 0, (SELECT coalesce(max(version), 0) + 1 FROM attachments))
                    ON CONFLICT DO UPDATE SET draft = NULL, version = excluded.version WHERE ?4 IS NULL";
-        self.execute(sql, params![Text(patient), message.as_bytes(), size, draft.map(Millis)]).map(drop)
+        self.run(sql, params![Text(patient), message.as_bytes(), size, draft.map(Millis)])
     }
 
     /// Adds bytes that it [takes](Upload::takes); gives how many it has then.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn add_to_file(&self, upload: &Upload, bytes: &[u8]) -> Result<u32, StoreError> {
+    pub fn add_to_file(&self, upload: &Upload, bytes: &[u8]) -> Result<u32> {
         if reserve::is_short_for_files(self.path()) {
             return Err(StoreError::Reserved);
         }
@@ -128,7 +127,7 @@ impl Ledger<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn give_up_file(&self, upload: &Upload) -> Result<(), StoreError> {
+    pub fn give_up_file(&self, upload: &Upload) -> Result<()> {
         self.give_up(upload.n)
     }
 
@@ -136,16 +135,16 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn give_up_drafts(&self, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn give_up_drafts(&self, now: UnixMillis) -> Result<()> {
         let sql = "SELECT n FROM attachments INDEXED BY open_attachments
                    WHERE NOT given_up AND (held < size OR draft IS NOT NULL) AND draft + ?1 < ?2";
         let old = self.all(sql, [Millis(UnixMillis(0) + DRAFT), Millis(now)], |row| row.get(0))?;
         old.into_iter().try_for_each(|n| self.give_up(n))
     }
 
-    fn give_up(&self, n: i64) -> Result<(), StoreError> {
+    fn give_up(&self, n: i64) -> Result<()> {
         self.execute("DELETE FROM chunks WHERE attachment = ?1", [n])?;
         let sql = "UPDATE attachments SET given_up = 1, version = (SELECT max(version) + 1 FROM attachments) WHERE n = ?1";
-        self.execute(sql, [n]).map(drop)
+        self.run(sql, [n])
     }
 }

@@ -14,10 +14,9 @@ use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    column::{Millis, Text, damaged, integer, text, time, unsigned},
-    error::StoreError,
+    Ledger, Result, StoreError, View,
+    column::{Millis, Text, integer, json, text, time, to_json, unsigned},
     journal::{Chain, Kept, audited, entry},
-    transaction::{Ledger, View},
 };
 
 /// Numbers that one search looks through.
@@ -60,7 +59,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn archived(&self) -> Result<Chain, StoreError> {
+    pub fn archived(&self) -> Result<Chain> {
         let sql = "SELECT last, hash FROM segments WHERE last = (SELECT max(last) FROM segments)";
         let last =
             self.first(sql, [], |row| Ok(Chain { n: unsigned(row, "last")?, hash: row.get("hash")? }))?;
@@ -71,7 +70,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn places_after(&self, after: u64, limit: u32) -> Result<Vec<Place>, StoreError> {
+    pub fn places_after(&self, after: u64, limit: u32) -> Result<Vec<Place>> {
         let sql = "SELECT n, hashes, mark FROM tree WHERE n > ?1 ORDER BY n LIMIT ?2";
         let planted = self.all(sql, params![integer(after), limit], |row| {
             let (n, mark) = (unsigned(row, "n")?, row.get(2).unwrap_or_default());
@@ -89,15 +88,10 @@ impl View<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn search(
-        &self,
-        filter: &Filter,
-        before: u64,
-        limit: u32,
-    ) -> Result<(Vec<Entry>, Option<u64>), StoreError> {
+    pub fn search(&self, filter: &Filter, before: u64, limit: u32) -> Result<(Vec<Entry>, Option<u64>)> {
         let last = "SELECT max(coalesce((SELECT n FROM journal WHERE n < ?1 ORDER BY n DESC LIMIT 1), 0),
                                coalesce((SELECT n FROM audit WHERE n < ?1 ORDER BY n DESC LIMIT 1), 0)) AS n";
-        let last = self.first(last, [integer(before)], |row| unsigned(row, "n"))?.unwrap_or_default();
+        let last = self.number(last, [integer(before)])?.unwrap_or_default();
         let from = last.saturating_sub(SEARCHED);
         let Filter { patient, person, since_ms, until_ms, readings } = filter;
         let (since, until) = (integer(since_ms.unwrap_or_default()), integer(until_ms.unwrap_or(u64::MAX)));
@@ -132,7 +126,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn readers_before(&self, n: u64) -> Result<Vec<String>, StoreError> {
+    pub fn readers_before(&self, n: u64) -> Result<Vec<String>> {
         let sql = "SELECT reader FROM readers WHERE doctor = ?1 AND stream = 'journal' AND cursor < ?2";
         self.all(sql, params![Text(self.doctor), integer(n)], |row| row.get(0))
     }
@@ -141,10 +135,9 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn disputes(&self) -> Result<Vec<Dispute>, StoreError> {
+    pub fn disputes(&self) -> Result<Vec<Dispute>> {
         self.all("SELECT * FROM disputes WHERE NOT restored ORDER BY shown", [], |row| {
-            let head = serde_json::from_str(row.get_ref("head")?.as_str()?);
-            let head = head.map_err(rusqlite::types::FromSqlError::other)?;
+            let head = json(row, "head")?;
             Ok(Dispute { patient: text(row, "patient")?, head, shown: time(row, "shown")? })
         })
     }
@@ -153,7 +146,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn restores(&self) -> Result<Vec<(u64, UnixMillis)>, StoreError> {
+    pub fn restores(&self) -> Result<Vec<(u64, UnixMillis)>> {
         self.all("SELECT n, time FROM restores ORDER BY n", [], |row| {
             Ok((unsigned(row, "n")?, time(row, "time")?))
         })
@@ -163,7 +156,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn has_archived_rows(&self) -> Result<bool, StoreError> {
+    pub fn has_archived_rows(&self) -> Result<bool> {
         let last = self.archived()?.n;
         Ok(last > 0 && self.kept_after(0, 1)?.first().is_some_and(|first| first.n <= last))
     }
@@ -174,20 +167,18 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::NoSuchRow`] if that row is not on the disk.
-    pub fn close_segment(&self, last: u64) -> Result<(), StoreError> {
-        let Some(kept) = self.kept_after(last.saturating_sub(1), 1)?.pop().filter(|kept| kept.n == last)
-        else {
+    pub fn close_segment(&self, last: u64) -> Result<()> {
+        let Some(kept) = self.stored_row(last)? else {
             return Err(StoreError::NoSuchRow { cursor: last, last: self.end_of(Stream::Journal)? });
         };
-        self.execute("INSERT OR IGNORE INTO segments VALUES (?1, ?2)", params![integer(last), kept.hash])?;
-        Ok(())
+        self.run("INSERT OR IGNORE INTO segments VALUES (?1, ?2)", params![integer(last), kept.hash])
     }
 
     /// Deletes some rows of closed segments; whether there were any.
     ///
     /// # Errors
     /// The disk's.
-    pub fn drop_archived(&self) -> Result<bool, StoreError> {
+    pub fn drop_archived(&self) -> Result<bool> {
         let asked = params![integer(self.archived()?.n), DELETED];
         let earlier = "DELETE FROM audit WHERE n IN (SELECT n FROM audit WHERE n <= ?1 ORDER BY n LIMIT ?2)";
         let sql = "DELETE FROM journal WHERE n IN (SELECT n FROM journal WHERE n <= ?1 ORDER BY n LIMIT ?2)";
@@ -204,8 +195,8 @@ impl Ledger<'_> {
         Dispute { patient, head, shown }: &Dispute,
         is_restored: bool,
         key: &VerifyingKey,
-    ) -> Result<bool, StoreError> {
-        let head = serde_json::to_string(head).map_err(damaged)?;
+    ) -> Result<bool> {
+        let head = to_json(head)?;
         let sql = "INSERT INTO disputes VALUES (?1, ?2, ?3, ?4, ?5)
                    ON CONFLICT DO UPDATE SET head = excluded.head, key = excluded.key, shown = excluded.shown
                    WHERE excluded.head ->> 'time' > head ->> 'time'";

@@ -22,11 +22,10 @@ use rand_core::Rng;
 use rusqlite::{Row, params};
 
 use crate::{
-    cipher,
+    Ledger, Result, StoreError, View, cipher,
     column::{Millis, Text, damaged, integer, text, unsigned},
-    error::StoreError,
+    error::unavailable,
     piece::{Piece, taken},
-    transaction::{Ledger, View},
     vitals::in_series,
 };
 
@@ -48,17 +47,13 @@ pub(crate) struct Block {
     start: u64,
     length: u64,
     patient: PatientId,
-    device: DeviceId,
+    pub(crate) device: DeviceId,
 }
 
 impl Block {
     /// No two have the same.
     pub(crate) const fn place(&self) -> (u64, u64) {
         (self.run, self.start)
-    }
-
-    pub(crate) const fn device(&self) -> DeviceId {
-        self.device
     }
 }
 
@@ -74,6 +69,11 @@ pub(crate) fn block(row: &Row<'_>) -> rusqlite::Result<Block> {
     })
 }
 
+/// The number and size in a row of `files`.
+pub(crate) fn file_and_size(row: &Row<'_>) -> rusqlite::Result<(u64, u64)> {
+    Ok((unsigned(row, "file")?, unsigned(row, "bytes")?))
+}
+
 /// A file that is written and not known to the database yet.
 pub(crate) struct Packed {
     file: u64,
@@ -83,7 +83,7 @@ pub(crate) struct Packed {
     received: UnixMillis,
     stage: u8,
     blocks: Vec<(PatientId, DeviceId, Group)>,
-    new_keys: Vec<(PatientId, Secret<purpose::SampleKey>)>,
+    new_keys: BTreeMap<PatientId, Secret<purpose::SampleKey>>,
 }
 
 impl Packed {
@@ -117,8 +117,8 @@ struct Group {
 
 impl Packer {
     /// Pieces come in the order of their cursors.
-    pub(crate) fn add(&mut self, mut piece: Piece<'_>) -> Result<(), StoreError> {
-        let new = piece.new_samples().count() as u64;
+    pub(crate) fn add(&mut self, mut piece: Piece<'_>) -> Result<()> {
+        let new = piece.new_count();
         self.first.get_or_insert_with(|| piece.head.cursor + 1 - new.max(1));
         self.run = self.run.max(piece.head.cursor);
         self.received = self.received.max(Some(piece.received));
@@ -153,39 +153,31 @@ impl Packer {
     }
 
     /// Writes the file; `None` if there is nothing to write.
-    pub(crate) fn write(self, view: &View<'_>) -> Result<Option<Packed>, StoreError> {
+    pub(crate) fn write(self, view: &View<'_>) -> Result<Option<Packed>> {
         let run = self.run;
         self.write_as(view, 0, run)
     }
 
     /// The same for one that takes the place of the file of a run.
-    pub(crate) fn write_as(self, view: &View<'_>, stage: u8, run: u64) -> Result<Option<Packed>, StoreError> {
+    pub(crate) fn write_as(self, view: &View<'_>, stage: u8, run: u64) -> Result<Option<Packed>> {
         let (Some(first), Some(received)) = (self.first, self.received) else { return Ok(None) };
         // A number is never used again, also after its file is gone.
-        let last = view
-            .first("SELECT seq FROM sqlite_sequence WHERE name = 'files'", [], |row| unsigned(row, "seq"))?;
+        let last = view.number("SELECT seq FROM sqlite_sequence WHERE name = 'files'", [])?;
         let file = last.unwrap_or_default() + 1;
         let (mut blocks, mut content) = (Vec::new(), Vec::new());
-        let mut new_keys: Vec<(PatientId, Secret<purpose::SampleKey>)> = Vec::new();
+        let mut new_keys = BTreeMap::new();
         for ((patient, device), mut group) in self.groups {
-            let key = match view.sample_keys(&patient)?.into_iter().next() {
-                Some(key) => key,
-                None => {
-                    let fresh = new_keys.iter().find(|(of, _)| *of == patient);
-                    let key =
-                        fresh.map_or_else(|| Secret::generate(&mut system_rng()), |(_, key)| key.duplicate());
-                    new_keys.push((patient.clone(), key.duplicate()));
-                    key
-                }
-            };
+            let key = view.sample_keys(&patient)?.into_iter().next().unwrap_or_else(|| {
+                let generate = || Secret::generate(&mut system_rng());
+                new_keys.entry(patient.clone()).or_insert_with(generate).duplicate()
+            });
             let sealed = seal(&key, &context(&patient, device, run), &group.pieces)?;
             group.place = (content.len() as u64, sealed.len() as u64);
             group.pieces = Vec::new();
             content.extend(sealed);
             blocks.push((patient, device, group));
         }
-        write_file(&folder(view.path()), file, &content)
-            .map_err(|error| cipher::told_full(unavailable(&error), view.path()))?;
+        write_file(view.path(), file, &content)?;
         let bytes = content.len() as u64;
         Ok(Some(Packed { file, first, run, bytes, received, stage, blocks, new_keys }))
     }
@@ -193,7 +185,7 @@ impl Packer {
 
 impl View<'_> {
     /// The one that seals, then those before it.
-    fn sample_keys(&self, patient: &PatientId) -> Result<Vec<Secret<purpose::SampleKey>>, StoreError> {
+    fn sample_keys(&self, patient: &PatientId) -> Result<Vec<Secret<purpose::SampleKey>>> {
         let keys =
             self.first("SELECT key, former FROM sample_keys WHERE patient = ?1", [Text(patient)], |row| {
                 let (key, former) = (row.get("key")?, row.get_ref("former")?.as_blob()?.as_chunks().0);
@@ -202,13 +194,18 @@ impl View<'_> {
         Ok(keys?.unwrap_or_default())
     }
 
+    /// All blocks in the file of a run.
+    pub(crate) fn blocks_in(&self, run: u64) -> Result<Vec<Block>> {
+        self.all("SELECT * FROM places WHERE run = ?1", [integer(run)], block)
+    }
+
     /// The pieces of a block, encoded, in order.
-    pub(crate) fn open_block(&self, block: &Block) -> Result<Pieces, StoreError> {
+    pub(crate) fn open_block(&self, block: &Block) -> Result<Pieces> {
         self.sealed(block)?.open()
     }
 
     /// The same for a thread that has no database: opening takes much longer than finding.
-    pub(crate) fn sealed(&self, block: &Block) -> Result<Sealed, StoreError> {
+    pub(crate) fn sealed(&self, block: &Block) -> Result<Sealed> {
         let name = block.file.to_string();
         let keys = Some(self.sample_keys(&block.patient)?).filter(|keys| !keys.is_empty());
         Ok(Sealed {
@@ -218,6 +215,24 @@ impl View<'_> {
             start: block.start,
             length: usize::try_from(block.length).map_err(damaged)?,
         })
+    }
+
+    /// Removes files that the database does not know: left by a crash, or others took their place.
+    pub(crate) fn sweep(&self) -> Result<()> {
+        let entries = match fs::read_dir(folder(self.path())) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            entries => entries.map_err(unavailable)?,
+        };
+        for entry in entries.filter_map(Result::ok) {
+            let number = entry.file_name().to_str().and_then(|name| name.parse::<u64>().ok());
+            let is_known = |number| self.exists("SELECT 1 FROM files WHERE file = ?1", [integer(number)]);
+            if let Some(number) = number
+                && !is_known(number)?
+            {
+                fs::remove_file(entry.path()).map_err(unavailable)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -234,7 +249,7 @@ pub(crate) struct Sealed {
 impl Sealed {
     /// # Errors
     /// [`StoreError::Corrupt`].
-    pub(crate) fn open(&self) -> Result<Pieces, StoreError> {
+    pub(crate) fn open(&self) -> Result<Pieces> {
         let name = self.file.file_name().unwrap_or_default().display();
         let lost = |why: &str| StoreError::Corrupt(format!("samples/{name}: {why}"));
         let mut sealed = vec![0; self.length];
@@ -253,7 +268,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn rotate_sample_keys(&self) -> Result<(), StoreError> {
+    pub fn rotate_sample_keys(&self) -> Result<()> {
         for patient in
             self.all("SELECT patient FROM sample_keys", [], |row| row.get::<_, String>("patient"))?
         {
@@ -266,80 +281,36 @@ impl Ledger<'_> {
     }
 
     /// From now on the samples are in this file.
-    pub(crate) fn enter(&self, packed: &Packed) -> Result<(), StoreError> {
+    pub(crate) fn enter(&self, packed: &Packed) -> Result<()> {
         for (patient, key) in &packed.new_keys {
-            self.execute(
-                "INSERT OR IGNORE INTO sample_keys (patient, key) VALUES (?1, ?2)",
-                params![Text(patient), key.expose()],
-            )?;
+            let sql = "INSERT OR IGNORE INTO sample_keys (patient, key) VALUES (?1, ?2)";
+            self.execute(sql, params![Text(patient), key.expose()])?;
         }
-        let run = integer(packed.run);
+        let [file, run, first, bytes] = [packed.file, packed.run, packed.first, packed.bytes].map(integer);
         self.forget_run(packed.run)?;
-        self.execute(
-            "INSERT INTO files VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
-            params![
-                integer(packed.file),
-                run,
-                integer(packed.first),
-                integer(packed.bytes),
-                Millis(packed.received),
-                packed.stage
-            ],
-        )?;
+        let sql = "INSERT INTO files VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
+        self.execute(sql, params![file, run, first, bytes, Millis(packed.received), packed.stage])?;
         for (patient, device, group) in &packed.blocks {
             let (first, last) = group.numbers.unwrap_or_default();
+            let [start, length, samples] = [group.place.0, group.place.1, group.samples].map(integer);
             self.execute(
                 "INSERT INTO blocks VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
-                params![
-                    run,
-                    integer(group.place.0),
-                    integer(group.place.1),
-                    Text(patient),
-                    Text(device),
-                    integer(group.samples),
-                    first,
-                    last
-                ],
+                params![run, start, length, Text(patient), Text(device), samples, first, last],
             )?;
             for hour in &group.hours {
-                self.execute(
-                    "INSERT OR IGNORE INTO hours VALUES (?1, ?2, ?3)",
-                    params![Text(patient), integer(*hour), run],
-                )?;
+                let sql = "INSERT OR IGNORE INTO hours VALUES (?1, ?2, ?3)";
+                self.execute(sql, params![Text(patient), integer(*hour), run])?;
             }
         }
         Ok(())
     }
-}
 
-impl Ledger<'_> {
     /// There is no file of this run any more.
-    pub(crate) fn forget_run(&self, run: u64) -> Result<(), StoreError> {
+    pub(crate) fn forget_run(&self, run: u64) -> Result<()> {
         let run = integer(run);
         self.execute("DELETE FROM blocks WHERE run = ?1", [run])?;
         self.execute("DELETE FROM hours WHERE run = ?1", [run])?;
-        self.execute("DELETE FROM files WHERE run = ?1", [run])?;
-        Ok(())
-    }
-}
-
-impl View<'_> {
-    /// Removes files that the database does not know: left by a crash, or others took their place.
-    pub(crate) fn sweep(&self) -> Result<(), StoreError> {
-        let entries = match fs::read_dir(folder(self.path())) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            entries => entries.map_err(|error| unavailable(&error))?,
-        };
-        for entry in entries.filter_map(Result::ok) {
-            let number = entry.file_name().to_str().and_then(|name| name.parse::<u64>().ok());
-            let is_known = |number| self.exists("SELECT 1 FROM files WHERE file = ?1", [integer(number)]);
-            if let Some(number) = number
-                && !is_known(number)?
-            {
-                fs::remove_file(entry.path()).map_err(|error| unavailable(&error))?;
-            }
-        }
-        Ok(())
+        self.run("DELETE FROM files WHERE run = ?1", [run])
     }
 }
 
@@ -360,7 +331,7 @@ impl Pieces {
     }
 
     /// Each piece as it was before it came into the block, with its batch's link to the one before.
-    pub(crate) fn whole(&self) -> Result<Vec<Piece<'static>>, StoreError> {
+    pub(crate) fn whole(&self) -> Result<Vec<Piece<'static>>> {
         let mut last = None;
         let whole = |bytes| {
             let mut piece = Piece::decode(bytes)?;
@@ -376,7 +347,7 @@ fn context(patient: &PatientId, device: DeviceId, run: u64) -> Vec<u8> {
     framed("samples", &[patient.as_str().as_bytes(), device.as_bytes(), &run.to_be_bytes()])
 }
 
-fn seal(key: &Secret<purpose::SampleKey>, context: &[u8], plain: &[u8]) -> Result<Vec<u8>, StoreError> {
+fn seal(key: &Secret<purpose::SampleKey>, context: &[u8], plain: &[u8]) -> Result<Vec<u8>> {
     let mut nonce = [0; NONCE];
     // Some ten thousand blocks are sealed under a key: two random nonces never meet.
     system_rng().fill_bytes(&mut nonce);
@@ -396,8 +367,14 @@ pub(crate) fn folder(database: &Path) -> PathBuf {
     database.with_file_name("samples")
 }
 
+/// Stores a sample file beside a database.
+pub(crate) fn write_file(database: &Path, file: u64, content: &[u8]) -> Result<()> {
+    write_atomically(&folder(database), file, content)
+        .map_err(|error| cipher::told_full(unavailable(error), database))
+}
+
 /// Under its name there is the whole file or none.
-pub(crate) fn write_file(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> {
+fn write_atomically(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> {
     if !folder.exists() {
         DirBuilder::new().mode(0o700).create(folder)?;
     }
@@ -413,8 +390,4 @@ pub(crate) fn write_file(folder: &Path, file: u64, content: &[u8]) -> io::Result
     File::open(folder)?.sync_all()?;
     // The folder may be new itself.
     folder.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
-}
-
-pub(crate) fn unavailable(error: &io::Error) -> StoreError {
-    StoreError::Unavailable(error.to_string())
 }

@@ -10,9 +10,8 @@ use provision::certificate::Certificate;
 use rusqlite::{Row, params};
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, integer, text, time, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// How far a certificate has come.
@@ -62,65 +61,59 @@ impl View<'_> {
     /// A client's certificates, the newest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn certificates_of(&self, client: &ClientId) -> Result<Vec<Issued>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn certificates_of(&self, client: &ClientId) -> Result<Vec<Issued>> {
         self.all("SELECT * FROM certificates WHERE client = ?1 ORDER BY n DESC", [Text(client)], issued)
     }
 
     /// All that are installed or revoked, the oldest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn issued_certificates(&self) -> Result<Vec<Issued>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn issued_certificates(&self) -> Result<Vec<Issued>> {
         self.all("SELECT * FROM certificates WHERE state != 'issued' ORDER BY n", [], issued)
     }
 
     /// Those that are installed and end by then, or are from before this authority.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn certificates_due(&self, by: UnixMillis, authority: u64) -> Result<Vec<Issued>, StoreError> {
-        self.all(
-            "SELECT * FROM certificates WHERE state = 'installed' AND (expires <= ?1 OR authority < ?2)",
-            params![Millis(by), integer(authority)],
-            issued,
-        )
+    /// [`crate::StoreError::Damaged`].
+    pub fn certificates_due(&self, by: UnixMillis, authority: u64) -> Result<Vec<Issued>> {
+        let sql =
+            "SELECT * FROM certificates WHERE state = 'installed' AND (expires <= ?1 OR authority < ?2)";
+        self.all(sql, params![Millis(by), integer(authority)], issued)
     }
 
     /// The number of the oldest key that has signed a certificate which a device may have.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn oldest_authority(&self) -> Result<Option<u64>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn oldest_authority(&self) -> Result<Option<u64>> {
         let sql = "SELECT authority FROM certificates WHERE state != 'revoked' ORDER BY authority LIMIT 1";
-        self.first(sql, [], |row| unsigned(row, "authority"))
+        self.number(sql, [])
     }
 
     /// The revocation list.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn revoked_certificates(&self) -> Result<Vec<[u8; 16]>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn revoked_certificates(&self) -> Result<Vec<[u8; 16]>> {
         self.all("SELECT serial FROM certificates WHERE state = 'revoked'", [], |row| row.get("serial"))
     }
 
     /// Serial numbers and their devices, as makers say.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn manifests(&self) -> Result<Vec<(String, DeviceId)>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn manifests(&self) -> Result<Vec<(String, DeviceId)>> {
         self.all("SELECT * FROM manifests ORDER BY serial", [], manifest)
     }
 
     /// A manifest that has this serial number or this device, and not both.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn manifest_against(
-        &self,
-        serial: &str,
-        device: DeviceId,
-    ) -> Result<Option<(String, DeviceId)>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn manifest_against(&self, serial: &str, device: DeviceId) -> Result<Option<(String, DeviceId)>> {
         let sql = "SELECT * FROM manifests WHERE (serial = ?1 OR device = ?2) AND NOT (serial = ?1 AND device = ?2)";
         self.first(sql, params![serial, Text(device)], manifest)
     }
@@ -130,27 +123,22 @@ impl Ledger<'_> {
     /// `fresh` becomes the first key of the authority, if there is none yet.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn found_authority(&self, fresh: &SigningKey) -> Result<(), StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn found_authority(&self, fresh: &SigningKey) -> Result<()> {
         let sql = "UPDATE identity SET authority_key = ?2 WHERE doctor = ?1 AND authority_key IS NULL";
-        self.execute(sql, params![Text(self.doctor), fresh.to_secret().expose()]).map(drop)
+        self.run(sql, params![Text(self.doctor), fresh.to_secret().expose()])
     }
 
     /// Keeps a certificate as issued, unless it is known, in the place of one that its device never took.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn keep_certificate(
-        &self,
-        certificate: &Certificate,
-        authority: u64,
-        origin: &Origin,
-    ) -> Result<(), StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn keep_certificate(&self, certificate: &Certificate, authority: u64, origin: &Origin) -> Result<()> {
         let Certificate { serial, client, login, expires, .. } = certificate;
         let Origin { device_serial, server_url, selector, configuration } = origin;
         let sql = "DELETE FROM certificates WHERE client = ?1 AND key_id = ?2 AND state = 'issued' AND serial != ?3";
         self.execute(sql, params![Text(client), Text(login), serial])?;
-        self.execute(
+        self.run(
             "INSERT OR IGNORE INTO certificates VALUES (NULL, ?1, ?2, ?3, 'issued', ?4, ?5, ?6, ?7, ?8, ?9)",
             params![
                 serial,
@@ -163,20 +151,15 @@ impl Ledger<'_> {
                 configuration,
                 integer(authority)
             ],
-        )?;
-        Ok(())
+        )
     }
 
     /// The client has the certificate that was issued for its active binding with this number, or else last; those before it are
     /// revoked. `None` if there is no such.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn install_certificate(
-        &self,
-        client: &ClientId,
-        serial: Option<[u8; 16]>,
-    ) -> Result<Option<Issued>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn install_certificate(&self, client: &ClientId, serial: Option<[u8; 16]>) -> Result<Option<Issued>> {
         let Some(binding) = self.client(client)? else { return Ok(None) };
         let installed = self.first(
             "UPDATE certificates SET state = 'installed' WHERE n = (
@@ -192,32 +175,25 @@ impl Ledger<'_> {
     }
 
     /// Revokes a client's certificates, but for those of one login key.
-    pub(crate) fn revoke_certificates(
-        &self,
-        client: &ClientId,
-        but: Option<KeyId>,
-    ) -> Result<(), StoreError> {
+    pub(crate) fn revoke_certificates(&self, client: &ClientId, but: Option<KeyId>) -> Result<()> {
         let sql = "UPDATE certificates SET state = 'revoked' WHERE client = ?1 AND key_id IS NOT ?2";
-        self.execute(sql, params![Text(client), but.map(Text)]).map(drop)
+        self.run(sql, params![Text(client), but.map(Text)])
     }
 
     /// Forgets those that ended before then and are not in use.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn forget_certificates(&self, before: UnixMillis) -> Result<(), StoreError> {
-        self.execute(
-            "DELETE FROM certificates WHERE state IN ('issued', 'revoked') AND expires < ?1",
-            [Millis(before)],
-        )
-        .map(drop)
+    /// [`crate::StoreError::Damaged`].
+    pub fn forget_certificates(&self, before: UnixMillis) -> Result<()> {
+        let sql = "DELETE FROM certificates WHERE state IN ('issued', 'revoked') AND expires < ?1";
+        self.run(sql, [Millis(before)])
     }
 
     /// Keeps what a maker says, in the place of what contradicts it; false if it was known.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn keep_manifest(&self, serial: &str, device: DeviceId) -> Result<bool, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn keep_manifest(&self, serial: &str, device: DeviceId) -> Result<bool> {
         let both = params![serial, Text(device)];
         let is_known = self.exists("SELECT 1 FROM manifests WHERE serial = ?1 AND device = ?2", both)?;
         self.execute("INSERT OR REPLACE INTO manifests VALUES (?1, ?2)", both)?;

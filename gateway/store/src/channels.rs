@@ -8,9 +8,8 @@ use protocol::time::UnixMillis;
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// Where somebody is told.
@@ -48,7 +47,7 @@ pub struct Timetable {
 impl View<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn contacts(&self) -> Result<Vec<Contact>, StoreError> {
+    pub fn contacts(&self) -> Result<Vec<Contact>> {
         self.all("SELECT * FROM channels ORDER BY member, kind", [], |row| {
             Ok(Contact {
                 member: row.get("member")?,
@@ -65,16 +64,14 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn told(&self, contact: &Contact) -> Result<String, StoreError> {
+    pub fn told(&self, contact: &Contact) -> Result<String> {
         let sql = "SELECT told FROM channels WHERE member = ?1 AND kind = ?2";
-        Ok(self
-            .first(sql, params![contact.member, Text(&contact.kind)], |row| row.get(0))?
-            .unwrap_or_default())
+        Ok(self.value(sql, params![contact.member, Text(&contact.kind)])?.unwrap_or_default())
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn timetables(&self) -> Result<Vec<Timetable>, StoreError> {
+    pub fn timetables(&self) -> Result<Vec<Timetable>> {
         self.all("SELECT * FROM timetables ORDER BY member, kind", [], |row| {
             Ok(Timetable {
                 member: row.get("member")?,
@@ -93,57 +90,56 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn keep_contact(&self, contact: &Contact) -> Result<(), StoreError> {
+    pub fn keep_contact(&self, contact: &Contact) -> Result<()> {
         let Contact { member, kind, address, names, added, added_by } = contact;
         let sql = "INSERT OR REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, ?5, ?6, '')";
-        self.execute(sql, params![member, Text(kind), address, names, Millis(*added), added_by]).map(drop)
+        self.run(sql, params![member, Text(kind), address, names, Millis(*added), added_by])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_told(&self, contact: &Contact, told: &str) -> Result<(), StoreError> {
+    pub fn keep_told(&self, contact: &Contact, told: &str) -> Result<()> {
         let sql = "UPDATE channels SET told = ?4 WHERE member = ?1 AND kind = ?2 AND added = ?3";
-        self.execute(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), told]).map(drop)
+        self.run(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), told])
     }
 
     /// Whether there was one.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn end_contact(&self, member: &str, kind: ChannelKind) -> Result<bool, StoreError> {
+    pub fn end_contact(&self, member: &str, kind: ChannelKind) -> Result<bool> {
         let sql = "DELETE FROM channels WHERE member = ?1 AND kind = ?2";
         Ok(self.execute(sql, params![member, Text(&kind)])? > 0)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_timetable(&self, timetable: &Timetable) -> Result<(), StoreError> {
+    pub fn keep_timetable(&self, timetable: &Timetable) -> Result<()> {
         let Timetable { member, kind, hours, changed, changed_by, shift } = timetable;
         let sql = "INSERT OR REPLACE INTO timetables VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
-        self.execute(sql, params![member, Text(kind), Text(hours), Millis(*changed), changed_by, shift])
-            .map(drop)
+        self.run(sql, params![member, Text(kind), Text(hours), Millis(*changed), changed_by, shift])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_shift(&self, member: &str, shift: Option<&str>) -> Result<(), StoreError> {
+    pub fn keep_shift(&self, member: &str, shift: Option<&str>) -> Result<()> {
         let sql = "UPDATE timetables SET shift = ?3 WHERE member = ?1 AND kind = ?2";
-        self.execute(sql, params![member, Text(&HoursKind::Rota), shift]).map(drop)
+        self.run(sql, params![member, Text(&HoursKind::Rota), shift])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn end_timetable(&self, member: &str, kind: HoursKind) -> Result<(), StoreError> {
+    pub fn end_timetable(&self, member: &str, kind: HoursKind) -> Result<()> {
         let sql = "DELETE FROM timetables WHERE member = ?1 AND kind = ?2";
-        self.execute(sql, params![member, Text(&kind)]).map(drop)
+        self.run(sql, params![member, Text(&kind)])
     }
 
     /// Somebody leaves. Should they come back, their old phone does not.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn end_channels_of(&self, member: &str) -> Result<(), StoreError> {
+    pub fn end_channels_of(&self, member: &str) -> Result<()> {
         self.execute("DELETE FROM channels WHERE member = ?1", [member])?;
-        self.execute("DELETE FROM timetables WHERE member = ?1", [member]).map(drop)
+        self.run("DELETE FROM timetables WHERE member = ?1", [member])
     }
 }

@@ -17,7 +17,7 @@ use protocol::id::DoctorId;
 use rusqlite::{Connection, ErrorCode};
 use tokio::sync::watch::Sender;
 
-use crate::{error::StoreError, reserve, transaction::View};
+use crate::{Result, View, reserve, transaction::collect};
 
 /// Steps of SQLite between two looks at whether to go on: some milliseconds.
 const STEPS: i32 = 10_000;
@@ -112,22 +112,13 @@ impl Check {
         }
     }
 
-    fn look(
-        &self,
-        db: &Connection,
-        integrity: &Sender<Integrity>,
-        closing: Arc<AtomicBool>,
-    ) -> Result<(), StoreError> {
+    fn look(&self, db: &Connection, integrity: &Sender<Integrity>, closing: Arc<AtomicBool>) -> Result<()> {
         let database = self.database.clone();
         let gives_up = move || closing.load(Ordering::Relaxed) || reserve::is_short(&database);
         db.progress_handler(STEPS, Some(gives_up))?;
-        let tables = db
-            .prepare(
-                "SELECT name FROM sqlite_schema WHERE type = 'table'
-                 ORDER BY name = 'samples', name IN ('audit', 'batches'), name",
-            )?
-            .query_map([], |row| row.get(0))?
-            .collect::<Result<Vec<String>, _>>()?;
+        let sql = "SELECT name FROM sqlite_schema WHERE type = 'table'
+                   ORDER BY name = 'samples', name IN ('audit', 'batches'), name";
+        let tables: Vec<String> = collect(db, sql, [], |row| row.get(0))?;
         for table in tables {
             note(integrity, Integrity::Checking(table.clone()));
             let mut found = None;

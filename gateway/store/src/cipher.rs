@@ -8,7 +8,10 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, config::DbConfig};
 use rusqlite_migration::{M, Migrations, SchemaVersion};
 use zeroize::Zeroizing;
 
-use crate::error::StoreError;
+use crate::{Result, StoreError};
+
+/// The key that encrypts a database.
+pub(crate) type Key = Secret<purpose::DatabaseKey>;
 
 /// Longest wait for another connection.
 pub(crate) const BUSY_LIMIT: Duration = Duration::from_secs(5);
@@ -50,7 +53,7 @@ pub(crate) const STEPS: &[M<'_>] = &[
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 
 /// Opens the database for writing, creates it if it is not there, and brings its tables up to date.
-pub(crate) fn writer(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Connection, StoreError> {
+pub(crate) fn writer(path: &Path, key: &Key) -> Result<Connection> {
     open_writer(path, key).map_err(|error| told_full(error, path))
 }
 
@@ -72,7 +75,7 @@ fn is_full(database: &Path) -> bool {
     written.is_err_and(|error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
 }
 
-fn open_writer(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Connection, StoreError> {
+fn open_writer(path: &Path, key: &Key) -> Result<Connection> {
     let mut db = open(path, key, OpenFlags::SQLITE_OPEN_CREATE)?;
     journal_mode(&db, "wal")?;
     // In WAL mode, FULL syncs the log at every commit; without it a power cut takes back what was acknowledged.
@@ -91,7 +94,7 @@ fn open_writer(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Connec
 }
 
 /// Opens the database, which is there already, for reading only.
-pub(crate) fn reader(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Connection, StoreError> {
+pub(crate) fn reader(path: &Path, key: &Key) -> Result<Connection> {
     let db = open(path, key, OpenFlags::empty())?;
     db.execute_batch("PRAGMA query_only = ON")?;
     Ok(db)
@@ -99,7 +102,7 @@ pub(crate) fn reader(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<
 
 /// Opens the database of a backup, or fills an empty file with its tables. It may lie on any disk, which may be pulled out at any
 /// time: it needs no memory that processes share, and a commit leaves a single file.
-pub(crate) fn copy(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Connection, StoreError> {
+pub(crate) fn copy(path: &Path, key: &Key) -> Result<Connection> {
     let mut db = open(path, key, OpenFlags::empty())?;
     journal_mode(&db, "delete")?;
     // Its rows are a gateway's, which checked them; they come table by table.
@@ -109,7 +112,7 @@ pub(crate) fn copy(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Co
 }
 
 /// Opens a connection anew that is good for nothing any more: SQLCipher leaves it so, for good, after a page that it cannot open.
-pub(crate) fn renew_if_lost(db: &mut Connection, open: impl Fn() -> Result<Connection, StoreError>) {
+pub(crate) fn renew_if_lost(db: &mut Connection, open: impl Fn() -> Result<Connection>) {
     let answers = |db: &Connection| {
         if !db.is_autocommit() {
             db.execute_batch("ROLLBACK")?;
@@ -123,8 +126,11 @@ pub(crate) fn renew_if_lost(db: &mut Connection, open: impl Fn() -> Result<Conne
     }
 }
 
-/// Whether the key opens the database, which is there already.
-pub(crate) fn fits(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<bool, StoreError> {
+/// Whether the key opens the database, which must exist and be closed.
+///
+/// # Errors
+/// [`StoreError::Unavailable`], [`StoreError::Full`] or [`StoreError::Damaged`] if it cannot be told.
+pub fn fits(path: &Path, key: &Key) -> Result<bool> {
     match open(path, key, OpenFlags::empty()) {
         Ok(_) => Ok(true),
         Err(StoreError::WrongKey) => Ok(false),
@@ -133,11 +139,10 @@ pub(crate) fn fits(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<bo
 }
 
 /// Encrypts every page anew under `next`, in one transaction. Nobody else may have the database open.
-pub(crate) fn rekey(
-    path: &Path,
-    present: &Secret<purpose::DatabaseKey>,
-    next: &Secret<purpose::DatabaseKey>,
-) -> Result<(), StoreError> {
+///
+/// # Errors
+/// [`StoreError::WrongKey`]; [`StoreError::Full`] or [`StoreError::Unavailable`], and the present key goes on fitting.
+pub fn rekey(path: &Path, present: &Key, next: &Key) -> Result<()> {
     let db = open(path, present, OpenFlags::empty())?;
     // The write-ahead log would hold pages under both keys; the rollback journal holds those under the present one only.
     journal_mode(&db, "delete")?;
@@ -149,7 +154,7 @@ pub(crate) fn rekey(
     pragma_key(&db, "rekey", next)
 }
 
-fn open(path: &Path, key: &Secret<purpose::DatabaseKey>, more: OpenFlags) -> Result<Connection, StoreError> {
+fn open(path: &Path, key: &Key, more: OpenFlags) -> Result<Connection> {
     // SQLite says that it is ready before SQLCipher's part is: of the first connections of a process, opened at once, some
     // would find no cipher.
     static READY: Once = Once::new();
@@ -173,14 +178,14 @@ fn open(path: &Path, key: &Secret<purpose::DatabaseKey>, more: OpenFlags) -> Res
     }
 }
 
-fn journal_mode(db: &Connection, mode: &str) -> Result<(), StoreError> {
+fn journal_mode(db: &Connection, mode: &str) -> Result<()> {
     Ok(db.pragma_update_and_check(None, "journal_mode", mode, |row| match row.get_ref(0)?.as_str()? {
         now if now == mode => Ok(()),
         other => Err(rusqlite::Error::InvalidParameterName(format!("journal mode {other}"))),
     })?)
 }
 
-fn pragma_key(db: &Connection, name: &str, key: &Secret<purpose::DatabaseKey>) -> Result<(), StoreError> {
+fn pragma_key(db: &Connection, name: &str, key: &Key) -> Result<()> {
     let mut hex = Zeroizing::new([0; 64]);
     hex::encode_to_slice(key.expose(), &mut *hex).map_err(|_| StoreError::WrongKey)?;
     let hex = str::from_utf8(&*hex).map_err(|_| StoreError::WrongKey)?;

@@ -17,10 +17,9 @@ use protocol::{
 use rusqlite::{Row, params};
 
 use crate::{
-    column::{Millis, Text, client_id, damaged, optional_time, suite, text, time, unsigned},
-    error::StoreError,
+    Ledger, Result, StoreError, View,
+    column::{Millis, Text, client_id, damaged, optional_time, suite, text, time, to_json, unsigned},
     keys::Pins,
-    transaction::{Ledger, View},
 };
 
 /// A computer that was granted a patient's place logs in at once. So long nobody else is granted it; then it never got its grant.
@@ -85,7 +84,7 @@ impl EnrolledClient {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if a key is none.
-    pub fn pinned(&self) -> Result<PinnedClient, StoreError> {
+    pub fn pinned(&self) -> Result<PinnedClient> {
         let login = match self.id.kind() {
             ClientKind::Patient => LoginVerifyingKey::ElGamal(
                 elgamal::VerifyingKey::from_kept_bytes(&self.login_key).map_err(damaged)?,
@@ -101,7 +100,7 @@ impl EnrolledClient {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if it is no key.
-    pub fn receipt_key(&self) -> Result<Option<VerifyingKey>, StoreError> {
+    pub fn receipt_key(&self) -> Result<Option<VerifyingKey>> {
         self.receipt_key.map(|key| VerifyingKey::from_bytes(&key)).transpose().map_err(damaged)
     }
 }
@@ -111,24 +110,20 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn client(&self, id: &ClientId) -> Result<Option<EnrolledClient>, StoreError> {
-        self.first(
-            "SELECT * FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'",
-            params![Text(self.doctor), Text(id.kind()), Text(id)],
-            enrolled_client,
-        )
+    pub fn client(&self, id: &ClientId) -> Result<Option<EnrolledClient>> {
+        let sql =
+            "SELECT * FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
+        self.first(sql, params![Text(self.doctor), Text(id.kind()), Text(id)], enrolled_client)
     }
 
     /// The binding of a client that waits for its first login. The active one, if any, stands until then.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn pending_client(&self, id: &ClientId) -> Result<Option<EnrolledClient>, StoreError> {
-        self.first(
-            "SELECT * FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'pending'",
-            params![Text(self.doctor), Text(id.kind()), Text(id)],
-            enrolled_client,
-        )
+    pub fn pending_client(&self, id: &ClientId) -> Result<Option<EnrolledClient>> {
+        let sql =
+            "SELECT * FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'pending'";
+        self.first(sql, params![Text(self.doctor), Text(id.kind()), Text(id)], enrolled_client)
     }
 
     /// All computers that these patients ever had, the newest first.
@@ -138,23 +133,21 @@ impl View<'_> {
     pub fn computers<'a>(
         &self,
         patients: impl Iterator<Item = &'a PatientId>,
-    ) -> Result<BTreeMap<PatientId, Vec<Computer>>, StoreError> {
+    ) -> Result<BTreeMap<PatientId, Vec<Computer>>> {
         let patients: Vec<&str> = patients.map(PatientId::as_str).collect();
         let mut computers: BTreeMap<PatientId, Vec<Computer>> = BTreeMap::new();
-        self.each(
+        let sql =
             "SELECT client, receipt_key, paired_at, last_seen FROM bindings INDEXED BY bindings_of_client
              WHERE doctor = ?1 AND kind = 'patient' AND client IN (SELECT value FROM json_each(?2))
                AND state != 'pending' AND receipt_key IS NOT NULL
-             ORDER BY client, binding DESC",
-            params![Text(self.doctor), serde_json::to_string(&patients).map_err(damaged)?],
-            |row| {
-                let key = VerifyingKey::from_bytes(&row.get::<_, [u8; 32]>("receipt_key")?);
-                let (paired, last_seen) = (time(row, "paired_at")?, optional_time(row, "last_seen")?);
-                let computer = Computer { receipts: key.map_err(damaged)?, paired, last_seen };
-                computers.entry(text(row, "client")?).or_default().push(computer);
-                Ok(true)
-            },
-        )?;
+             ORDER BY client, binding DESC";
+        self.each(sql, params![Text(self.doctor), to_json(&patients)?], |row| {
+            let key = VerifyingKey::from_bytes(&row.get::<_, [u8; 32]>("receipt_key")?);
+            let (paired, last_seen) = (time(row, "paired_at")?, optional_time(row, "last_seen")?);
+            let computer = Computer { receipts: key.map_err(damaged)?, paired, last_seen };
+            computers.entry(text(row, "client")?).or_default().push(computer);
+            Ok(true)
+        })?;
         Ok(computers)
     }
 
@@ -162,15 +155,12 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn clients(&self) -> Result<Vec<EnrolledClient>, StoreError> {
-        self.all(
-            "SELECT * FROM bindings INDEXED BY pending_binding WHERE doctor = ?1 AND state = 'pending'
-             UNION ALL
-             SELECT * FROM bindings INDEXED BY current_binding WHERE doctor = ?1 AND state IN ('active', 'revoked')
-             ORDER BY kind, client, binding",
-            [Text(self.doctor)],
-            enrolled_client,
-        )
+    pub fn clients(&self) -> Result<Vec<EnrolledClient>> {
+        let sql = "SELECT * FROM bindings INDEXED BY pending_binding WHERE doctor = ?1 AND state = 'pending'
+                   UNION ALL
+                   SELECT * FROM bindings INDEXED BY current_binding WHERE doctor = ?1 AND state IN ('active', 'revoked')
+                   ORDER BY kind, client, binding";
+        self.all(sql, [Text(self.doctor)], enrolled_client)
     }
 
     /// What people call devices, by UUID: history tells of revoked ones, too. One whose name another has taken gets the beginning of
@@ -178,7 +168,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn device_names(&self) -> Result<BTreeMap<String, String>, StoreError> {
+    pub fn device_names(&self) -> Result<BTreeMap<String, String>> {
         let mut clients = self.clients()?;
         clients.retain(|client| matches!(client.id, ClientId::Wearable(_)));
         clients.sort_by_key(|client| (client.standing != Standing::Active, Reverse(client.paired_at)));
@@ -197,19 +187,16 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn paired_patients(&self) -> Result<BTreeSet<PatientId>, StoreError> {
+    pub fn paired_patients(&self) -> Result<BTreeSet<PatientId>> {
         // The second condition is the index's own.
-        let patients = self.all(
-            "SELECT client FROM bindings INDEXED BY current_binding
-             WHERE doctor = ?1 AND kind = 'patient' AND state IN ('active', 'revoked') AND state = 'active'",
-            [Text(self.doctor)],
-            |row| text(row, "client"),
-        )?;
+        let sql = "SELECT client FROM bindings INDEXED BY current_binding
+                   WHERE doctor = ?1 AND kind = 'patient' AND state IN ('active', 'revoked') AND state = 'active'";
+        let patients = self.all(sql, [Text(self.doctor)], |row| text(row, "client"))?;
         Ok(patients.into_iter().collect())
     }
 
     /// Refuses if a patient has an active client.
-    pub(crate) fn refuse_if_paired(&self, patient: &PatientId) -> Result<(), StoreError> {
+    pub(crate) fn refuse_if_paired(&self, patient: &PatientId) -> Result<()> {
         match self.client(&ClientId::Patient(patient.clone()))? {
             Some(EnrolledClient { paired_at, last_seen, .. }) => {
                 Err(StoreError::AlreadyPaired { since: paired_at, last_seen })
@@ -231,7 +218,7 @@ impl Ledger<'_> {
         name: Option<&WearableName>,
         selector: Selector,
         now: UnixMillis,
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let (offer_row, patient) = self.open_offer_for(&client.id, selector, now)?;
         let rivals = self.all(
             "SELECT kind, client, paired_at FROM bindings INDEXED BY pending_binding
@@ -272,11 +259,10 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn drop_pending(&self, id: &ClientId) -> Result<usize, StoreError> {
-        self.execute(
-            "DELETE FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'pending'",
-            params![Text(self.doctor), Text(id.kind()), Text(id)],
-        )
+    pub fn drop_pending(&self, id: &ClientId) -> Result<usize> {
+        let sql =
+            "DELETE FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'pending'";
+        self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id)])
     }
 
     /// Makes the pending binding of this client and key the active one: the older one is replaced, its tokens are
@@ -285,7 +271,7 @@ impl Ledger<'_> {
     /// # Errors
     /// [`StoreError::NotPending`] if it is not pending, or its offer was used, cancelled or has expired;
     /// [`StoreError::AlreadyPaired`] if the patient was paired meanwhile and the offer does not replace.
-    pub fn confirm_enrolment(&self, id: &ClientId, key: KeyId, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn confirm_enrolment(&self, id: &ClientId, key: KeyId, now: UnixMillis) -> Result<()> {
         let pending = self.first(
             "SELECT binding, offer, replaces FROM bindings JOIN offers USING (offer)
              WHERE bindings.doctor = ?1 AND bindings.kind = ?2 AND client = ?3 AND state = 'pending' AND key_id = ?4
@@ -298,10 +284,8 @@ impl Ledger<'_> {
             self.refuse_if_paired(patient)?;
         }
         self.replace_binding(id, now)?;
-        self.execute(
-            "UPDATE bindings SET state = 'active', paired_at = ?2, last_seen = ?2 WHERE binding = ?1",
-            params![binding, Millis(now)],
-        )?;
+        let sql = "UPDATE bindings SET state = 'active', paired_at = ?2, last_seen = ?2 WHERE binding = ?1";
+        self.execute(sql, params![binding, Millis(now)])?;
         self.delete_tokens(id)?;
         self.revoke_certificates(id, Some(key))?;
         let sql = "SELECT patient FROM bindings WHERE binding = ?1";
@@ -312,12 +296,10 @@ impl Ledger<'_> {
     }
 
     /// A client's binding makes room for its next.
-    pub(crate) fn replace_binding(&self, id: &ClientId, now: UnixMillis) -> Result<usize, StoreError> {
-        self.execute(
-            "UPDATE bindings SET state = 'replaced', ended_at = coalesce(ended_at, ?4)
-             WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state IN ('active', 'revoked')",
-            params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)],
-        )
+    pub(crate) fn replace_binding(&self, id: &ClientId, now: UnixMillis) -> Result<usize> {
+        let sql = "UPDATE bindings SET state = 'replaced', ended_at = coalesce(ended_at, ?4)
+                   WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state IN ('active', 'revoked')";
+        self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)])
     }
 
     /// Takes back a client's right to log in, with its tokens and certificates, any pending binding, and, for a patient, the open offers:
@@ -325,14 +307,12 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::UnknownClient`] if it has none.
-    pub fn revoke(&self, id: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn revoke(&self, id: &ClientId, now: UnixMillis) -> Result<()> {
         let pending = self.drop_pending(id)?;
         self.revoke_certificates(id, None)?;
-        let active = self.execute(
-            "UPDATE bindings SET state = 'revoked', ended_at = ?4
-             WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'",
-            params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)],
-        )?;
+        let sql = "UPDATE bindings SET state = 'revoked', ended_at = ?4
+                   WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
+        let active = self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)])?;
         self.delete_tokens(id)?;
         if let ClientId::Patient(patient) = id {
             self.cancel_offers_for(patient, now)?;
@@ -344,7 +324,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::UnknownClient`] if it is not active.
-    pub fn seen(&self, id: &ClientId, suite: Option<Suite>, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn seen(&self, id: &ClientId, suite: Option<Suite>, now: UnixMillis) -> Result<()> {
         let noted = self.execute(
             "UPDATE bindings SET last_seen = ?4, suite = coalesce(?5, suite)
              WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'",

@@ -11,8 +11,9 @@ use rusqlite::{
     Row, ToSql,
     types::{FromSql, FromSqlError, FromSqlResult, ToSqlOutput, ValueRef},
 };
+use serde::{Serialize, de::DeserializeOwned};
 
-use crate::error::StoreError;
+use crate::{Result, StoreError};
 
 /// A value that is stored as it displays and parsed when it is read.
 pub(crate) struct Text<T>(pub(crate) T);
@@ -71,6 +72,21 @@ pub(crate) fn time(row: &Row<'_>, column: &str) -> rusqlite::Result<UnixMillis> 
 /// A time column that may be empty.
 pub(crate) fn optional_time(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<UnixMillis>> {
     Ok(row.get::<_, Option<Millis>>(column)?.map(|millis| millis.0))
+}
+
+/// Parses a JSON column.
+pub(crate) fn json<T: DeserializeOwned>(row: &Row<'_>, column: &str) -> rusqlite::Result<T> {
+    Ok(serde_json::from_str(row.get_ref(column)?.as_str()?).map_err(FromSqlError::other)?)
+}
+
+/// Parses a nullable JSON column, treating invalid JSON as null.
+pub(crate) fn lenient_json<T: DeserializeOwned>(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<T>> {
+    Ok(row.get::<_, Option<String>>(column)?.and_then(|json| serde_json::from_str(&json).ok()))
+}
+
+/// Serialises a value for a JSON column.
+pub(crate) fn to_json(value: &impl Serialize) -> Result<String> {
+    serde_json::to_string(value).map_err(damaged)
 }
 
 /// A client's kind.

@@ -10,7 +10,7 @@ use gateway_model::{
 };
 use protocol::time::UnixMillis;
 
-use crate::{Ledger, StoreError, View};
+use crate::{Ledger, Result, StoreError, View};
 
 /// Rows read at a time.
 const PAGE: u32 = 256;
@@ -105,7 +105,7 @@ impl View<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
     #[deprecated(note = "use `last_of_journal`")]
-    pub fn audit_entries(&self, limit: u32) -> Result<Vec<AuditEntry>, StoreError> {
+    pub fn audit_entries(&self, limit: u32) -> Result<Vec<AuditEntry>> {
         self.last_matching(limit, |_| true)
     }
 
@@ -114,7 +114,7 @@ impl View<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
     #[deprecated(note = "use `Ward::refusals` or `search`")]
-    pub fn refusals(&self, limit: u32) -> Result<Vec<AuditEntry>, StoreError> {
+    pub fn refusals(&self, limit: u32) -> Result<Vec<AuditEntry>> {
         let refused = AuditEvent::Refused.to_string();
         self.last_matching(limit, |entry| entry.event == refused)
     }
@@ -124,18 +124,14 @@ impl View<'_> {
     /// # Errors
     /// [`StoreError::AuditBroken`] with the number of the first altered row.
     #[deprecated(note = "use `verify_journal`")]
-    pub fn verify_audit(&self) -> Result<(), StoreError> {
+    pub fn verify_audit(&self) -> Result<()> {
         match self.verify_journal() {
             Err(StoreError::JournalBroken(n)) => Err(StoreError::AuditBroken(n)),
             other => other.map(|_| ()),
         }
     }
 
-    fn last_matching(
-        &self,
-        limit: u32,
-        matches: impl Fn(&AuditEntry) -> bool,
-    ) -> Result<Vec<AuditEntry>, StoreError> {
+    fn last_matching(&self, limit: u32, matches: impl Fn(&AuditEntry) -> bool) -> Result<Vec<AuditEntry>> {
         let (mut found, mut next) = (Vec::new(), Some(u64::MAX));
         while let Some(before) = next.filter(|_| found.len() < limit as usize) {
             let (page, rest) = self.search(&Filter::default(), before, PAGE)?;
@@ -160,7 +156,7 @@ impl Ledger<'_> {
         source: &str,
         detail: &str,
         now: UnixMillis,
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let [subject, source, detail] = [subject, source, detail].map(str::to_owned);
         self.note(&Happening::Audited { what: event.to_string(), subject, source, detail }, now)
     }
@@ -176,7 +172,7 @@ impl Ledger<'_> {
         subject: &str,
         detail: &str,
         now: UnixMillis,
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let name = event.to_string();
         let last = self.last_matching(1, |entry| entry.event == name && entry.subject == subject)?;
         if last.iter().any(|entry| entry.detail == detail) {

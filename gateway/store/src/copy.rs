@@ -21,11 +21,13 @@ use rusqlite::{Connection, OptionalExtension, Row, params, params_from_iter, typ
 
 use self::tables::{Changes, TABLES, Table};
 use crate::{
-    Store, cipher,
+    Ledger, Result, Store, StoreError, View,
+    blocks::file_and_size,
+    cipher,
+    cipher::Key,
     column::{Millis, damaged, optional_time, time, unsigned},
     erasure,
-    error::StoreError,
-    transaction::{Ledger, View},
+    transaction::collect,
 };
 
 /// Steps of SQLite between two looks at whether to go on.
@@ -56,7 +58,7 @@ type Group = (usize, String);
 #[derive(Debug, PartialEq, Eq)]
 pub struct BackupRecord {
     /// Opens the copy's database.
-    pub copy_key: Secret<purpose::DatabaseKey>,
+    pub copy_key: Key,
     /// When that was made; 0: at the first start.
     pub key_made: UnixMillis,
     /// What it is made of, until a person has that.
@@ -89,7 +91,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn backup(&self) -> Result<Option<BackupRecord>, StoreError> {
+    pub fn backup(&self) -> Result<Option<BackupRecord>> {
         self.first("SELECT * FROM backup", [], |row| {
             Ok(BackupRecord {
                 copy_key: Secret::new(row.get("copy_key")?),
@@ -108,8 +110,8 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn life(&self) -> Result<u64, StoreError> {
-        let life = self.first("SELECT life FROM identity", [], |row| unsigned(row, "life"))?;
+    pub fn life(&self) -> Result<u64> {
+        let life = self.number("SELECT life FROM identity", [])?;
         life.ok_or_else(|| damaged("there is no identity"))
     }
 }
@@ -119,8 +121,8 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn save_backup(&self, record: &BackupRecord) -> Result<(), StoreError> {
-        self.execute(
+    pub fn save_backup(&self, record: &BackupRecord) -> Result<()> {
+        self.run(
             "INSERT OR REPLACE INTO backup VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
             params![
                 record.copy_key.expose(),
@@ -132,8 +134,7 @@ impl Ledger<'_> {
                 record.checked.map(Millis),
                 record.found,
             ],
-        )?;
-        Ok(())
+        )
     }
 }
 
@@ -150,12 +151,7 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::WrongKey`]; [`StoreError::Damaged`] if it is of another version; those of either disk.
-    pub fn copy_at(
-        &self,
-        path: &Path,
-        key: &Secret<purpose::DatabaseKey>,
-        stop: &Arc<AtomicBool>,
-    ) -> Result<Copy, StoreError> {
+    pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<Copy> {
         let (gateway, db) = (cipher::reader(&self.place.0, &self.place.1)?, cipher::copy(path, key)?);
         let copy = Copy { gateway, db, stop: Arc::clone(stop) };
         for db in [&copy.gateway, &copy.db] {
@@ -171,7 +167,7 @@ impl Copy {
     ///
     /// # Errors
     /// The store's.
-    pub fn is_of_the_past(&self) -> Result<bool, StoreError> {
+    pub fn is_of_the_past(&self) -> Result<bool> {
         let newest = "SELECT n, hash FROM journal WHERE n = (SELECT max(n) FROM journal)";
         let last =
             self.db.query_row(newest, [], |row| Ok((row.get::<_, i64>(0)?, row.get::<_, [u8; 32]>(1)?)));
@@ -188,26 +184,22 @@ impl Copy {
     ///
     /// # Errors
     /// The store's.
-    pub fn missing_files(&self) -> Result<Vec<(u64, u64)>, StoreError> {
+    pub fn missing_files(&self) -> Result<Vec<(u64, u64)>> {
         // What the life before was about to add, this one has not: its files have the same numbers.
         let life: i64 = self.gateway.query_row("SELECT life FROM identity", [], |row| row.get(0))?;
         let there = "SELECT file FROM copied_files
                      WHERE file IN (SELECT file FROM files) OR coalesce((SELECT life FROM identity), ?1) = ?1";
-        let mut there = self.db.prepare(there)?;
-        let there =
-            there.query_map([life], |row| unsigned(row, "file"))?.collect::<Result<BTreeSet<_>, _>>()?;
-        let mut files = self.gateway.prepare("SELECT file, bytes FROM files ORDER BY file")?;
-        let files = files.query_map([], |row| Ok((unsigned(row, "file")?, unsigned(row, "bytes")?)))?;
-        let is_missing =
-            |file: &rusqlite::Result<(u64, u64)>| !matches!(file, Ok((file, _)) if there.contains(file));
-        Ok(files.filter(is_missing).collect::<Result<_, _>>()?)
+        let there: BTreeSet<u64> = collect(&self.db, there, [life], |row| unsigned(row, "file"))?;
+        let sql = "SELECT file, bytes FROM files ORDER BY file";
+        let files: Vec<_> = collect(&self.gateway, sql, [], file_and_size)?;
+        Ok(files.into_iter().filter(|(file, _)| !there.contains(file)).collect())
     }
 
     /// A file is beside the copy now, and on its disk.
     ///
     /// # Errors
     /// The store's.
-    pub fn has_file(&self, file: u64, hash: &[u8; 32]) -> Result<(), StoreError> {
+    pub fn has_file(&self, file: u64, hash: &[u8; 32]) -> Result<()> {
         let sql = "INSERT OR REPLACE INTO copied_files VALUES (?1, ?2)";
         self.db.prepare_cached(sql)?.execute(params![file.cast_signed(), hash])?;
         Ok(())
@@ -217,17 +209,16 @@ impl Copy {
     ///
     /// # Errors
     /// The store's.
-    pub fn needless_files(&self) -> Result<Vec<u64>, StoreError> {
-        let mut files =
-            self.db.prepare("SELECT file FROM copied_files WHERE file NOT IN (SELECT file FROM files)")?;
-        Ok(files.query_map([], |row| unsigned(row, "file"))?.collect::<Result<_, _>>()?)
+    pub fn needless_files(&self) -> Result<Vec<u64>> {
+        let sql = "SELECT file FROM copied_files WHERE file NOT IN (SELECT file FROM files)";
+        collect(&self.db, sql, [], |row| unsigned(row, "file"))
     }
 
     /// A file is beside the copy no more.
     ///
     /// # Errors
     /// The store's.
-    pub fn has_no_file(&self, file: u64) -> Result<(), StoreError> {
+    pub fn has_no_file(&self, file: u64) -> Result<()> {
         self.db.prepare_cached("DELETE FROM copied_files WHERE file = ?1")?.execute([file.cast_signed()])?;
         Ok(())
     }
@@ -236,20 +227,18 @@ impl Copy {
     ///
     /// # Errors
     /// The store's.
-    pub fn hashes_after(&self, file: u64, limit: u32) -> Result<Vec<(u64, [u8; 32])>, StoreError> {
+    pub fn hashes_after(&self, file: u64, limit: u32) -> Result<Vec<(u64, [u8; 32])>> {
         let sql = "SELECT file, hash FROM copied_files WHERE file > ?1 ORDER BY file LIMIT ?2";
-        let mut files = self.db.prepare(sql)?;
-        let files = files.query_map(params![file.cast_signed(), limit], |row| {
+        collect(&self.db, sql, params![file.cast_signed(), limit], |row| {
             Ok((unsigned(row, "file")?, row.get("hash")?))
-        })?;
-        Ok(files.collect::<Result<_, _>>()?)
+        })
     }
 
     /// Reads the whole database of the copy; what is wrong with it.
     ///
     /// # Errors
     /// That it could not be read.
-    pub fn damage(&self) -> Result<Option<String>, StoreError> {
+    pub fn damage(&self) -> Result<Option<String>> {
         let found: String = self.db.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0))?;
         Ok(Some(found).filter(|found| found != "ok"))
     }
@@ -259,7 +248,7 @@ impl Copy {
     ///
     /// # Errors
     /// [`StoreError`] of either disk.
-    pub fn bring(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>, StoreError> {
+    pub fn bring(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>> {
         self.db.execute_batch("BEGIN IMMEDIATE")?;
         let brought = self.bring_rows(whole, now);
         let is_done = matches!(brought, Ok(Some(_)));
@@ -270,13 +259,13 @@ impl Copy {
         brought
     }
 
-    fn bring_rows(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>, StoreError> {
+    fn bring_rows(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>> {
         erasure::in_copy(&self.gateway, &self.db)?;
         let mut rows = 0;
         let begin = TABLES.iter().map(|table| since(&self.gateway, table)).collect::<Result<Vec<_>, _>>()?;
         // What is much, a part at a time.
         let has_lost = self.has_lost_files(self.files()?)?;
-        for table in TABLES {
+        for table in TABLES.iter() {
             let is_fixed = matches!(table.changes, Changes::In { is_fixed: true, .. });
             let from = if whole || (has_lost && is_fixed) { 0 } else { i64::MAX };
             let place = self.place(table, from)?;
@@ -311,7 +300,7 @@ impl Copy {
     }
 
     /// What the gateway has that the copy may not have, all of one moment. `None` if files or a patient have gone since that was last looked at.
-    fn read(&self, files: (i64, i64), places: &[Place]) -> Result<Option<Moment>, StoreError> {
+    fn read(&self, files: (i64, i64), places: &[Place]) -> Result<Option<Moment>> {
         if self.has_lost_files(files)? || !erasure::not_in_copy(&self.gateway, &self.db)?.is_empty() {
             return Ok(None);
         }
@@ -333,21 +322,21 @@ impl Copy {
     }
 
     /// The copy's last file, and how many there are.
-    fn files(&self) -> Result<(i64, i64), StoreError> {
+    fn files(&self) -> Result<(i64, i64)> {
         let files = "SELECT coalesce(max(file), 0), count(*) FROM files";
         Ok(self.db.query_row(files, [], |row| Ok((row.get(0)?, row.get(1)?)))?)
     }
 
     /// Whether the gateway has fewer files up to the last that the copy has.
-    fn has_lost_files(&self, (last, count): (i64, i64)) -> Result<bool, StoreError> {
+    fn has_lost_files(&self, (last, count): (i64, i64)) -> Result<bool> {
         let here = "SELECT count(*) FROM files WHERE file <= ?1";
         Ok(self.gateway.query_row(here, [last], |row| row.get::<_, i64>(0))? != count)
     }
 
     /// How far the copy is in a table, or rather up to `at_most`.
-    fn place(&self, table: &Table, at_most: i64) -> Result<Place, StoreError> {
+    fn place(&self, table: &Table, at_most: i64) -> Result<Place> {
         let since = since(&self.db, table)?.min(at_most);
-        let groups = match table.changes {
+        let groups = match &table.changes {
             Changes::In { groups, .. } => groups_in(&self.db, groups, since)?,
             Changes::Anywhere | Changes::AtTheEnd(_) => BTreeSet::new(),
         };
@@ -355,9 +344,9 @@ impl Copy {
     }
 
     /// The parts of a table that may have changed; `whole`: also what cannot have.
-    fn parts(&self, table: &'static Table, place: &Place, whole: bool) -> Result<Vec<Part>, StoreError> {
+    fn parts(&self, table: &'static Table, place: &Place, whole: bool) -> Result<Vec<Part>> {
         let part = |condition: &str, value| Part { table, condition: condition.into(), value };
-        match table.changes {
+        match &table.changes {
             Changes::Anywhere => Ok(vec![part("?1 IS NULL", Value::Null)]),
             Changes::AtTheEnd(column) => {
                 // Numbers may jump: a restored gateway's go on far above those before.
@@ -374,7 +363,7 @@ impl Copy {
             }
             Changes::In { groups, of, is_fixed, .. } => {
                 let here = groups_in(&self.gateway, groups, place.since)?;
-                let changed: Vec<&str> = if is_fixed && place.since == 0 && !whole {
+                let changed: Vec<&str> = if *is_fixed && place.since == 0 && !whole {
                     here.symmetric_difference(&place.groups).map(|group| group.1.as_str()).collect()
                 } else {
                     here.union(&place.groups).map(|group| group.1.as_str()).collect()
@@ -388,7 +377,7 @@ impl Copy {
     }
 
     /// The gateway's rows of a part.
-    fn rows(&self, part: &Part) -> Result<Vec<Vec<Value>>, StoreError> {
+    fn rows(&self, part: &Part) -> Result<Vec<Vec<Value>>> {
         if self.stop.load(Ordering::Relaxed) {
             return Err(StoreError::Closed);
         }
@@ -400,7 +389,7 @@ impl Copy {
     }
 
     /// Makes the copy's rows of a part the gateway's. Only those that differ are touched.
-    fn put(&self, part: &Part, rows: Vec<Vec<Value>>) -> Result<usize, StoreError> {
+    fn put(&self, part: &Part, rows: Vec<Vec<Value>>) -> Result<usize> {
         let Part { table: Table { name, key, .. }, condition, value } = part;
         self.db.execute_batch(&format!("CREATE TEMP TABLE here AS SELECT * FROM {name} WHERE 0"))?;
         let marks = vec!["?"; rows.first().map_or(0, Vec::len)].join(", ");
@@ -422,15 +411,14 @@ impl Copy {
             "journal" => Some("journal_appends"),
             _ => None,
         };
-        let guard = "SELECT sql FROM sqlite_schema WHERE name = ?1";
-        let guard = trigger
-            .map(|name| self.db.query_row(guard, [name], |row| row.get::<_, String>(0)))
-            .transpose()?;
+        let mut guard = String::new();
         if let Some(trigger) = trigger {
+            let sql = "SELECT sql FROM sqlite_schema WHERE name = ?1";
+            guard = self.db.query_row(sql, [trigger], |row| row.get(0))?;
             self.db.execute_batch(&format!("DROP TRIGGER {trigger}"))?;
         }
         let changed = self.db.execute(&gone, [value])? + self.db.execute(&new, [value])?;
-        self.db.execute_batch(&format!("{}; DROP TABLE here", guard.unwrap_or_default()))?;
+        self.db.execute_batch(&format!("{guard}; DROP TABLE here"))?;
         Ok(changed)
     }
 }
@@ -444,8 +432,8 @@ struct Moment {
 }
 
 /// Where what may have changed begins.
-fn since(db: &Connection, table: &Table) -> Result<i64, StoreError> {
-    let sql = match table.changes {
+fn since(db: &Connection, table: &Table) -> Result<i64> {
+    let sql = match &table.changes {
         Changes::Anywhere => return Ok(0),
         Changes::AtTheEnd(column) => format!("SELECT coalesce(max({column}), 0) FROM {}", table.name),
         Changes::In { since, .. } => since.to_owned(),
@@ -453,8 +441,7 @@ fn since(db: &Connection, table: &Table) -> Result<i64, StoreError> {
     Ok(db.query_row(&sql, [], |row| row.get(0))?)
 }
 
-fn groups_in(db: &Connection, groups: &str, since: i64) -> Result<BTreeSet<Group>, StoreError> {
+fn groups_in(db: &Connection, groups: &str, since: i64) -> Result<BTreeSet<Group>> {
     let sql = format!("WITH changed (one) AS ({groups}) SELECT json_quote(one) FROM changed");
-    let group = |row: &Row<'_>| row.get(0).map(|group: String| (group.len(), group));
-    Ok(db.prepare(&sql)?.query_map([since], group)?.collect::<Result<_, _>>()?)
+    collect(db, &sql, [since], |row| row.get(0).map(|group: String| (group.len(), group)))
 }

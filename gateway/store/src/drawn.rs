@@ -2,15 +2,14 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use protocol::id::PatientId;
+use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::{Params, params};
 
 use crate::{
+    Ledger, Result, View,
     blocks::HOUR,
     column::{Text, integer, text, unsigned},
-    error::StoreError,
     piece::Piece,
-    transaction::{Ledger, View},
 };
 
 /// An hour that has yet to be made out: whose, which since 1970, and up to which file its samples are known.
@@ -25,8 +24,8 @@ impl View<'_> {
     /// The points of a patient's hours.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn drawn(&self, patient: &PatientId, hours: &Range<u64>) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn drawn(&self, patient: &PatientId, hours: &Range<u64>) -> Result<Vec<(u64, Vec<u8>)>> {
         let sql =
             "SELECT hour, points FROM drawn WHERE patient = ?1 AND hour >= ?2 AND hour < ?3 LIMIT 10000";
         let asked = params![Text(patient), integer(hours.start), integer(hours.end)];
@@ -36,13 +35,8 @@ impl View<'_> {
     /// Those of a patient's hours that have yet to be made out, the newest first; at most some.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn undrawn(
-        &self,
-        patient: &PatientId,
-        hours: &Range<u64>,
-        limit: usize,
-    ) -> Result<Vec<Undrawn>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn undrawn(&self, patient: &PatientId, hours: &Range<u64>, limit: usize) -> Result<Vec<Undrawn>> {
         let sql = "SELECT patient, hour FROM undrawn WHERE patient = ?1 AND hour >= ?2 AND hour < ?3
                    ORDER BY hour DESC LIMIT ?4";
         let asked = params![Text(patient), integer(hours.start), integer(hours.end), integer(limit as u64)];
@@ -52,14 +46,14 @@ impl View<'_> {
     /// All patients' of the last hour before this one that has some.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn undrawn_before(&self, hour: u64) -> Result<Vec<Undrawn>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn undrawn_before(&self, hour: u64) -> Result<Vec<Undrawn>> {
         let sql =
             "SELECT patient, hour FROM undrawn WHERE hour = (SELECT max(hour) FROM undrawn WHERE hour < ?1)";
         self.those_undrawn(sql, params![integer(hour)])
     }
 
-    fn those_undrawn(&self, sql: &str, asked: impl Params) -> Result<Vec<Undrawn>, StoreError> {
+    fn those_undrawn(&self, sql: &str, asked: impl Params) -> Result<Vec<Undrawn>> {
         let found = self.all(sql, asked, |row| Ok((text(row, "patient")?, unsigned(row, "hour")?)))?;
         let run = |(patient, hour)| Ok(Undrawn { run: self.last_run(&patient, hour)?, patient, hour });
         found.into_iter().map(run).collect()
@@ -68,26 +62,20 @@ impl View<'_> {
     /// Hours of a patient since this one of which samples are in no file yet.
     ///
     /// # Errors
-    /// [`StoreError::BeingMoved`] if some may be among those of an earlier version; [`StoreError::Damaged`].
-    pub fn hours_in_no_file(&self, patient: &PatientId, since: u64) -> Result<BTreeSet<u64>, StoreError> {
-        let back_to = self.former_newest()?.filter(|newest| newest.0 / HOUR >= since);
-        if let Some(back_to) = back_to {
-            return Err(StoreError::BeingMoved { back_to });
-        }
+    /// [`crate::StoreError::BeingMoved`] if some may be among those of an earlier version; [`crate::StoreError::Damaged`].
+    pub fn hours_in_no_file(&self, patient: &PatientId, since: u64) -> Result<BTreeSet<u64>> {
+        self.require_migrated(UnixMillis(since.saturating_mul(HOUR)))?;
         let mut hours = BTreeSet::new();
-        for device in self.wearables_of(patient)? {
-            self.recent_of(self.sender(device)?.piece, |_, piece| {
-                hours.extend(Piece::decode(piece)?.into_stored().map(|stored| stored.taken().0 / HOUR));
-                Ok(true)
-            })?;
-        }
+        self.recent_of_wearables(patient, |piece| {
+            hours.extend(Piece::decode(piece)?.into_stored().map(|stored| stored.taken().0 / HOUR));
+            Ok(())
+        })?;
         Ok(hours)
     }
 
-    fn last_run(&self, patient: &PatientId, hour: u64) -> Result<u64, StoreError> {
+    fn last_run(&self, patient: &PatientId, hour: u64) -> Result<u64> {
         let sql = "SELECT max(run) AS run FROM hours WHERE patient = ?1 AND hour = ?2";
-        let run =
-            self.first(sql, params![Text(patient), integer(hour)], |row| row.get::<_, Option<i64>>("run"))?;
+        let run = self.value::<Option<i64>>(sql, params![Text(patient), integer(hour)])?;
         Ok(run.flatten().and_then(|run| u64::try_from(run).ok()).unwrap_or_default())
     }
 }
@@ -97,14 +85,13 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn draw(&self, Undrawn { patient, hour, run }: &Undrawn, points: &[u8]) -> Result<(), StoreError> {
+    pub fn draw(&self, Undrawn { patient, hour, run }: &Undrawn, points: &[u8]) -> Result<()> {
         if self.last_run(patient, *hour)? != *run {
             return Ok(());
         }
         let sql = "INSERT OR REPLACE INTO drawn VALUES (?1, ?2, ?3)";
         self.execute(sql, params![Text(patient), integer(*hour), points])?;
         let sql = "DELETE FROM undrawn WHERE patient = ?1 AND hour = ?2";
-        self.execute(sql, params![Text(patient), integer(*hour)])?;
-        Ok(())
+        self.run(sql, params![Text(patient), integer(*hour)])
     }
 }

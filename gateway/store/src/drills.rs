@@ -5,9 +5,8 @@ use protocol::{id::AlertId, time::UnixMillis};
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, damaged, integer, text, time, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// Most ids that begin alike and are told apart for whoever typed the beginning.
@@ -34,28 +33,25 @@ impl View<'_> {
     /// Alerts and drills whose ids begin so, and which are drills; at most some.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn alerts_and_drills(&self, start: &str) -> Result<Vec<(AlertId, bool)>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn alerts_and_drills(&self, start: &str) -> Result<Vec<(AlertId, bool)>> {
         let alerts = self.all(
             "SELECT alert FROM alerts WHERE doctor = ?1 AND alert >= ?2 AND alert < ?2 || 'g' LIMIT 9",
             params![Text(self.doctor), start],
             |row| Ok((text(row, "alert")?, false)),
         )?;
-        let drills = self.all(
-            "SELECT drill FROM drills WHERE drill >= ?1 AND drill < ?1 || 'g' LIMIT 9",
-            [start],
-            |row| Ok((text(row, "drill")?, true)),
-        )?;
+        let sql = "SELECT drill FROM drills WHERE drill >= ?1 AND drill < ?1 || 'g' LIMIT 9";
+        let drills = self.all(sql, [start], |row| Ok((text(row, "drill")?, true)))?;
         Ok(alerts.into_iter().chain(drills).take(ALIKE).collect())
     }
 
     /// The signed file of a drill.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn drill(&self, id: AlertId) -> Result<Option<String>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn drill(&self, id: AlertId) -> Result<Option<String>> {
         let sql = "SELECT file FROM drills WHERE drill = ?1";
-        let file = self.first(sql, [Text(id)], |row| row.get::<_, Vec<u8>>("file"))?;
+        let file = self.value::<Vec<u8>>(sql, [Text(id)])?;
         let file = file.map(|file| zstd::stream::decode_all(&*file)).transpose().map_err(damaged)?;
         file.map(String::from_utf8).transpose().map_err(damaged)
     }
@@ -63,8 +59,8 @@ impl View<'_> {
     /// The last drill.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn last_drill(&self) -> Result<Option<LastDrill>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn last_drill(&self) -> Result<Option<LastDrill>> {
         let sql = "SELECT held, recipients, reached FROM drills ORDER BY n DESC LIMIT 1";
         self.first(sql, [], |row| {
             Ok(LastDrill {
@@ -81,14 +77,12 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_drill(&self, record: &DrillRecord) -> Result<(), StoreError> {
+    pub fn keep_drill(&self, record: &DrillRecord) -> Result<()> {
         let DrillRecord { drill, held, recipients, reached, file } = record;
         let file = zstd::bulk::compress(file.as_bytes(), LEVEL).map_err(damaged)?;
         let [recipients, reached] = [recipients, reached].map(|count| integer(*count as u64));
-        self.insert(
-            "INSERT INTO drills (drill, held, recipients, reached, file) VALUES (?1, ?2, ?3, ?4, ?5)",
-            params![Text(drill), Millis(*held), recipients, reached, file],
-        )?;
+        let sql = "INSERT INTO drills (drill, held, recipients, reached, file) VALUES (?1, ?2, ?3, ?4, ?5)";
+        self.insert(sql, params![Text(drill), Millis(*held), recipients, reached, file])?;
         Ok(())
     }
 }

@@ -6,9 +6,8 @@ use alarms::Latch;
 use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
 
 use crate::{
+    Ledger, Result,
     column::damaged,
-    error::StoreError,
-    transaction::Ledger,
     wearers::{was_lost, was_unworn, worn_by},
 };
 
@@ -33,7 +32,7 @@ pub enum Source {
 impl Ledger<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn add_ecg(&self, source: Source, batches: &[Waveform], now: UnixMillis) -> Result<(), StoreError> {
+    pub fn add_ecg(&self, source: Source, batches: &[Waveform], now: UnixMillis) -> Result<()> {
         match source {
             Source::Live(alarm) => self.extend_ecg(alarm, batches, MOST_SAMPLES),
             Source::Strip(device) => self.add_strip(device, batches, now),
@@ -41,7 +40,7 @@ impl Ledger<'_> {
     }
 
     /// A strip goes to the patient who wore the device at its end, without any part from before that patient.
-    fn add_strip(&self, device: DeviceId, strip: &[Waveform], now: UnixMillis) -> Result<(), StoreError> {
+    fn add_strip(&self, device: DeviceId, strip: &[Waveform], now: UnixMillis) -> Result<()> {
         let wearers = self.wearers(device)?;
         let wearer = |taken: Option<UnixMillis>| {
             let is_unworn =
@@ -78,7 +77,7 @@ impl Ledger<'_> {
         Ok(())
     }
 
-    fn extend_ecg(&self, alarm: u64, batches: &[Waveform], most: usize) -> Result<(), StoreError> {
+    fn extend_ecg(&self, alarm: u64, batches: &[Waveform], most: usize) -> Result<()> {
         let mut all: Vec<Waveform> =
             self.ecg(alarm)?.and_then(|stored| postcard::from_bytes(&stored).ok()).unwrap_or_default();
         let is_repeated = batches.iter().all(|batch| all.contains(batch));

@@ -10,10 +10,10 @@ use rusqlite::{Connection, Row, params};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Millis, Text, integer, text, time, unsigned},
-    error::StoreError,
     piece::Piece,
-    transaction::{Ledger, View},
+    transaction::collect,
 };
 
 /// Each table with rows of a patient `?1`, and which. In an order in which each condition still finds what it asks for.
@@ -70,7 +70,7 @@ pub struct Amounts {
 impl View<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn erasure(&self, patient: &PatientId) -> Result<Option<Erasure>, StoreError> {
+    pub fn erasure(&self, patient: &PatientId) -> Result<Option<Erasure>> {
         self.first("SELECT * FROM erased WHERE patient = ?1", [Text(patient)], erasure)
     }
 
@@ -78,19 +78,19 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn unfinished_erasures(&self) -> Result<Vec<Erasure>, StoreError> {
+    pub fn unfinished_erasures(&self) -> Result<Vec<Erasure>> {
         self.all("SELECT * FROM erased WHERE NOT wiped OR in_backup ORDER BY n", [], erasure)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn refuse_if_erased(&self, patient: &PatientId) -> Result<(), StoreError> {
+    pub fn refuse_if_erased(&self, patient: &PatientId) -> Result<()> {
         self.erasure(patient)?.map_or(Ok(()), |erasure| Err(StoreError::Erased(erasure.patient)))
     }
 
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn amounts(&self, patient: &PatientId) -> Result<Amounts, StoreError> {
+    pub fn amounts(&self, patient: &PatientId) -> Result<Amounts> {
         let sql = "SELECT (SELECT coalesce(sum(samples), 0) FROM blocks WHERE patient = ?1) AS samples,
                           (SELECT count(*) FROM observations WHERE patient = ?1) AS observations,
                           (SELECT count(*) FROM alarms WHERE patient = ?1) AS alarms,
@@ -114,19 +114,19 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::BeingMoved`].
-    pub fn refuse_if_being_moved(&self) -> Result<(), StoreError> {
+    pub fn refuse_if_being_moved(&self) -> Result<()> {
         let sql = "SELECT received FROM samples ORDER BY cursor DESC LIMIT 1";
         let newest = self.first(sql, [], |row| time(row, "received"))?;
         newest.map_or(Ok(()), |back_to| Err(StoreError::BeingMoved { back_to }))
     }
 
-    fn recent_pieces(&self, patient: &PatientId) -> Result<Vec<Recent>, StoreError> {
+    fn recent_pieces(&self, patient: &PatientId) -> Result<Vec<Recent>> {
         let mut found = Vec::new();
         self.each("SELECT piece FROM recent", [], |row| {
             let bytes = row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?;
             if Piece::whose(bytes)? == *patient {
                 let piece = Piece::decode(bytes)?;
-                found.push(Recent { samples: piece.new_samples().count() as u64, emptied: piece.emptied() });
+                found.push(Recent { samples: piece.new_count(), emptied: piece.emptied() });
             }
             Ok(true)
         })?;
@@ -145,7 +145,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn erase(&self, patient: &PatientId, time: UnixMillis) -> Result<(), StoreError> {
+    pub fn erase(&self, patient: &PatientId, time: UnixMillis) -> Result<()> {
         let sql = "INSERT INTO erased VALUES (NULL, ?1, ?2,
                        max(coalesce((SELECT max(alarm) FROM alarms), 0), coalesce((SELECT max(alarm) FROM erased), 0)),
                        0, EXISTS (SELECT 1 FROM backup WHERE folder IS NOT NULL))";
@@ -153,7 +153,7 @@ impl Ledger<'_> {
         self.delete_record(patient)
     }
 
-    fn delete_record(&self, patient: &PatientId) -> Result<(), StoreError> {
+    fn delete_record(&self, patient: &PatientId) -> Result<()> {
         let sql = "SELECT device, sum(samples) AS samples FROM blocks WHERE patient = ?1 GROUP BY device";
         let mut gone: Vec<(DeviceId, u64)> =
             self.all(sql, [Text(patient)], |row| Ok((text(row, "device")?, unsigned(row, "samples")?)))?;
@@ -191,21 +191,20 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn backup_has_erased(&self, last: u64) -> Result<(), StoreError> {
-        self.execute("UPDATE erased SET in_backup = 0 WHERE in_backup AND n <= ?1", [integer(last)]).map(drop)
+    pub fn backup_has_erased(&self, last: u64) -> Result<()> {
+        self.run("UPDATE erased SET in_backup = 0 WHERE in_backup AND n <= ?1", [integer(last)])
     }
 }
 
 /// Whom the gateway has erased, and a copy has not.
-pub(crate) fn not_in_copy(gateway: &Connection, copy: &Connection) -> Result<Vec<Erasure>, StoreError> {
+pub(crate) fn not_in_copy(gateway: &Connection, copy: &Connection) -> Result<Vec<Erasure>> {
     let last: i64 = copy.query_row("SELECT coalesce(max(n), 0) FROM erased", [], |row| row.get(0))?;
-    let mut later = gateway.prepare("SELECT * FROM erased WHERE n > ?1 ORDER BY n")?;
-    Ok(later.query_map([last], erasure)?.collect::<Result<_, _>>()?)
+    collect(gateway, "SELECT * FROM erased WHERE n > ?1 ORDER BY n", [last], erasure)
 }
 
 /// Erases them in the copy, which is in a transaction. That comes before rows are compared: the gateway may have given the numbers of
 /// deleted rows to new ones.
-pub(crate) fn in_copy(gateway: &Connection, copy: &Connection) -> Result<(), StoreError> {
+pub(crate) fn in_copy(gateway: &Connection, copy: &Connection) -> Result<()> {
     let erasures = not_in_copy(gateway, copy)?;
     if erasures.is_empty() {
         return Ok(());

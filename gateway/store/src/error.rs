@@ -9,6 +9,8 @@ use protocol::{
 use rusqlite::ErrorCode;
 use thiserror::Error;
 
+pub(crate) type Result<T, E = StoreError> = std::result::Result<T, E>;
+
 /// Why the store did not do something. Nothing of the job that failed is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum StoreError {
@@ -169,4 +171,9 @@ impl From<StoreError> for host::exit::Stop {
     fn from(error: StoreError) -> Self {
         gateway_model::errors::ErrorCode::Storage.error(format!("not done: {error}"))
     }
+}
+
+/// Wraps an I/O failure.
+pub(crate) fn unavailable(error: impl std::fmt::Display) -> StoreError {
+    StoreError::Unavailable(error.to_string())
 }

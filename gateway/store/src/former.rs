@@ -4,16 +4,15 @@
 use protocol::{
     id::{BootId, DeviceId, PatientId, Seq},
     time::UnixMillis,
-    vitals::{Quantity, Sample, SampleTime, VitalsBatch},
+    vitals::{Sample, SampleTime, VitalsBatch},
 };
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
+    Ledger, Result, StoreError, View,
     blocks::{Packed, Packer},
-    column::{Text, integer, optional_time, text, time, unsigned},
-    error::StoreError,
+    column::{Text, integer, json, optional_time, text, time, unsigned},
     piece::{Head, Piece},
-    transaction::{Ledger, View},
     vitals::{
         BY_HEART, End, NUMBER, NUMBER_BITS, Neighbour, Sender, StoredSample, SwitchedOn, in_series, tag,
     },
@@ -26,14 +25,12 @@ const IN_A_FILE: u32 = 20_000;
 
 impl View<'_> {
     /// Rows from this cursor on are in files already.
-    fn former_end(&self) -> Result<u64, StoreError> {
-        let first =
-            self.first("SELECT first FROM files ORDER BY run LIMIT 1", [], |row| unsigned(row, "first"))?;
-        Ok(first.unwrap_or(u64::MAX))
+    fn former_end(&self) -> Result<u64> {
+        Ok(self.number("SELECT first FROM files ORDER BY run LIMIT 1", [])?.unwrap_or(u64::MAX))
     }
 
     /// Up to `limit` rows after a cursor, in order.
-    pub(crate) fn former_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>, StoreError> {
+    pub(crate) fn former_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>> {
         let sql = "SELECT * FROM samples NOT INDEXED WHERE doctor = ?1 AND cursor > ?2 AND cursor < ?3 ORDER BY cursor LIMIT ?4";
         self.all(sql, params![Text(self.doctor), integer(cursor), integer(self.former_end()?), limit], row)
     }
@@ -44,7 +41,7 @@ impl View<'_> {
         patient: &PatientId,
         cursor: u64,
         limit: usize,
-    ) -> Result<Vec<StoredSample>, StoreError> {
+    ) -> Result<Vec<StoredSample>> {
         self.all(
             "SELECT * FROM samples WHERE doctor = ?1 AND patient = ?2 AND cursor < ?3 ORDER BY cursor DESC LIMIT ?4",
             params![Text(self.doctor), Text(patient), integer(cursor.min(self.former_end()?)), integer(limit as u64)],
@@ -58,7 +55,7 @@ impl View<'_> {
         device: DeviceId,
         series: u64,
         seq: Seq,
-    ) -> Result<Option<Neighbour>, StoreError> {
+    ) -> Result<Option<Neighbour>> {
         self.first(
             "SELECT seq, boot, since_boot_ms, patient FROM samples
              WHERE doctor = ?1 AND device = ?2 AND seq BETWEEN ?3 AND ?4 ORDER BY seq DESC LIMIT 1",
@@ -75,27 +72,29 @@ impl View<'_> {
         )
     }
 
-    /// When the newest row came that is in no file yet.
-    pub(crate) fn former_newest(&self) -> Result<Option<UnixMillis>, StoreError> {
+    /// Fails if samples received since this time have not been migrated into files yet.
+    pub(crate) fn require_migrated(&self, since: UnixMillis) -> Result<()> {
         let sql = "SELECT received FROM samples WHERE cursor < ?1 ORDER BY cursor DESC LIMIT 1";
-        self.first(sql, [integer(self.former_end()?)], |row| time(row, "received"))
+        match self.first(sql, [integer(self.former_end()?)], |row| time(row, "received"))? {
+            Some(back_to) if back_to >= since => Err(StoreError::BeingMoved { back_to }),
+            _ => Ok(()),
+        }
     }
 
     /// How many samples are in no file yet.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn former_left(&self) -> Result<u64, StoreError> {
+    pub fn former_left(&self) -> Result<u64> {
         let end = integer(self.former_end()?);
         let newest = "SELECT cursor FROM samples WHERE cursor < ?1 ORDER BY cursor DESC LIMIT 1";
-        let Some(newest) = self.first(newest, [end], |row| unsigned(row, "cursor"))? else { return Ok(0) };
-        let oldest = self
-            .first("SELECT cursor FROM samples ORDER BY cursor LIMIT 1", [], |row| unsigned(row, "cursor"))?;
+        let Some(newest) = self.number(newest, [end])? else { return Ok(0) };
+        let oldest = self.number("SELECT cursor FROM samples ORDER BY cursor LIMIT 1", [])?;
         Ok(newest + 1 - oldest.unwrap_or(newest))
     }
 
     /// Writes the newest rows that are in no file yet into one.
-    pub(crate) fn pack_former(&self) -> Result<Option<Packed>, StoreError> {
+    pub(crate) fn pack_former(&self) -> Result<Option<Packed>> {
         let sql = "SELECT samples.*, batches.previous, batches.hash, batches.chain_ok FROM samples NOT INDEXED LEFT JOIN batches USING (batch)
                    WHERE cursor < ?1 ORDER BY cursor DESC LIMIT ?2";
         let mut rows = self.all(sql, params![integer(self.former_end()?), IN_A_FILE], |found| {
@@ -148,18 +147,15 @@ impl View<'_> {
     }
 
     /// How far a device had come that has sent nothing since.
-    pub(crate) fn former_sender(&self, device: DeviceId) -> Result<Sender, StoreError> {
+    pub(crate) fn former_sender(&self, device: DeviceId) -> Result<Sender> {
         let came = self.first(
             "SELECT seq, batch FROM high_water WHERE doctor = ?1 AND device = ?2",
             params![Text(self.doctor), Text(device)],
             |row| Ok((number(row)?, row.get::<_, Option<i64>>("batch")?)),
         )?;
         let Some(((series, newest), batch)) = came else { return Ok(Sender::default()) };
-        let highest = self.first(
-            "SELECT seq FROM samples WHERE doctor = ?1 AND device = ?2 ORDER BY seq DESC LIMIT 1",
-            params![Text(self.doctor), Text(device)],
-            number,
-        )?;
+        let sql = "SELECT seq FROM samples WHERE doctor = ?1 AND device = ?2 ORDER BY seq DESC LIMIT 1";
+        let highest = self.first(sql, params![Text(self.doctor), Text(device)], number)?;
         let highest = highest.map_or(series, |(highest, _)| highest.max(series));
         let mut sender = Sender { series, highest, ..Sender::default() };
         for series in (0..=highest).rev().take(Sender::ENDS) {
@@ -183,14 +179,14 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// Counts the samples of a file for their devices, and keeps how far these had come before their rows go.
-    pub(crate) fn take_over_senders(&self, packed: &Packed) -> Result<(), StoreError> {
+    pub(crate) fn take_over_senders(&self, packed: &Packed) -> Result<()> {
         packed
             .counts()
             .try_for_each(|(device, samples)| self.save_sender(device, &self.sender(device)?, samples))
     }
 
     /// Takes out some rows that are in files; whether there were any.
-    pub(crate) fn drop_former(&self) -> Result<bool, StoreError> {
+    pub(crate) fn drop_former(&self) -> Result<bool> {
         let samples = "DELETE FROM samples WHERE cursor >= ?1
                        AND cursor >= (SELECT min(cursor) FROM (SELECT cursor FROM samples ORDER BY cursor DESC LIMIT ?2))";
         let batches = "DELETE FROM batches WHERE NOT EXISTS (SELECT 1 FROM samples)
@@ -230,8 +226,7 @@ fn boot(row: &Row<'_>) -> rusqlite::Result<BootId> {
 }
 
 fn row(row: &Row<'_>) -> rusqlite::Result<StoredSample> {
-    let quantities: Vec<Quantity> =
-        serde_json::from_str(row.get_ref("quantities")?.as_str()?).map_err(FromSqlError::other)?;
+    let quantities = json(row, "quantities")?;
     Ok(StoredSample {
         cursor: unsigned(row, "cursor")?,
         patient: text(row, "patient")?,

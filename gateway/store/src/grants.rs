@@ -4,9 +4,8 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, optional_time, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// The holder whose grant says that a patient is not the whole ward's. It outlasts the last real one, so that no revocation lets all in.
@@ -27,7 +26,7 @@ pub struct Grant {
 impl View<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn grants(&self) -> Result<Vec<Grant>, StoreError> {
+    pub fn grants(&self) -> Result<Vec<Grant>> {
         self.all("SELECT * FROM grants", [], |row| {
             Ok(Grant {
                 patient: text(row, "patient")?,
@@ -45,10 +44,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn keep_grant(
-        &self,
-        Grant { patient, holder, since, by, until }: &Grant,
-    ) -> Result<bool, StoreError> {
+    pub fn keep_grant(&self, Grant { patient, holder, since, by, until }: &Grant) -> Result<bool> {
         let sql = "INSERT INTO grants VALUES (?1, ?2, ?3, ?4, ?5)
                    ON CONFLICT DO UPDATE SET since = ?3, who = ?4, until = ?5 WHERE until IS NOT NULL";
         Ok(self.execute(sql, params![Text(patient), holder, Millis(*since), by, until.map(Millis)])? > 0)
@@ -58,14 +54,14 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn end_grant(&self, patient: &PatientId, holder: Option<&str>) -> Result<bool, StoreError> {
+    pub fn end_grant(&self, patient: &PatientId, holder: Option<&str>) -> Result<bool> {
         let sql = "DELETE FROM grants WHERE patient = ?1 AND holder = coalesce(?2, holder)";
         Ok(self.execute(sql, params![Text(patient), holder])? > 0)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn end_grants_of(&self, holder: &str) -> Result<(), StoreError> {
-        self.execute("DELETE FROM grants WHERE holder = ?1", [holder]).map(drop)
+    pub fn end_grants_of(&self, holder: &str) -> Result<()> {
+        self.run("DELETE FROM grants WHERE holder = ?1", [holder])
     }
 }

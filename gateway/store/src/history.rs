@@ -11,11 +11,10 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
+    Result, View,
     blocks::{Block, HOUR, Pieces, Sealed, block},
     column::{Text, integer, text, unsigned},
-    error::StoreError,
     piece::{Bare, Head, Piece},
-    transaction::View,
     vitals::StoredSample,
 };
 
@@ -49,13 +48,13 @@ impl Stretch {
     /// wanted.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`], [`StoreError::Damaged`].
+    /// [`crate::StoreError::Corrupt`], [`crate::StoreError::Damaged`].
     pub fn read(
         &self,
         since: UnixMillis,
         is_wanted: impl Fn(&Code) -> bool,
         mut each: impl FnMut(&Came<'_>),
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let blocks = self.blocks.iter().map(Sealed::open).collect::<Result<Vec<_>, _>>()?;
         for (_, piece) in self.pieces(&blocks, &(since..UnixMillis(u64::MAX)))? {
             let piece = Bare::decode(piece)?;
@@ -78,7 +77,7 @@ impl Stretch {
         after: u64,
         span: &Range<UnixMillis>,
         mut each: impl FnMut(&StoredSample) -> bool,
-    ) -> Result<Option<u64>, StoreError> {
+    ) -> Result<Option<u64>> {
         let blocks = self.blocks.iter().map(Sealed::open).collect::<Result<Vec<_>, _>>()?;
         for (head, piece) in self.pieces(&blocks, span)?.into_iter().filter(|(head, _)| head.cursor > after) {
             let stored = Piece::decode(piece)?.into_stored().filter(|stored| stored.cursor > after);
@@ -90,14 +89,10 @@ impl Stretch {
     }
 
     /// Those that may have something of a time, in the order in which they came.
-    fn pieces<'a>(
-        &'a self,
-        blocks: &'a [Pieces],
-        span: &Range<UnixMillis>,
-    ) -> Result<Vec<(Head, &'a [u8])>, StoreError> {
+    fn pieces<'a>(&'a self, blocks: &'a [Pieces], span: &Range<UnixMillis>) -> Result<Vec<(Head, &'a [u8])>> {
         let encoded = blocks.iter().flat_map(Pieces::encoded).chain(self.recent.iter().map(Vec::as_slice));
         let pieces = encoded.map(|piece| Ok((Head::of(piece)?, piece)));
-        let mut pieces = pieces.collect::<Result<Vec<_>, StoreError>>()?;
+        let mut pieces = pieces.collect::<Result<Vec<_>>>()?;
         pieces.retain(|(head, _)| head.is_of(span.start, span.end));
         pieces.sort_by_key(|(head, _)| head.cursor);
         Ok(pieces)
@@ -116,32 +111,22 @@ impl View<'_> {
     /// How many samples are stored.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn samples(&self) -> Result<u64, StoreError> {
-        let counted =
-            self.first("SELECT coalesce(sum(samples), 0) AS n FROM senders", [], |row| unsigned(row, "n"))?;
+    /// [`crate::StoreError::Damaged`].
+    pub fn samples(&self) -> Result<u64> {
+        let counted = self.number("SELECT coalesce(sum(samples), 0) AS n FROM senders", [])?;
         Ok(counted.unwrap_or_default() + self.former_left()?)
     }
 
     /// Up to `limit` batches of a device that are stored whole and came after a cursor, as they came: an auditor can follow their chain.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`]; [`StoreError::Corrupt`] if a file is.
-    pub fn batches_of(
-        &self,
-        device: DeviceId,
-        cursor: u64,
-        limit: usize,
-    ) -> Result<Vec<VitalsBatch>, StoreError> {
+    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if a file is.
+    pub fn batches_of(&self, device: DeviceId, cursor: u64, limit: usize) -> Result<Vec<VitalsBatch>> {
         let (mut found, mut after) = (Vec::new(), cursor);
         while found.len() < limit {
-            let sql = "SELECT run FROM files WHERE run > ?1 ORDER BY run LIMIT 1";
-            let Some(run) = self.first(sql, [integer(after)], |row| unsigned(row, "run"))? else { break };
-            for block in self.all(
-                "SELECT * FROM places WHERE run = ?1 AND device = ?2",
-                params![integer(run), Text(device)],
-                block,
-            )? {
+            let Some(run) = self.next_run(after)? else { break };
+            let sql = "SELECT * FROM places WHERE run = ?1 AND device = ?2";
+            for block in self.all(sql, params![integer(run), Text(device)], block)? {
                 let pieces = self.open_block(&block)?.whole()?;
                 found.extend(
                     pieces.iter().filter(|piece| piece.head.cursor > cursor).filter_map(Piece::batch),
@@ -161,29 +146,27 @@ impl View<'_> {
     }
 
     /// Up to this cursor, samples are in files, or in the tables of earlier versions.
-    pub(crate) fn packed(&self) -> Result<u64, StoreError> {
-        let packed = self.first("SELECT packed FROM in_files", [], |row| unsigned(row, "packed"))?;
-        Ok(packed.unwrap_or_default())
+    pub(crate) fn packed(&self) -> Result<u64> {
+        Ok(self.number("SELECT packed FROM in_files", [])?.unwrap_or_default())
     }
 
     /// The highest cursor that was ever given.
-    pub(crate) fn last_cursor(&self) -> Result<u64, StoreError> {
+    pub(crate) fn last_cursor(&self) -> Result<u64> {
         let sql = "SELECT max(packed, given, coalesce((SELECT max(cursor) FROM recent), 0),
                               coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'samples'), 0)) AS last FROM in_files";
-        Ok(self.first(sql, [], |row| unsigned(row, "last"))?.unwrap_or_default())
+        Ok(self.number(sql, [])?.unwrap_or_default())
     }
 
     /// Gives `piece` what a device sent lately, the last first, until it says `false`.
     pub(crate) fn recent_of(
         &self,
         mut cursor: u64,
-        mut piece: impl FnMut(Head, &[u8]) -> Result<bool, StoreError>,
-    ) -> Result<(), StoreError> {
+        mut piece: impl FnMut(Head, &[u8]) -> Result<bool>,
+    ) -> Result<()> {
         let packed = self.packed()?;
         while cursor > packed {
             let sql = "SELECT piece FROM recent WHERE cursor = ?1";
-            let Some(bytes) = self.first(sql, [integer(cursor)], |row| row.get::<_, Vec<u8>>("piece"))?
-            else {
+            let Some(bytes) = self.value::<Vec<u8>>(sql, [integer(cursor)])? else {
                 break;
             };
             let head = Head::of(&bytes)?;
@@ -195,12 +178,46 @@ impl View<'_> {
         Ok(())
     }
 
+    /// Visits every recent piece of the devices that a patient has worn, including those of other wearers.
+    pub(crate) fn recent_of_wearables(
+        &self,
+        patient: &PatientId,
+        mut visit: impl FnMut(&[u8]) -> Result<()>,
+    ) -> Result<()> {
+        for device in self.wearables_of(patient)? {
+            self.recent_of(self.sender(device)?.piece, |_, piece| visit(piece).map(|()| true))?;
+        }
+        Ok(())
+    }
+
+    /// Visits the recent pieces after a cursor in order, until `visit` returns `false`.
+    pub(crate) fn recent_after(
+        &self,
+        cursor: u64,
+        mut visit: impl FnMut(Piece<'static>) -> Result<bool>,
+    ) -> Result<()> {
+        self.each("SELECT piece FROM recent WHERE cursor > ?1 ORDER BY cursor", [integer(cursor)], |row| {
+            visit(Piece::decode(row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?)?)
+        })
+    }
+
+    /// The run of the first file after a cursor.
+    fn next_run(&self, after: u64) -> Result<Option<u64>> {
+        let sql = "SELECT run FROM files WHERE run > ?1 ORDER BY run LIMIT 1";
+        self.number(sql, [integer(after)])
+    }
+
+    /// The run of the first file after a cursor that has samples of a patient.
+    pub(crate) fn next_run_of(&self, patient: &PatientId, after: u64) -> Result<Option<u64>> {
+        let sql = "SELECT run FROM blocks WHERE patient = ?1 AND run > ?2 ORDER BY run LIMIT 1";
+        self.number(sql, params![Text(patient), integer(after)])
+    }
+
     /// Whether something is missing among what came lately: a piece to which another one leads, or a device's last one.
-    pub(crate) fn lost_piece(&self) -> Result<bool, StoreError> {
+    pub(crate) fn lost_piece(&self) -> Result<bool> {
         let packed = self.packed()?;
         let (mut last, mut is_lost) = (BTreeMap::new(), false);
-        self.each("SELECT piece FROM recent WHERE cursor > ?1 ORDER BY cursor", [integer(packed)], |row| {
-            let piece = Piece::decode(row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?)?;
+        self.recent_after(packed, |piece| {
             let before = last.insert(piece.device, piece.head.cursor);
             is_lost |= piece.head.earlier > packed && before != Some(piece.head.earlier);
             Ok(!is_lost)
@@ -214,32 +231,24 @@ impl View<'_> {
     }
 
     /// The devices that a patient wears or wore.
-    pub(crate) fn wearables_of(&self, patient: &PatientId) -> Result<Vec<DeviceId>, StoreError> {
-        self.all(
-            "SELECT DISTINCT client FROM bindings WHERE patient = ?1 AND kind = 'wearable'",
-            [Text(patient)],
-            |row| text(row, "client"),
-        )
+    pub(crate) fn wearables_of(&self, patient: &PatientId) -> Result<Vec<DeviceId>> {
+        let sql = "SELECT DISTINCT client FROM bindings WHERE patient = ?1 AND kind = 'wearable'";
+        self.all(sql, [Text(patient)], |row| text(row, "client"))
     }
 
     /// The last `n` samples of a patient that were stored, the newest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn last_vitals(&self, patient: &PatientId, n: u32) -> Result<Vec<StoredSample>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn last_vitals(&self, patient: &PatientId, n: u32) -> Result<Vec<StoredSample>> {
         self.vitals_before(patient, u64::MAX, n)
     }
 
     /// The last `n` samples of a patient that were stored before `cursor`, the newest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`]; [`StoreError::Corrupt`] if a file is.
-    pub fn vitals_before(
-        &self,
-        patient: &PatientId,
-        cursor: u64,
-        n: u32,
-    ) -> Result<Vec<StoredSample>, StoreError> {
+    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if a file is.
+    pub fn vitals_before(&self, patient: &PatientId, cursor: u64, n: u32) -> Result<Vec<StoredSample>> {
         let n = n as usize;
         let mut found = Vec::new();
         for device in self.wearables_of(patient)? {
@@ -254,17 +263,12 @@ impl View<'_> {
             })?;
         }
         newest_first(&mut found, n);
-        let mut run = self.first(
-            "SELECT run FROM files WHERE run >= ?1 ORDER BY run LIMIT 1",
-            [integer(cursor)],
-            |row| unsigned(row, "run"),
-        )?;
+        let sql = "SELECT run FROM files WHERE run >= ?1 ORDER BY run LIMIT 1";
+        let mut run = self.number(sql, [integer(cursor)])?;
         while found.len() < n {
             let below = run.map_or(u64::MAX, |run| run + 1);
             let sql = "SELECT run FROM blocks WHERE patient = ?1 AND run < ?2 ORDER BY run DESC LIMIT 1";
-            let Some(next) =
-                self.first(sql, params![Text(patient), integer(below)], |row| unsigned(row, "run"))?
-            else {
+            let Some(next) = self.number(sql, params![Text(patient), integer(below)])? else {
                 break;
             };
             let mut of_run = self.of_run(patient, next)?;
@@ -280,16 +284,13 @@ impl View<'_> {
     }
 
     /// A patient's blocks in the file of a run.
-    fn blocks_of(&self, patient: &PatientId, run: u64) -> Result<Vec<Block>, StoreError> {
-        self.all(
-            "SELECT * FROM places WHERE patient = ?1 AND run = ?2",
-            params![Text(patient), integer(run)],
-            block,
-        )
+    fn blocks_of(&self, patient: &PatientId, run: u64) -> Result<Vec<Block>> {
+        let sql = "SELECT * FROM places WHERE patient = ?1 AND run = ?2";
+        self.all(sql, params![Text(patient), integer(run)], block)
     }
 
     /// Their samples.
-    fn of_run(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>, StoreError> {
+    fn of_run(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>> {
         let mut found = Vec::new();
         for block in self.blocks_of(patient, run)? {
             for piece in self.open_block(&block)?.encoded() {
@@ -302,7 +303,7 @@ impl View<'_> {
     /// Up to `limit` samples of a patient that were taken since a time and come before `until`, a time and a cursor; the newest first.
     ///
     /// # Errors
-    /// [`StoreError::BeingMoved`] if some may be among those of an earlier version; [`StoreError::Damaged`]; [`StoreError::Corrupt`] if
+    /// [`crate::StoreError::BeingMoved`] if some may be among those of an earlier version; [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if
     /// a file is.
     pub fn vitals_between(
         &self,
@@ -310,22 +311,15 @@ impl View<'_> {
         since: UnixMillis,
         until: (UnixMillis, u64),
         limit: u32,
-    ) -> Result<Vec<StoredSample>, StoreError> {
-        if let Some(back_to) = self.former_newest()?.filter(|newest| *newest >= since) {
-            return Err(StoreError::BeingMoved { back_to });
-        }
+    ) -> Result<Vec<StoredSample>> {
+        self.require_migrated(since)?;
         let mut page = Page { patient, since, until, limit: limit as usize, found: Vec::new() };
-        for device in self.wearables_of(patient)? {
-            self.recent_of(self.sender(device)?.piece, |_, piece| {
-                page.take(piece, 0..u64::MAX).map(|()| true)
-            })?;
-        }
+        self.recent_of_wearables(patient, |piece| page.take(piece, 0..u64::MAX))?;
         let mut before = until.0.0 / HOUR + 1;
         loop {
             page.trim();
             let sql = "SELECT hour FROM hours WHERE patient = ?1 AND hour < ?2 ORDER BY hour DESC LIMIT 1";
-            let hour =
-                self.first(sql, params![Text(patient), integer(before)], |row| unsigned(row, "hour"))?;
+            let hour = self.number(sql, params![Text(patient), integer(before)])?;
             let Some(hour) = hour.filter(|hour| *hour >= page.since.0 / HOUR) else { return Ok(page.found) };
             let sql = "SELECT run FROM hours WHERE patient = ?1 AND hour = ?2 ORDER BY run DESC";
             for run in self.all(sql, params![Text(patient), integer(hour)], |row| unsigned(row, "run"))? {
@@ -343,16 +337,12 @@ impl View<'_> {
     ///
     /// # Errors
     /// As [`Self::vitals_between`].
-    pub fn came_after(&self, patient: &PatientId, since: UnixMillis) -> Result<u64, StoreError> {
-        if let Some(back_to) = self.former_newest()?.filter(|newest| *newest >= since) {
-            return Err(StoreError::BeingMoved { back_to });
-        }
+    pub fn came_after(&self, patient: &PatientId, since: UnixMillis) -> Result<u64> {
+        self.require_migrated(since)?;
         // What was taken later may have come earlier, from another device.
         let sql = "SELECT min(run) AS run FROM
                    (SELECT run FROM hours WHERE patient = ?1 AND hour >= ?2 ORDER BY hour LIMIT ?3)";
-        let first = self.first(sql, params![Text(patient), integer(since.0 / HOUR), FIRST], |row| {
-            row.get::<_, Option<i64>>("run")
-        })?;
+        let first = self.value::<Option<i64>>(sql, params![Text(patient), integer(since.0 / HOUR), FIRST])?;
         Ok(match first.flatten() {
             Some(run) => u64::try_from(run).unwrap_or_default().saturating_sub(1),
             None => self.packed()?,
@@ -362,42 +352,35 @@ impl View<'_> {
     /// The next samples of a patient that came after a cursor: some hour's.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn stretch(&self, patient: &PatientId, after: u64) -> Result<Stretch, StoreError> {
-        let sql = "SELECT run FROM blocks WHERE patient = ?1 AND run > ?2 ORDER BY run LIMIT 1";
-        let next = self.first(sql, params![Text(patient), integer(after)], |row| unsigned(row, "run"))?;
-        if let Some(run) = next {
+    /// [`crate::StoreError::Damaged`].
+    pub fn stretch(&self, patient: &PatientId, after: u64) -> Result<Stretch> {
+        if let Some(run) = self.next_run_of(patient, after)? {
             let blocks = self.blocks_of(patient, run)?;
             let blocks = blocks.iter().map(|block| self.sealed(block)).collect::<Result<_, _>>()?;
             return Ok(Stretch { until: Some(run), blocks, recent: Vec::new() });
         }
         let mut recent = Vec::new();
-        for device in self.wearables_of(patient)? {
-            self.recent_of(self.sender(device)?.piece, |_, piece| {
-                recent.extend((Piece::decode(piece)?.patient == *patient).then(|| piece.to_vec()));
-                Ok(true)
-            })?;
-        }
+        self.recent_of_wearables(patient, |piece| {
+            recent.extend((Piece::decode(piece)?.patient == *patient).then(|| piece.to_vec()));
+            Ok(())
+        })?;
         Ok(Stretch { until: None, blocks: Vec::new(), recent })
     }
 
     /// Up to `limit` samples of all patients that were stored after `cursor` (0: from the first), in order.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`]; [`StoreError::Corrupt`] if a file is.
-    pub fn outbox_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>, StoreError> {
+    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if a file is.
+    pub fn outbox_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>> {
         let mut found = self.former_after(cursor, limit)?;
         let (limit, mut after) = (limit as usize, found.last().map_or(cursor, |last| last.cursor));
         while found.len() < limit {
-            let sql = "SELECT run FROM files WHERE run > ?1 ORDER BY run LIMIT 1";
-            let Some(run) = self.first(sql, [integer(after)], |row| unsigned(row, "run"))? else { break };
-            let sql = "SELECT * FROM places WHERE run = ?1";
-            let blocks: Vec<Block> = self.all(sql, [integer(run)], block)?;
+            let Some(run) = self.next_run(after)? else { break };
+            let blocks = self.blocks_in(run)?;
             let blocks = blocks.iter().map(|block| self.open_block(block)).collect::<Result<Vec<_>, _>>()?;
             let pieces = blocks.iter().flat_map(|pieces| pieces.encoded());
-            let mut pieces = pieces
-                .map(|piece| Ok((Head::of(piece)?.cursor, piece)))
-                .collect::<Result<Vec<_>, StoreError>>()?;
+            let mut pieces =
+                pieces.map(|piece| Ok((Head::of(piece)?.cursor, piece))).collect::<Result<Vec<_>>>()?;
             pieces.retain(|(last, _)| *last > after);
             pieces.sort_unstable_by_key(|(last, _)| *last);
             for (_, piece) in pieces {
@@ -409,9 +392,7 @@ impl View<'_> {
             after = run;
         }
         if found.len() < limit {
-            let sql = "SELECT piece FROM recent WHERE cursor > ?1 ORDER BY cursor";
-            self.each(sql, [integer(after.max(self.packed()?))], |row| {
-                let piece = Piece::decode(row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?)?;
+            self.recent_after(after.max(self.packed()?), |piece| {
                 found.extend(piece.into_stored().filter(|stored| stored.cursor > cursor));
                 Ok(found.len() < limit)
             })?;
@@ -432,7 +413,7 @@ struct Page<'a> {
 
 impl Page<'_> {
     /// Takes those of a piece's samples that were taken `within` these milliseconds.
-    fn take(&mut self, piece: &[u8], within: Range<u64>) -> Result<(), StoreError> {
+    fn take(&mut self, piece: &[u8], within: Range<u64>) -> Result<()> {
         let within = within.start.max(self.since.0)..within.end.min(self.until.0.0.saturating_add(1));
         if Head::of(piece)?.is_of(UnixMillis(within.start), UnixMillis(within.end)) {
             self.found.extend(Piece::decode(piece)?.into_stored().filter(|stored| {

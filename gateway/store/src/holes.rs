@@ -2,15 +2,12 @@
 //! all of it anew, for which a disk that is nearly full has no room. So holes are made where they were: the file keeps its length, not
 //! its size. SQLite never reads a free page before it has written it.
 
-use std::{
-    fs::{File, OpenOptions},
-    time::Duration,
-};
+use std::{fs::File, time::Duration};
 
 use rusqlite::Connection;
 use rustix::fs::{FallocateFlags, fallocate};
 
-use crate::{cipher::BUSY_LIMIT, error::StoreError};
+use crate::{Result, cipher::BUSY_LIMIT, error::unavailable};
 
 const PAGE: u64 = 4_096;
 /// Pages that are worth the trouble: 16 MB.
@@ -29,7 +26,7 @@ pub(crate) struct Holes {
 
 impl Holes {
     /// Makes holes of the pages that became free, if they are many. The caller alone writes, and is between two transactions.
-    pub(crate) fn make(&mut self, db: &Connection) -> Result<(), StoreError> {
+    pub(crate) fn make(&mut self, db: &Connection) -> Result<()> {
         let free = db.query_row("PRAGMA freelist_count", [], |row| row.get::<_, i64>(0))?.unsigned_abs();
         self.made = self.made.min(free);
         if free < self.made + ENOUGH {
@@ -44,9 +41,10 @@ impl Holes {
         }
         let mut pages = newest_free(db, free - self.made)?;
         pages.sort_unstable();
+        let path = db.path().unwrap_or_default();
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(open(db)?),
+            none => none.insert(File::options().write(true).open(path).map_err(unavailable)?),
         };
         for together in pages.chunk_by(|a, b| a + 1 == *b) {
             let Some(first) = together.first() else { continue };
@@ -62,13 +60,8 @@ impl Holes {
     }
 }
 
-fn open(db: &Connection) -> Result<File, StoreError> {
-    let opened = OpenOptions::new().write(true).open(db.path().unwrap_or_default());
-    opened.map_err(|error| StoreError::Unavailable(error.to_string()))
-}
-
 /// At least so many of the pages that became free last. Some pages of the list hold the numbers of the others, and are left.
-pub(crate) fn newest_free(db: &Connection, count: u64) -> Result<Vec<u64>, StoreError> {
+pub(crate) fn newest_free(db: &Connection, count: u64) -> Result<Vec<u64>> {
     let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
     let mut read = |number: u32| page.query_row([number], |row| row.get::<_, Vec<u8>>(0));
     let number = |page: &[u8], at: usize| {

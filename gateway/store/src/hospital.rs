@@ -14,9 +14,8 @@ use protocol::{
 use rusqlite::{Row, params};
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, optional_time, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// Which of all keys that there ever were.
@@ -70,13 +69,13 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn hospital_devices(&self) -> Result<Vec<HospitalDevice>, StoreError> {
+    pub fn hospital_devices(&self) -> Result<Vec<HospitalDevice>> {
         self.all("SELECT * FROM hospital_devices_with_keys", [], device)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn hospital_device(&self, name: &WearableName) -> Result<Option<HospitalDevice>, StoreError> {
+    pub fn hospital_device(&self, name: &WearableName) -> Result<Option<HospitalDevice>> {
         self.first("SELECT * FROM hospital_devices_with_keys WHERE name = ?1", [Text(name)], device)
     }
 
@@ -84,14 +83,14 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn holder_of(&self, key: &Key) -> Result<Option<WearableName>, StoreError> {
+    pub fn holder_of(&self, key: &Key) -> Result<Option<WearableName>> {
         let sql = "SELECT name FROM hospital_keys JOIN hospital_devices USING (device) WHERE hospital_keys.key = ?1";
         self.first(sql, [key.expose()], |row| text(row, "name"))
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn replay_windows(&self) -> Result<BTreeMap<KeyNumber, Window>, StoreError> {
+    pub fn replay_windows(&self) -> Result<BTreeMap<KeyNumber, Window>> {
         let mut marks: BTreeMap<_, Vec<Mark>> = BTreeMap::new();
         self.each("SELECT * FROM hospital_marks", [], |row| {
             marks
@@ -107,7 +106,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn was_worn(&self, device: DeviceId) -> Result<bool, StoreError> {
+    pub fn was_worn(&self, device: DeviceId) -> Result<bool> {
         Ok(!self.wearers(device)?.is_empty())
     }
 }
@@ -117,7 +116,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn add_hospital_key(&self, device: DeviceId, key: Key) -> Result<(KeyNumber, Key), StoreError> {
+    pub fn add_hospital_key(&self, device: DeviceId, key: Key) -> Result<(KeyNumber, Key)> {
         let number = self
             .insert("INSERT INTO hospital_keys VALUES (NULL, ?1, ?2)", params![key.expose(), Text(device)])?;
         self.keep_marks(&Marks {
@@ -130,8 +129,8 @@ impl Ledger<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_hospital_device(&self, device: &HospitalDevice) -> Result<(), StoreError> {
-        self.execute(
+    pub fn keep_hospital_device(&self, device: &HospitalDevice) -> Result<()> {
+        self.run(
             "INSERT OR REPLACE INTO hospital_devices VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
             params![
                 Text(device.id),
@@ -145,18 +144,15 @@ impl Ledger<'_> {
                 device.hospital,
                 device.is_made_up,
             ],
-        )?;
-        Ok(())
+        )
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_marks(&self, Marks { key, new, forgotten }: &Marks) -> Result<(), StoreError> {
+    pub fn keep_marks(&self, Marks { key, new, forgotten }: &Marks) -> Result<()> {
         if let Some((time, nonce)) = new {
-            self.execute(
-                "INSERT OR IGNORE INTO hospital_marks VALUES (?1, ?2, ?3)",
-                params![Millis(*time), key.0, nonce],
-            )?;
+            let sql = "INSERT OR IGNORE INTO hospital_marks VALUES (?1, ?2, ?3)";
+            self.execute(sql, params![Millis(*time), key.0, nonce])?;
         }
         for (time, nonce) in forgotten {
             let sql = "DELETE FROM hospital_marks WHERE time = ?1 AND key = ?2 AND nonce = ?3";

@@ -12,9 +12,8 @@ use rusqlite::{Connection, OptionalExtension, params};
 use zeroize::Zeroizing;
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Text, damaged, text},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// The gateway's own identity.
@@ -34,7 +33,7 @@ impl fmt::Debug for StoredIdentity {
 }
 
 /// Refuses a database that belongs to another doctor.
-pub(crate) fn check_doctor(db: &Connection, doctor: &DoctorId) -> Result<(), StoreError> {
+pub(crate) fn check_doctor(db: &Connection, doctor: &DoctorId) -> Result<()> {
     let sql = "SELECT doctor FROM identity WHERE doctor <> ?1";
     let other = db.query_row(sql, [Text(doctor)], |row| text(row, "doctor")).optional()?;
     other.map_or(Ok(()), |other| Err(StoreError::OtherDoctor(other)))
@@ -45,7 +44,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if a key is none.
-    pub fn identity(&self) -> Result<Option<StoredIdentity>, StoreError> {
+    pub fn identity(&self) -> Result<Option<StoredIdentity>> {
         let sql = "SELECT * FROM identity WHERE doctor = ?1";
         let Some((gateway, patient, wearable, alerts, tls_spki, tls_certificate, tls_key)) =
             self.first(sql, [Text(self.doctor)], |row| {
@@ -77,7 +76,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn certificates(&self) -> Result<Option<Certificates>, StoreError> {
+    pub fn certificates(&self) -> Result<Option<Certificates>> {
         let sql = "SELECT certificates FROM identity WHERE doctor = ?1 AND certificates IS NOT NULL";
         let kept = self.first(sql, [Text(self.doctor)], |row| row.get("certificates").map(Zeroizing::new))?;
         kept.map(|kept: Zeroizing<Vec<u8>>| postcard::from_bytes(&kept).map_err(damaged)).transpose()
@@ -87,9 +86,9 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn is_on_network(&self) -> Result<Option<bool>, StoreError> {
+    pub fn is_on_network(&self) -> Result<Option<bool>> {
         let sql = "SELECT on_network FROM identity WHERE doctor = ?1";
-        Ok(self.first(sql, [Text(self.doctor)], |row| row.get("on_network"))?.flatten())
+        Ok(self.value(sql, [Text(self.doctor)])?.flatten())
     }
 }
 
@@ -99,7 +98,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if there is one.
-    pub fn save_identity(&self, identity: &StoredIdentity) -> Result<(), StoreError> {
+    pub fn save_identity(&self, identity: &StoredIdentity) -> Result<()> {
         let StoredIdentity { keys, tls_certificate, tls_key } = identity;
         self.insert(
             "INSERT INTO identity (doctor, gateway, patient_login, wearable_login, alert_signing, tls_spki, tls_certificate, tls_key)
@@ -122,29 +121,26 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn save_certificates(&self, certificates: &Certificates) -> Result<(), StoreError> {
+    pub fn save_certificates(&self, certificates: &Certificates) -> Result<()> {
         let kept = Zeroizing::new(postcard::to_allocvec(certificates).map_err(damaged)?);
         let sql = "UPDATE identity SET certificates = ?2 WHERE doctor = ?1";
-        self.execute(sql, params![Text(self.doctor), *kept])?;
-        Ok(())
+        self.run(sql, params![Text(self.doctor), *kept])
     }
 
     /// Forgets what browsers are shown: they are shown something new.
     ///
     /// # Errors
     /// The disk's.
-    pub fn forget_web_certificates(&self) -> Result<(), StoreError> {
-        self.execute("UPDATE identity SET certificates = NULL WHERE doctor = ?1", [Text(self.doctor)])
-            .map(drop)
+    pub fn forget_web_certificates(&self) -> Result<()> {
+        self.run("UPDATE identity SET certificates = NULL WHERE doctor = ?1", [Text(self.doctor)])
     }
 
     /// Lets browsers of the clinic's network in, or shuts them out.
     ///
     /// # Errors
     /// The disk's.
-    pub fn let_network_in(&self, on_network: bool) -> Result<(), StoreError> {
+    pub fn let_network_in(&self, on_network: bool) -> Result<()> {
         let sql = "UPDATE identity SET on_network = ?2 WHERE doctor = ?1";
-        self.execute(sql, params![Text(self.doctor), on_network])?;
-        Ok(())
+        self.run(sql, params![Text(self.doctor), on_network])
     }
 }

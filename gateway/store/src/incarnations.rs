@@ -5,9 +5,8 @@ use protocol::time::UnixMillis;
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, damaged, integer, time, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// Lives of a gateway, by when they began; 0: that of one which was never restored.
@@ -34,8 +33,8 @@ impl View<'_> {
     /// The lives that are known here.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn lives(&self) -> Result<Lives, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn lives(&self) -> Result<Lives> {
         let lives = self.first(
             "SELECT life, latest_life FROM identity WHERE doctor = ?1",
             [Text(self.doctor)],
@@ -43,25 +42,12 @@ impl View<'_> {
         );
         Ok(lives?.unwrap_or(Lives::FIRST))
     }
-}
 
-/// A file of samples that lies beside a backup.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CopiedFile {
-    /// Its number and name.
-    pub file: u64,
-    /// Its size.
-    pub bytes: u64,
-    /// Its SHA-256.
-    pub hash: [u8; 32],
-}
-
-impl View<'_> {
     /// The files of samples that belong to a backup.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn copied_files(&self) -> Result<Vec<CopiedFile>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn copied_files(&self) -> Result<Vec<CopiedFile>> {
         let (mut files, mut last) = (Vec::new(), 0);
         loop {
             let sql = "SELECT file, bytes, hash FROM files JOIN copied_files USING (file) WHERE file > ?1 ORDER BY file LIMIT 1000";
@@ -79,38 +65,41 @@ impl View<'_> {
     }
 }
 
+/// A file of samples that lies beside a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CopiedFile {
+    /// Its number and name.
+    pub file: u64,
+    /// Its size.
+    pub bytes: u64,
+    /// Its SHA-256.
+    pub hash: [u8; 32],
+}
+
 impl Ledger<'_> {
     /// A backup's database is a gateway's own from now on; these files of samples did not come with it.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn is_restored(&self, lost: &[u64]) -> Result<(), StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn is_restored(&self, lost: &[u64]) -> Result<()> {
         for file in lost {
-            let run = self.first("SELECT run FROM files WHERE file = ?1", [integer(*file)], |row| {
-                unsigned(row, "run")
-            })?;
+            let run = self.number("SELECT run FROM files WHERE file = ?1", [integer(*file)])?;
             let Some(run) = run else { continue };
-            self.execute(
-                "UPDATE senders SET samples = max(senders.samples - gone, 0)
-                 FROM (SELECT device AS whose, sum(samples) AS gone FROM blocks WHERE run = ?1 GROUP BY device) WHERE device = whose",
-                [integer(run)],
-            )?;
+            let sql = "UPDATE senders SET samples = max(senders.samples - gone, 0)
+                       FROM (SELECT device AS whose, sum(samples) AS gone FROM blocks WHERE run = ?1 GROUP BY device) WHERE device = whose";
+            self.execute(sql, [integer(run)])?;
             self.forget_run(run)?;
         }
-        self.execute("DELETE FROM copied_files", [])?;
-        Ok(())
+        self.run("DELETE FROM copied_files", [])
     }
 
     /// Keeps that a client has shown a life of this gateway.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`].
-    pub fn hear_life(&self, began: UnixMillis) -> Result<(), StoreError> {
-        self.execute(
-            "UPDATE identity SET latest_life = max(latest_life, ?2) WHERE doctor = ?1",
-            params![Text(self.doctor), Millis(began)],
-        )?;
-        Ok(())
+    /// [`crate::StoreError::Unavailable`].
+    pub fn hear_life(&self, began: UnixMillis) -> Result<()> {
+        let sql = "UPDATE identity SET latest_life = max(latest_life, ?2) WHERE doctor = ?1";
+        self.run(sql, params![Text(self.doctor), Millis(began)])
     }
 
     /// Begins a life that is later than all that are known: from now on clients follow this copy. Tokens and codes are worth nothing
@@ -118,13 +107,11 @@ impl Ledger<'_> {
     /// Returns when the life began.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if there is no gateway yet.
-    pub fn begin_life(&self, now: UnixMillis) -> Result<UnixMillis, StoreError> {
-        let began = self.first(
-            "UPDATE identity SET life = max(?2, life + 1, latest_life + 1) WHERE doctor = ?1 RETURNING life",
-            params![Text(self.doctor), Millis(now)],
-            |row| time(row, "life"),
-        )?;
+    /// [`crate::StoreError::Damaged`] if there is no gateway yet.
+    pub fn begin_life(&self, now: UnixMillis) -> Result<UnixMillis> {
+        let sql =
+            "UPDATE identity SET life = max(?2, life + 1, latest_life + 1) WHERE doctor = ?1 RETURNING life";
+        let began = self.first(sql, params![Text(self.doctor), Millis(now)], |row| time(row, "life"))?;
         let began = began.ok_or_else(|| damaged("a life without an identity"))?;
         self.execute("DELETE FROM tokens", [])?;
         self.cancel_offers(now)?;

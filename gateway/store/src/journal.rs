@@ -14,12 +14,11 @@ use gateway_model::{
 use host::entropy::system_rng;
 use protocol::{id::DeviceId, time::UnixMillis};
 use rand_core::Rng;
-use rusqlite::{Row, RowIndex, params, types::FromSqlError};
+use rusqlite::{Row, RowIndex, params};
 
 use crate::{
-    column::{Millis, Text, damaged, integer, time, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
+    Ledger, Result, StoreError, View,
+    column::{Millis, Text, integer, json, time, to_json, unsigned},
 };
 
 /// Rows that are followed at once; other lists come between.
@@ -30,7 +29,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn journal_after(&self, after: u64, limit: u32) -> Result<Vec<Entry>, StoreError> {
+    pub fn journal_after(&self, after: u64, limit: u32) -> Result<Vec<Entry>> {
         let earlier = "SELECT * FROM audit NOT INDEXED WHERE doctor = ?1 AND n > ?2 ORDER BY n LIMIT ?3";
         let mut entries = self.all(earlier, params![Text(self.doctor), integer(after), limit], audited)?;
         let left = limit.saturating_sub(u32::try_from(entries.len()).unwrap_or(u32::MAX));
@@ -43,7 +42,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn last_of_journal(&self, limit: u32) -> Result<Vec<Entry>, StoreError> {
+    pub fn last_of_journal(&self, limit: u32) -> Result<Vec<Entry>> {
         let sql = "SELECT * FROM journal NOT INDEXED WHERE doctor = ?1 ORDER BY n DESC LIMIT ?2";
         let mut entries = self.all(sql, params![Text(self.doctor), limit], entry)?;
         let left = limit.saturating_sub(u32::try_from(entries.len()).unwrap_or(u32::MAX));
@@ -56,7 +55,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::JournalBroken`] with the number of the first row that is not what was written.
-    pub fn verify_journal(&self) -> Result<Chain, StoreError> {
+    pub fn verify_journal(&self) -> Result<Chain> {
         let mut chain = Chain::default();
         while let Some(further) = self.verify_more(chain)? {
             chain = further;
@@ -68,7 +67,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// As [`Self::verify_journal`].
-    pub fn verify_more(&self, chain: Chain) -> Result<Option<Chain>, StoreError> {
+    pub fn verify_more(&self, chain: Chain) -> Result<Option<Chain>> {
         let archived = self.archived()?;
         let mut last = if archived.n > chain.n { archived } else { chain };
         for kept in self.kept_after(last.n, VERIFIED_AT_ONCE)? {
@@ -84,10 +83,10 @@ impl View<'_> {
     }
 
     /// Up to `limit` rows after number `after` as they lie on the disk, whatever was written into them.
-    pub(crate) fn kept_after(&self, after: u64, limit: u32) -> Result<Vec<Kept>, StoreError> {
+    pub(crate) fn kept_after(&self, after: u64, limit: u32) -> Result<Vec<Kept>> {
         let last = "SELECT coalesce((SELECT n FROM audit WHERE n > ?1 ORDER BY n LIMIT 1),
                                     (SELECT n FROM journal WHERE n > ?1 ORDER BY n LIMIT 1)) - 1";
-        let last = self.first(last, [integer(after)], |row| row.get::<_, Option<i64>>(0))?.flatten();
+        let last = self.value::<Option<i64>>(last, [integer(after)])?.flatten();
         let before =
             "SELECT coalesce((SELECT hash FROM journal WHERE n = ?1), (SELECT hash FROM audit WHERE n = ?1),
                                       (SELECT hash FROM segments WHERE last = ?1), zeroblob(32))";
@@ -118,31 +117,33 @@ impl View<'_> {
         Ok(all)
     }
 
+    /// Row `n` as it is stored, if it exists.
+    pub(crate) fn stored_row(&self, n: u64) -> Result<Option<Kept>> {
+        Ok(self.kept_after(n.saturating_sub(1), 1)?.pop().filter(|kept| kept.n == n))
+    }
+
     /// How far a reader has said that it has come.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn reader(&self, reader: &str, stream: Stream) -> Result<u64, StoreError> {
+    pub fn reader(&self, reader: &str, stream: Stream) -> Result<u64> {
         Ok(self.known_reader(reader, stream)?.unwrap_or_default())
     }
 
-    fn known_reader(&self, reader: &str, stream: Stream) -> Result<Option<u64>, StoreError> {
-        self.first(
-            "SELECT cursor FROM readers WHERE doctor = ?1 AND reader = ?2 AND stream = ?3",
-            params![Text(self.doctor), reader, stream.name()],
-            |row| unsigned(row, "cursor"),
-        )
+    fn known_reader(&self, reader: &str, stream: Stream) -> Result<Option<u64>> {
+        let sql = "SELECT cursor FROM readers WHERE doctor = ?1 AND reader = ?2 AND stream = ?3";
+        self.number(sql, params![Text(self.doctor), reader, stream.name()])
     }
 
     /// The highest number that a stream has given.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn end_of(&self, stream: Stream) -> Result<u64, StoreError> {
+    pub fn end_of(&self, stream: Stream) -> Result<u64> {
         Ok(match stream {
             Stream::Journal => {
                 let sql = "SELECT max(coalesce((SELECT max(n) FROM journal), 0), coalesce((SELECT max(n) FROM audit), 0)) AS n";
-                self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default()
+                self.number(sql, [])?.unwrap_or_default()
             }
             Stream::Samples => self.last_cursor()?,
         })
@@ -152,10 +153,10 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn waiting_after(&self, cursor: u64) -> Result<u64, StoreError> {
+    pub fn waiting_after(&self, cursor: u64) -> Result<u64> {
         let sql = "SELECT max(0, given - max(?1, coalesce((SELECT run FROM files WHERE run <= given ORDER BY run DESC LIMIT 1), 0),
                               coalesce((SELECT max(cursor) FROM recent WHERE cursor <= given), 0))) AS skipped FROM in_files";
-        let skipped = self.first(sql, [integer(cursor)], |row| unsigned(row, "skipped"))?.unwrap_or_default();
+        let skipped = self.number(sql, [integer(cursor)])?.unwrap_or_default();
         Ok(self.last_cursor()?.saturating_sub(cursor + skipped))
     }
 }
@@ -165,7 +166,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note(&self, happening: &Happening, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn note(&self, happening: &Happening, now: UnixMillis) -> Result<()> {
         let last = |row: &Row<'_>| Ok((unsigned(row, "n")?, row.get::<_, [u8; 32]>("hash")?));
         let newest = "SELECT n, hash FROM journal WHERE n = (SELECT max(n) FROM journal)";
         let last = match self.first(newest, [], last)? {
@@ -175,7 +176,7 @@ impl Ledger<'_> {
         let ((last, before), planted) = (last.unwrap_or_default(), self.tree_size()?);
         // The number of a row that somebody took off the end is not given again.
         let n = last.max(planted) + 1;
-        let text = serde_json::to_string(happening).map_err(damaged)?;
+        let text = to_json(happening)?;
         let mut row = audit::Row { doctor: self.doctor.to_string(), time: now, salt: [0; 16], text };
         system_rng().fill_bytes(&mut row.salt);
         let leaf = row.salted();
@@ -195,7 +196,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note_late(&self, happening: &Happening, at: UnixMillis) -> Result<(), StoreError> {
+    pub fn note_late(&self, happening: &Happening, at: UnixMillis) -> Result<()> {
         if let Happening::Session { session, .. } = happening {
             let lately = "SELECT 1 FROM journal WHERE doctor = ?1 AND n > (SELECT max(n) FROM journal) - 1000
                           AND happening ->> 'session' = ?2 LIMIT 1";
@@ -210,18 +211,10 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note_update(
-        &self,
-        device: DeviceId,
-        happening: &Happening,
-        now: UnixMillis,
-    ) -> Result<(), StoreError> {
-        let last = self.first(
-            "SELECT * FROM journal
-             WHERE doctor = ?1 AND happening ->> 'device' = ?2 AND happening ->> 'event' = 'firmware' ORDER BY n DESC LIMIT 1",
-            params![Text(self.doctor), Text(device)],
-            entry,
-        )?;
+    pub fn note_update(&self, device: DeviceId, happening: &Happening, now: UnixMillis) -> Result<()> {
+        let sql = "SELECT * FROM journal
+                   WHERE doctor = ?1 AND happening ->> 'device' = ?2 AND happening ->> 'event' = 'firmware' ORDER BY n DESC LIMIT 1";
+        let last = self.first(sql, params![Text(self.doctor), Text(device)], entry)?;
         if last.is_some_and(|last| last.happening == *happening) { Ok(()) } else { self.note(happening, now) }
     }
 
@@ -229,7 +222,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn join(&self, reader: &str, stream: Stream) -> Result<u64, StoreError> {
+    pub fn join(&self, reader: &str, stream: Stream) -> Result<u64> {
         let end = self.end_of(stream)?;
         let cursor = self.known_reader(reader, stream)?.map_or(end, |known| known.min(end));
         self.advance(reader, stream, cursor)?;
@@ -240,16 +233,14 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::NoSuchRow`] if there was none yet: the reader would miss all until then.
-    pub fn advance(&self, reader: &str, stream: Stream, cursor: u64) -> Result<(), StoreError> {
+    pub fn advance(&self, reader: &str, stream: Stream, cursor: u64) -> Result<()> {
         let last = self.end_of(stream)?;
         if cursor > last {
             return Err(StoreError::NoSuchRow { cursor, last });
         }
-        self.execute(
-            "INSERT INTO readers VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET cursor = excluded.cursor",
-            params![Text(self.doctor), reader, stream.name(), integer(cursor)],
-        )?;
-        Ok(())
+        let sql =
+            "INSERT INTO readers VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET cursor = excluded.cursor";
+        self.run(sql, params![Text(self.doctor), reader, stream.name(), integer(cursor)])
     }
 }
 
@@ -298,7 +289,7 @@ fn audit_hash(row: &Row<'_>) -> rusqlite::Result<[u8; 32]> {
 }
 
 pub(crate) fn entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
-    let happening = serde_json::from_str(row.get_ref("happening")?.as_str()?).map_err(FromSqlError::other)?;
+    let happening = json(row, "happening")?;
     Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
 }
 

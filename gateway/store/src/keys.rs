@@ -12,9 +12,8 @@ use rusqlite::params;
 use zeroize::Zeroizing;
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, damaged, integer, optional_time, text, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// What is secret of a key, and its certificate if it has one.
@@ -49,8 +48,8 @@ impl OwnKey {
     /// The Ed25519 key of its seed.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if it is none.
-    pub fn signing_key(&self) -> Result<SigningKey, StoreError> {
+    /// [`crate::StoreError::Damaged`] if it is none.
+    pub fn signing_key(&self) -> Result<SigningKey> {
         let seed = self.material.secret.as_slice().try_into().map_err(damaged)?;
         Ok(SigningKey::from_secret(&Secret::new(seed)))
     }
@@ -71,31 +70,28 @@ impl View<'_> {
     /// All keys but the first login keys, the oldest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn own_keys(&self) -> Result<Vec<OwnKey>, StoreError> {
-        self.all(
-            "SELECT n, name, made, secret, certificate FROM own_keys
-             UNION ALL SELECT 0, 'alert', NULL, alert_signing, NULL FROM identity
-             UNION ALL SELECT 0, 'tls', NULL, tls_key, tls_certificate FROM identity
-             UNION ALL SELECT 0, 'devices', NULL, authority_key, NULL FROM identity WHERE authority_key IS NOT NULL
-             ORDER BY n",
-            [],
-            |row| {
-                let material = KeyMaterial {
-                    secret: Zeroizing::new(row.get("secret")?),
-                    certificate: row.get("certificate")?,
-                };
-                let made = optional_time(row, "made")?;
-                Ok(OwnKey { n: unsigned(row, "n")?, name: text(row, "name")?, made, material })
-            },
-        )
+    /// [`crate::StoreError::Damaged`].
+    pub fn own_keys(&self) -> Result<Vec<OwnKey>> {
+        let sql = "SELECT n, name, made, secret, certificate FROM own_keys
+                   UNION ALL SELECT 0, 'alert', NULL, alert_signing, NULL FROM identity
+                   UNION ALL SELECT 0, 'tls', NULL, tls_key, tls_certificate FROM identity
+                   UNION ALL SELECT 0, 'devices', NULL, authority_key, NULL FROM identity WHERE authority_key IS NOT NULL
+                   ORDER BY n";
+        self.all(sql, [], |row| {
+            let material = KeyMaterial {
+                secret: Zeroizing::new(row.get("secret")?),
+                certificate: row.get("certificate")?,
+            };
+            let made = optional_time(row, "made")?;
+            Ok(OwnKey { n: unsigned(row, "n")?, name: text(row, "name")?, made, material })
+        })
     }
 
     /// Every alert key that there ever was, the newest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn alert_keys(&self) -> Result<Vec<SigningKey>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn alert_keys(&self) -> Result<Vec<SigningKey>> {
         let all = self.own_keys()?;
         let alerts = all.iter().rev().filter(|key| key.name == KeyName::Alert);
         alerts.map(OwnKey::signing_key).collect()
@@ -107,18 +103,18 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn add_key(&self, name: KeyName, key: &KeyMaterial, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn add_key(&self, name: KeyName, key: &KeyMaterial, now: UnixMillis) -> Result<()> {
         let sql = "INSERT INTO own_keys VALUES (NULL, ?1, ?2, ?3, ?4)";
-        self.execute(sql, params![Text(name), Millis(now), *key.secret, key.certificate]).map(drop)
+        self.run(sql, params![Text(name), Millis(now), *key.secret, key.certificate])
     }
 
     /// Keeps what the client with this login key has pinned.
     ///
     /// # Errors
     /// The disk's.
-    pub fn pin(&self, client: &ClientId, key: KeyId, pins: Pins) -> Result<(), StoreError> {
+    pub fn pin(&self, client: &ClientId, key: KeyId, pins: Pins) -> Result<()> {
         let Pins { login, tls, takes_keys } = pins;
-        self.execute(
+        self.run(
             "UPDATE bindings INDEXED BY bindings_of_client SET pins_login = ?5, pins_tls = ?6, takes_keys = ?7
              WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND key_id = ?4",
             params![
@@ -130,7 +126,6 @@ impl Ledger<'_> {
                 integer(tls),
                 takes_keys
             ],
-        )?;
-        Ok(())
+        )
     }
 }

@@ -7,9 +7,8 @@ use protocol::id::{BootId, DeviceId, Seq, WearableName};
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, View,
     column::{Text, integer, text, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// An old device that this gateway knows or knew.
@@ -42,7 +41,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn legacy_devices(&self) -> Result<Vec<LegacyDevice>, StoreError> {
+    pub fn legacy_devices(&self) -> Result<Vec<LegacyDevice>> {
         self.all("SELECT * FROM legacy_devices ORDER BY name", [], |row| {
             let key = Option::zip(row.get("key")?, row.get("iv")?).map(|(key, iv)| Key::new(key, iv));
             Ok(LegacyDevice { id: text(row, "device")?, name: text(row, "name")?, key })
@@ -57,7 +56,7 @@ impl View<'_> {
         &self,
         device: DeviceId,
         boot: BootId,
-    ) -> Result<Option<(WearableName, LegacyConnection)>, StoreError> {
+    ) -> Result<Option<(WearableName, LegacyConnection)>> {
         let sql =
             "SELECT name, first, source, server FROM legacy_connections JOIN legacy_devices USING (device)
                    WHERE boot = ?1 AND device = ?2";
@@ -72,7 +71,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn next_seq(&self, device: DeviceId) -> Result<Seq, StoreError> {
+    pub fn next_seq(&self, device: DeviceId) -> Result<Seq> {
         Ok(Seq(self.sender(device)?.newest().map_or(1, |Seq(newest)| newest + 1)))
     }
 }
@@ -80,23 +79,19 @@ impl View<'_> {
 impl Ledger<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn keep_legacy_device(&self, device: &LegacyDevice) -> Result<(), StoreError> {
+    pub fn keep_legacy_device(&self, device: &LegacyDevice) -> Result<()> {
         let (key, iv) = device.key.as_ref().map(Key::expose).unzip();
-        self.execute(
-            "INSERT INTO legacy_devices VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET key = excluded.key, iv = excluded.iv",
-            params![Text(device.id), Text(&device.name), key, iv],
-        )?;
-        Ok(())
+        let sql = "INSERT INTO legacy_devices VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET key = excluded.key, iv = excluded.iv";
+        self.run(sql, params![Text(device.id), Text(&device.name), key, iv])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_legacy_connection(&self, connection: &LegacyConnection) -> Result<(), StoreError> {
+    pub fn keep_legacy_connection(&self, connection: &LegacyConnection) -> Result<()> {
         let LegacyConnection { device, boot, first, source, server } = connection;
-        self.execute(
+        self.run(
             "INSERT OR IGNORE INTO legacy_connections VALUES (NULL, ?1, ?2, ?3, ?4, ?5)",
             params![boot.0.cast_signed(), Text(device), integer(first.0), Text(source), Text(server)],
-        )?;
-        Ok(())
+        )
     }
 }

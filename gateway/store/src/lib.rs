@@ -100,13 +100,14 @@ use std::{
     time::Duration,
 };
 
-use crypto::{Secret, purpose};
 use gateway_model::storage::StoreHealth;
 use protocol::id::DoctorId;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use self::{
     check::Check,
+    cipher::Key,
+    error::Result,
     holes::Holes,
     mirror::{Mirror, Step},
     pace::Pace,
@@ -115,6 +116,7 @@ use self::{
 };
 pub use self::{
     check::Integrity,
+    cipher::{fits, rekey},
     error::StoreError,
     transaction::{Ledger, View},
 };
@@ -155,7 +157,7 @@ pub struct Store {
     keep: Keep,
     /// Held by whoever moves samples.
     alone: Arc<tokio::sync::Mutex<()>>,
-    place: Arc<(PathBuf, Secret<purpose::DatabaseKey>)>,
+    place: Arc<(PathBuf, Key)>,
     // After the queues: a thread ends when they do.
     running: Arc<Running>,
 }
@@ -168,15 +170,11 @@ impl Store {
     /// [`StoreError::WrongKey`], [`StoreError::OtherDoctor`], [`StoreError::Newer`] if this database is not the one
     /// that was meant; [`StoreError::Full`], [`StoreError::Unavailable`] or [`StoreError::Damaged`] if it cannot be
     /// used now.
-    pub fn open(
-        path: &Path,
-        key: &Secret<purpose::DatabaseKey>,
-        doctor: &DoctorId,
-    ) -> Result<Self, StoreError> {
+    pub fn open(path: &Path, key: &Key, doctor: &DoctorId) -> Result<Self> {
         let check = Check::due(path);
         let writer = cipher::writer(path, key)?;
         identity::check_doctor(&writer, doctor)?;
-        let place = Arc::new((path.to_owned(), Secret::new(*key.expose())));
+        let place = Arc::new((path.to_owned(), key.duplicate()));
         let (reads_at, writes_at) = (Arc::clone(&place), Arc::clone(&place));
         let reader = move || cipher::reader(&reads_at.0, &reads_at.1);
         let renew = move || {
@@ -255,9 +253,9 @@ impl Store {
     /// # Errors
     /// Those of the job; [`StoreError::Full`] or [`StoreError::Unavailable`] if its transaction could not be
     /// committed; [`StoreError::Panicked`]; [`StoreError::Closed`].
-    pub async fn write<T, F>(&self, job: F) -> Result<T, StoreError>
+    pub async fn write<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.submit(job, Sort::Usual, Duration::ZERO).await
@@ -267,9 +265,9 @@ impl Store {
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn write_here<T, F>(&self, job: F) -> Result<T, StoreError>
+    pub async fn write_here<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.submit(job, Sort::Here, Duration::ZERO).await
@@ -281,9 +279,9 @@ impl Store {
     ///
     /// # Errors
     /// As [`Self::write`].
-    pub async fn write_within<T, F>(&self, patience: Duration, job: F) -> Result<T, StoreError>
+    pub async fn write_within<T, F>(&self, patience: Duration, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         let _place = self.places.acquire().await;
@@ -295,24 +293,24 @@ impl Store {
     ///
     /// # Errors
     /// As [`Self::write`].
-    pub async fn write_if_awaited<T, F>(&self, job: F) -> Result<T, StoreError>
+    pub async fn write_if_awaited<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.submit(job, Sort::IfAwaited, Duration::ZERO).await
     }
 
-    async fn submit<T, F>(&self, job: F, sort: Sort, patience: Duration) -> Result<T, StoreError>
+    async fn submit<T, F>(&self, job: F, sort: Sort, patience: Duration) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());
         // A gateway that knows that it is replaced still keeps its own journal.
         let may_be_refused = sort == Sort::Samples || self.mirror.step() != Step::Refused;
         let (sender, answer) = oneshot::channel();
-        let job = Box::new(move |ledger: Result<&Ledger<'_>, StoreError>| {
+        let job = Box::new(move |ledger: Result<&Ledger<'_>>| {
             if sort == Sort::IfAwaited && sender.is_closed() {
                 return Done { kind: None, fault: None, answer: Box::new(|_| ()) };
             }
@@ -343,7 +341,7 @@ impl Store {
     }
 
     /// The writer rests while all that wait have time and there is room for more: only who changes that wakes it.
-    async fn enqueue(&self, write: Option<Write>) -> Result<(), StoreError> {
+    async fn enqueue(&self, write: Option<Write>) -> Result<()> {
         let is_urgent = write.as_ref().is_none_or(|write| write.due.is_zero());
         self.writes.send(write).await.map_err(|_| StoreError::Closed)?;
         if self.pace.wait() >= worker::GROUP - 1 || is_urgent {
@@ -356,13 +354,12 @@ impl Store {
     ///
     /// # Errors
     /// Those of the job; [`StoreError::Panicked`]; [`StoreError::Closed`].
-    pub async fn read<T, F>(&self, job: F) -> Result<T, StoreError>
+    pub async fn read<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
+        F: FnOnce(&View<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
-        let _still = self.still.map(|still| still());
-        look(&self.reads, job).await
+        self.read_on(&self.reads, job).await
     }
 
     /// Reads a list for a person or a script, in one snapshot of what is committed. However long it takes, only other lists
@@ -370,13 +367,25 @@ impl Store {
     ///
     /// # Errors
     /// Those of the job; [`StoreError::Panicked`]; [`StoreError::Closed`].
-    pub async fn list<T, F>(&self, job: F) -> Result<T, StoreError>
+    pub async fn list<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
+        F: FnOnce(&View<'_>) -> Result<T> + Send + 'static,
+        T: Send + 'static,
+    {
+        self.read_on(&self.lists, job).await
+    }
+
+    /// Runs `job` in one snapshot on the reader thread that serves `queue`.
+    async fn read_on<T, F>(&self, queue: &mpsc::Sender<Option<Read>>, job: F) -> Result<T>
+    where
+        F: FnOnce(&View<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());
-        look(&self.lists, job).await
+        let (sender, answer) = oneshot::channel();
+        let read: Read = Box::new(|view| drop(sender.send(view.in_snapshot(job))));
+        queue.send(Some(read)).await.map_err(|_| StoreError::Closed)?;
+        answer.await.map_err(|_| StoreError::Closed)?
     }
 
     /// Whether the last write reached the disk. It changes with the writes: callers go on trying, and the first
@@ -425,38 +434,6 @@ impl Store {
         // The writer thread drops the health's sender last of all.
         while self.health.changed().await.is_ok() {}
     }
-}
-
-async fn look<T, F>(queue: &mpsc::Sender<Option<Read>>, job: F) -> Result<T, StoreError>
-where
-    F: FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
-    T: Send + 'static,
-{
-    let (sender, answer) = oneshot::channel();
-    let read: Read = Box::new(|view| drop(sender.send(view.in_snapshot(job))));
-    queue.send(Some(read)).await.map_err(|_| StoreError::Closed)?;
-    answer.await.map_err(|_| StoreError::Closed)?
-}
-
-/// Whether the key opens the database at `path`, which must be there and closed.
-///
-/// # Errors
-/// [`StoreError::Unavailable`], [`StoreError::Full`] or [`StoreError::Damaged`] if it cannot be told.
-pub fn fits(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<bool, StoreError> {
-    cipher::fits(path, key)
-}
-
-/// Encrypts the database at `path`, which must be closed, anew under the key `next`: all of it or, after an
-/// interruption, none.
-///
-/// # Errors
-/// [`StoreError::WrongKey`]; [`StoreError::Full`] or [`StoreError::Unavailable`], and the present key goes on fitting.
-pub fn rekey(
-    path: &Path,
-    present: &Secret<purpose::DatabaseKey>,
-    next: &Secret<purpose::DatabaseKey>,
-) -> Result<(), StoreError> {
-    cipher::rekey(path, present, next)
 }
 
 #[cfg(test)]

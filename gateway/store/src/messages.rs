@@ -8,9 +8,8 @@ use protocol::{
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Millis, Text, integer, optional_time, text, time, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// In the place of a computer's key: it went as a notice, to a program that has no conversations.
@@ -47,21 +46,21 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn last_message(&self, patient: &PatientId) -> Result<Cursor, StoreError> {
+    pub fn last_message(&self, patient: &PatientId) -> Result<Cursor> {
         let sql = "SELECT number, chain FROM messages WHERE patient = ?1 ORDER BY number DESC LIMIT 1";
         Ok(self.first(sql, [Text(patient)], cursor)?.unwrap_or_default())
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn message(&self, patient: &PatientId, number: u64) -> Result<Option<Message>, StoreError> {
+    pub fn message(&self, patient: &PatientId, number: u64) -> Result<Option<Message>> {
         let sql = "SELECT * FROM messages WHERE patient = ?1 AND number = ?2";
         self.first(sql, params![Text(patient), integer(number)], message)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn message_of_id(&self, patient: &PatientId, id: MessageId) -> Result<Option<Message>, StoreError> {
+    pub fn message_of_id(&self, patient: &PatientId, id: MessageId) -> Result<Option<Message>> {
         let sql = "SELECT * FROM messages WHERE patient = ?1 AND id = ?2";
         self.first(sql, params![Text(patient), id.as_bytes()], message)
     }
@@ -70,12 +69,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn messages_before(
-        &self,
-        patient: &PatientId,
-        before: u64,
-        most: u32,
-    ) -> Result<Vec<Message>, StoreError> {
+    pub fn messages_before(&self, patient: &PatientId, before: u64, most: u32) -> Result<Vec<Message>> {
         let sql = "SELECT * FROM messages WHERE patient = ?1 AND number < ?2 ORDER BY number DESC LIMIT ?3";
         self.all(sql, params![Text(patient), integer(before), most], message)
     }
@@ -90,7 +84,7 @@ impl View<'_> {
         computer: &[u8],
         after: u64,
         most: u32,
-    ) -> Result<Vec<Message>, StoreError> {
+    ) -> Result<Vec<Message>> {
         let sql = "SELECT * FROM messages WHERE patient = ?1 AND number > ?2 AND withdrawn IS NULL AND coalesce(computer, ?3) = ?3
                    ORDER BY number LIMIT ?4";
         self.all(sql, params![Text(patient), integer(after), computer, most], message)
@@ -100,11 +94,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn undelivered_message(
-        &self,
-        patient: &PatientId,
-        since: UnixMillis,
-    ) -> Result<Option<Message>, StoreError> {
+    pub fn undelivered_message(&self, patient: &PatientId, since: UnixMillis) -> Result<Option<Message>> {
         let sql = "SELECT * FROM messages INDEXED BY undelivered_messages
                    WHERE patient = ?1 AND delivered IS NULL AND withdrawn IS NULL AND time >= ?2 ORDER BY number LIMIT 1";
         self.first(sql, params![Text(patient), Millis(since)], message)
@@ -114,11 +104,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn unread_messages(
-        &self,
-        patient: &PatientId,
-        from_patient: bool,
-    ) -> Result<Vec<(u64, MessageId)>, StoreError> {
+    pub fn unread_messages(&self, patient: &PatientId, from_patient: bool) -> Result<Vec<(u64, MessageId)>> {
         let sql = "SELECT number, id FROM messages INDEXED BY unread_messages
                    WHERE patient = ?1 AND from_patient = ?2 AND read IS NULL AND withdrawn IS NULL ORDER BY number";
         self.all(sql, params![Text(patient), from_patient], |row| {
@@ -130,17 +116,17 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn first_unread(&self, patient: &PatientId) -> Result<Option<u64>, StoreError> {
+    pub fn first_unread(&self, patient: &PatientId) -> Result<Option<u64>> {
         let sql = "SELECT number FROM messages INDEXED BY unread_messages
                    WHERE patient = ?1 AND from_patient = 1 AND read IS NULL AND withdrawn IS NULL ORDER BY number LIMIT 1";
-        self.first(sql, [Text(patient)], |row| unsigned(row, "number"))
+        self.number(sql, [Text(patient)])
     }
 
     /// Since when patients wait for an answer: one, or all.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn open_questions(&self, of: Option<&PatientId>) -> Result<Vec<(PatientId, UnixMillis)>, StoreError> {
+    pub fn open_questions(&self, of: Option<&PatientId>) -> Result<Vec<(PatientId, UnixMillis)>> {
         let sql = "SELECT patient, min(time) AS time FROM messages INDEXED BY open_questions
                    WHERE answer IS NULL AND withdrawn IS NULL AND patient BETWEEN ?1 AND ?2 GROUP BY patient";
         let between = of.map_or(["", "~"], |patient| [patient.as_str(); 2]);
@@ -152,12 +138,12 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>, StoreError> {
+    pub fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>> {
         /// Entries at the end of the conversation.
         const LOOKED_AT: u32 = 20;
         let sql = "SELECT number FROM messages INDEXED BY unread_messages
                    WHERE patient = ?1 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL LIMIT 1";
-        if self.first(sql, [Text(patient)], |row| unsigned(row, "number"))?.is_none() {
+        if self.number(sql, [Text(patient)])?.is_none() {
             return Ok(None);
         }
         let is_clinics = |one: &Message| {
@@ -172,12 +158,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn sent_by_patient(
-        &self,
-        patient: &PatientId,
-        since: UnixMillis,
-        most: u32,
-    ) -> Result<(u32, u64), StoreError> {
+    pub fn sent_by_patient(&self, patient: &PatientId, since: UnixMillis, most: u32) -> Result<(u32, u64)> {
         let sql = "SELECT count(*), coalesce(sum(size), 0) AS bytes FROM
                    (SELECT size FROM messages INDEXED BY messages_of_patients WHERE patient = ?1 AND from_patient AND time > ?2 LIMIT ?3)";
         let sent = self.first(sql, params![Text(patient), Millis(since), most], |row| {
@@ -190,7 +171,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn lacks_marks(&self, patient: &PatientId, marks: Marks<'_>) -> Result<bool, StoreError> {
+    pub fn lacks_marks(&self, patient: &PatientId, marks: Marks<'_>) -> Result<bool> {
         let has = "SELECT 1 FROM messages INDEXED BY undelivered_messages
                    WHERE patient = ?1 AND number <= ?2 AND delivered IS NULL AND withdrawn IS NULL";
         let saw = "SELECT 1 FROM messages INDEXED BY unread_messages
@@ -211,7 +192,7 @@ impl Ledger<'_> {
         entry: &Entry,
         computer: Option<&[u8]>,
         now: UnixMillis,
-    ) -> Result<u64, StoreError> {
+    ) -> Result<u64> {
         let content = entry.content();
         let (Cursor { number, chain }, from_patient) =
             (self.last_message(patient)?.after(content.id), content.is_patients());
@@ -242,11 +223,10 @@ impl Ledger<'_> {
         Ok(number)
     }
 
-    fn withdraw(&self, patient: &PatientId, id: MessageId, now: UnixMillis) -> Result<(), StoreError> {
+    fn withdraw(&self, patient: &PatientId, id: MessageId, now: UnixMillis) -> Result<()> {
         let sql = "UPDATE messages SET withdrawn = ?3, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND id = ?2 AND withdrawn IS NULL RETURNING number";
-        let number =
-            self.first(sql, params![Text(patient), id.as_bytes(), Millis(now)], |row| row.get::<_, i64>(0))?;
+        let number = self.value::<i64>(sql, params![Text(patient), id.as_bytes(), Millis(now)])?;
         let sql = "UPDATE messages INDEXED BY answered_questions SET answer = NULL, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND answer = ?2 AND answer > 0";
         self.execute(sql, params![Text(patient), number])?;
@@ -258,7 +238,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn answer(&self, patient: &PatientId, number: u64, seen: u64) -> Result<usize, StoreError> {
+    pub fn answer(&self, patient: &PatientId, number: u64, seen: u64) -> Result<usize> {
         let sql = "UPDATE messages INDEXED BY open_questions SET answer = ?2, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND answer IS NULL AND withdrawn IS NULL AND read IS NOT NULL AND number <= ?3";
         self.execute(sql, params![Text(patient), integer(number), integer(seen)])
@@ -268,12 +248,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn mark(
-        &self,
-        patient: &PatientId,
-        marks: Marks<'_>,
-        now: UnixMillis,
-    ) -> Result<[bool; 2], StoreError> {
+    pub fn mark(&self, patient: &PatientId, marks: Marks<'_>, now: UnixMillis) -> Result<[bool; 2]> {
         let Marks { computer, first, delivered, read } = marks;
         let has_changed = |sql, last| {
             Ok::<_, StoreError>(
@@ -300,7 +275,7 @@ impl Ledger<'_> {
         [first, last]: [u64; 2],
         by: &str,
         now: UnixMillis,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<bool> {
         let sql = "UPDATE messages INDEXED BY unread_messages SET read = ?5, read_by = ?4, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND from_patient = 1 AND number BETWEEN ?2 AND ?3 AND read IS NULL AND withdrawn IS NULL";
         Ok(self.execute(sql, params![Text(patient), integer(first), integer(last), by, Millis(now)])? > 0)

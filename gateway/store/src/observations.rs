@@ -6,10 +6,9 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
 
 use crate::{
-    column::{Millis, Text, damaged, integer, optional_time},
-    error::StoreError,
+    Ledger, Result, View,
+    column::{Millis, Text, integer, optional_time, to_json},
     record::observed,
-    transaction::{Ledger, View},
 };
 
 /// Among so many, each sign that people observe has been.
@@ -36,12 +35,8 @@ impl View<'_> {
     /// The last of what was observed of a patient since then, in order, with their numbers. Whatever a later version wrote that cannot be read is left out.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn observed_since(
-        &self,
-        patient: &PatientId,
-        since: UnixMillis,
-    ) -> Result<Vec<(u64, Observed)>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn observed_since(&self, patient: &PatientId, since: UnixMillis) -> Result<Vec<(u64, Observed)>> {
         let sql =
             "SELECT * FROM observed WHERE patient = ?1 AND time >= ?2 ORDER BY time DESC, n DESC LIMIT ?3";
         let rows = self
@@ -52,8 +47,8 @@ impl View<'_> {
     /// Whether an alarm got its urgency from an observation that was withdrawn, and did not outlast that.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn follows_mistake(&self, alarm: &Alarm) -> Result<bool, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn follows_mistake(&self, alarm: &Alarm) -> Result<bool> {
         let (Some(patient), Condition::Score | Condition::Observed(_) | Condition::Consciousness, Some(gone)) =
             (&alarm.patient, alarm.condition, alarm.gone)
         else {
@@ -74,7 +69,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_observed(&self, observed: &Observed) -> Result<(), StoreError> {
+    pub fn keep_observed(&self, observed: &Observed) -> Result<()> {
         let Observed { patient, at, by, observation, score, .. } = observed;
         self.insert(
             "INSERT INTO observations (patient, time, who, observed, score) VALUES (?1, ?2, ?3, ?4, ?5)",
@@ -82,8 +77,8 @@ impl Ledger<'_> {
                 Text(patient),
                 Millis(*at),
                 by,
-                serde_json::to_string(observation).map_err(damaged)?,
-                score.map(|score| serde_json::to_string(&score)).transpose().map_err(damaged)?,
+                to_json(observation)?,
+                score.as_ref().map(to_json).transpose()?,
             ],
         )?;
         Ok(())
@@ -99,7 +94,7 @@ impl Ledger<'_> {
         number: u64,
         by: &str,
         now: UnixMillis,
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let sql = "INSERT INTO withdrawals (observation, patient, time, who) VALUES (?1, ?2, ?3, ?4)";
         self.insert(sql, params![integer(number), Text(patient), Millis(now), by])?;
         Ok(())

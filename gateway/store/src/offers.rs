@@ -10,12 +10,11 @@ use protocol::{
     },
     time::UnixMillis,
 };
-use rusqlite::{Row, params, types::FromSqlError};
+use rusqlite::{Params, Row, params, types::FromSqlError};
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Millis, Text, kind, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// An offer to pair one client.
@@ -44,13 +43,11 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn open_offers(&self, now: UnixMillis) -> Result<Vec<Offer>, StoreError> {
-        self.all(
+    pub fn open_offers(&self, now: UnixMillis) -> Result<Vec<Offer>> {
+        let sql =
             "SELECT * FROM offers WHERE doctor = ?1 AND outcome IS NULL AND expires > ?2 AND tries_left > 0
-             ORDER BY offer",
-            params![Text(self.doctor), Millis(now)],
-            offer,
-        )
+             ORDER BY offer";
+        self.all(sql, params![Text(self.doctor), Millis(now)], offer)
     }
 
     /// The row and the patient of the open offer under which `client` may be enrolled.
@@ -59,7 +56,7 @@ impl View<'_> {
         client: &ClientId,
         selector: Selector,
         now: UnixMillis,
-    ) -> Result<(i64, PatientId), StoreError> {
+    ) -> Result<(i64, PatientId)> {
         // Its last guess may have been the right one.
         let open = self.first(
             "SELECT offer, patient FROM offers
@@ -78,7 +75,7 @@ impl Ledger<'_> {
     /// # Errors
     /// [`StoreError::AlreadyPaired`] if the patient has an active client that the offer does not replace;
     /// [`StoreError::SelectorTaken`] if an open offer has its selector.
-    pub fn create_offer(&self, offer: &Offer) -> Result<(), StoreError> {
+    pub fn create_offer(&self, offer: &Offer) -> Result<()> {
         self.refuse_if_erased(&offer.patient)?;
         if offer.kind == ClientKind::Patient && !offer.replaces {
             self.refuse_if_paired(&offer.patient)?;
@@ -113,13 +110,10 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn close_expired_offers(&self, now: UnixMillis) -> Result<(), StoreError> {
-        self.execute(
-            "UPDATE offers SET outcome = 'expired', closed_at = expires, password = NULL, ssid = NULL, passphrase = NULL
-             WHERE outcome IS NULL AND expires <= ?1",
-            [Millis(now)],
-        )?;
-        self.drop_orphaned_bindings()
+    pub fn close_expired_offers(&self, now: UnixMillis) -> Result<()> {
+        let sql = "UPDATE offers SET outcome = 'expired', closed_at = expires, password = NULL, ssid = NULL, passphrase = NULL
+                   WHERE outcome IS NULL AND expires <= ?1";
+        self.close_offers(sql, [Millis(now)])
     }
 
     /// Takes one guess off the open offer `selector` and gives the offer, with the guesses that then remain. `None`
@@ -127,49 +121,37 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn spend_guess(&self, selector: Selector, now: UnixMillis) -> Result<Option<Offer>, StoreError> {
-        self.first(
-            "UPDATE offers SET tries_left = tries_left - 1
-             WHERE doctor = ?1 AND selector = ?2 AND outcome IS NULL AND expires > ?3 AND tries_left > 0
-             RETURNING *",
-            params![Text(self.doctor), Text(selector), Millis(now)],
-            offer,
-        )
+    pub fn spend_guess(&self, selector: Selector, now: UnixMillis) -> Result<Option<Offer>> {
+        let sql = "UPDATE offers SET tries_left = tries_left - 1
+                   WHERE doctor = ?1 AND selector = ?2 AND outcome IS NULL AND expires > ?3 AND tries_left > 0
+                   RETURNING *";
+        self.first(sql, params![Text(self.doctor), Text(selector), Millis(now)], offer)
     }
 
     /// Gives a guess back that was none: the client knew the code.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn give_back_guess(&self, selector: Selector) -> Result<(), StoreError> {
-        self.execute(
-            "UPDATE offers SET tries_left = tries_left + 1 WHERE doctor = ?1 AND selector = ?2 AND outcome IS NULL",
-            params![Text(self.doctor), Text(selector)],
-        )?;
-        Ok(())
+    pub fn give_back_guess(&self, selector: Selector) -> Result<()> {
+        let sql = "UPDATE offers SET tries_left = tries_left + 1 WHERE doctor = ?1 AND selector = ?2 AND outcome IS NULL";
+        self.run(sql, params![Text(self.doctor), Text(selector)])
     }
 
     /// Closes all open offers for a patient's clients.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn cancel_offers_for(&self, patient: &PatientId, now: UnixMillis) -> Result<(), StoreError> {
-        self.execute(
-            "UPDATE offers SET outcome = 'cancelled', closed_at = ?3, password = NULL, ssid = NULL, passphrase = NULL
-             WHERE doctor = ?1 AND patient = ?2 AND outcome IS NULL",
-            params![Text(self.doctor), Text(patient), Millis(now)],
-        )?;
-        self.drop_orphaned_bindings()
+    pub fn cancel_offers_for(&self, patient: &PatientId, now: UnixMillis) -> Result<()> {
+        let sql = "UPDATE offers SET outcome = 'cancelled', closed_at = ?3, password = NULL, ssid = NULL, passphrase = NULL
+                   WHERE doctor = ?1 AND patient = ?2 AND outcome IS NULL";
+        self.close_offers(sql, params![Text(self.doctor), Text(patient), Millis(now)])
     }
 
     /// Closes all open offers.
-    pub(crate) fn cancel_offers(&self, now: UnixMillis) -> Result<(), StoreError> {
-        self.execute(
-            "UPDATE offers SET outcome = 'cancelled', closed_at = ?1, password = NULL, ssid = NULL, passphrase = NULL
-             WHERE outcome IS NULL",
-            [Millis(now)],
-        )?;
-        self.drop_orphaned_bindings()
+    pub(crate) fn cancel_offers(&self, now: UnixMillis) -> Result<()> {
+        let sql = "UPDATE offers SET outcome = 'cancelled', closed_at = ?1, password = NULL, ssid = NULL, passphrase = NULL
+                   WHERE outcome IS NULL";
+        self.close_offers(sql, [Millis(now)])
     }
 
     /// Closes the open offer `selector`; for whom it was, `None` if there is none.
@@ -180,7 +162,7 @@ impl Ledger<'_> {
         &self,
         selector: Selector,
         now: UnixMillis,
-    ) -> Result<Option<(ClientKind, PatientId)>, StoreError> {
+    ) -> Result<Option<(ClientKind, PatientId)>> {
         let cancelled = self.first(
             "UPDATE offers SET outcome = 'cancelled', closed_at = ?3, password = NULL, ssid = NULL, passphrase = NULL
              WHERE doctor = ?1 AND selector = ?2 AND outcome IS NULL RETURNING kind, patient",
@@ -195,7 +177,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn withdraw_code(&self, code: PairingCode, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn withdraw_code(&self, code: PairingCode, now: UnixMillis) -> Result<()> {
         let sql = "SELECT 1 FROM offers WHERE doctor = ?1 AND selector = ?2 AND outcome IS NULL AND password = CAST(?3 AS TEXT)";
         if self.exists(sql, params![Text(self.doctor), Text(code.selector), code.password.expose()])? {
             self.cancel_offer(code.selector, now)?;
@@ -204,21 +186,21 @@ impl Ledger<'_> {
     }
 
     /// Closes an offer under which a client was enrolled.
-    pub(crate) fn use_up_offer(&self, offer: i64, now: UnixMillis) -> Result<(), StoreError> {
-        self.execute(
-            "UPDATE offers SET outcome = 'used', closed_at = ?2, password = NULL, ssid = NULL, passphrase = NULL WHERE offer = ?1",
-            params![offer, Millis(now)],
-        )?;
+    pub(crate) fn use_up_offer(&self, offer: i64, now: UnixMillis) -> Result<()> {
+        let sql = "UPDATE offers SET outcome = 'used', closed_at = ?2, password = NULL, ssid = NULL, passphrase = NULL WHERE offer = ?1";
+        self.close_offers(sql, params![offer, Millis(now)])
+    }
+
+    /// Runs a statement that closes offers, then deletes their pending bindings.
+    fn close_offers(&self, sql: &str, params: impl Params) -> Result<()> {
+        self.run(sql, params)?;
         self.drop_orphaned_bindings()
     }
 
-    fn drop_orphaned_bindings(&self) -> Result<(), StoreError> {
-        self.execute(
-            "DELETE FROM bindings WHERE state = 'pending'
-                 AND (SELECT outcome FROM offers WHERE offers.offer = bindings.offer) IS NOT NULL",
-            [],
-        )?;
-        Ok(())
+    fn drop_orphaned_bindings(&self) -> Result<()> {
+        let sql = "DELETE FROM bindings WHERE state = 'pending'
+                       AND (SELECT outcome FROM offers WHERE offers.offer = bindings.offer) IS NOT NULL";
+        self.run(sql, [])
     }
 }
 

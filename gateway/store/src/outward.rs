@@ -2,18 +2,14 @@
 
 use rusqlite::params;
 
-use crate::{
-    column::{Text, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
-};
+use crate::{Ledger, Result, View, column::Text};
 
 impl View<'_> {
     /// The readers whose names begin so.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn readers_named(&self, begin: &str) -> Result<Vec<String>, StoreError> {
+    pub fn readers_named(&self, begin: &str) -> Result<Vec<String>> {
         let sql = "SELECT reader FROM readers WHERE doctor = ?1 AND stream = 'journal'";
         let mut all: Vec<String> = self.all(sql, [Text(self.doctor)], |row| row.get(0))?;
         all.retain(|reader| reader.starts_with(begin));
@@ -24,12 +20,12 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn pruned_until(&self) -> Result<u64, StoreError> {
+    pub fn pruned_until(&self) -> Result<u64> {
         let sql = "SELECT max(coalesce((SELECT max(run) FROM files WHERE stage = 1), 0),
                               coalesce((SELECT max(run) FROM files WHERE stage = 2), 0),
                               coalesce((SELECT first - 1 FROM files WHERE run = (SELECT min(run) FROM files)), packed)) AS n
                    FROM in_files";
-        Ok(self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default())
+        Ok(self.number(sql, [])?.unwrap_or_default())
     }
 }
 
@@ -38,8 +34,8 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn forget_reader(&self, reader: &str) -> Result<(), StoreError> {
+    pub fn forget_reader(&self, reader: &str) -> Result<()> {
         let sql = "DELETE FROM readers WHERE doctor = ?1 AND reader = ?2";
-        self.execute(sql, params![Text(self.doctor), reader]).map(drop)
+        self.run(sql, params![Text(self.doctor), reader])
     }
 }

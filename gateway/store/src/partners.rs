@@ -4,10 +4,7 @@
 use crypto::{Secret, purpose};
 use rusqlite::params;
 
-use crate::{
-    error::StoreError,
-    transaction::{Ledger, View},
-};
+use crate::{Ledger, Result, View};
 
 /// What another machine is to this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +32,7 @@ pub struct Partner {
 impl View<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn partner(&self, role: Role) -> Result<Option<Partner>, StoreError> {
+    pub fn partner(&self, role: Role) -> Result<Option<Partner>> {
         self.first("SELECT address, secret FROM partners WHERE role = ?1", [role.name()], |row| {
             Ok(Partner { address: row.get("address")?, secret: Secret::new(row.get("secret")?) })
         })
@@ -45,14 +42,14 @@ impl View<'_> {
 impl Ledger<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn keep_partner(&self, role: Role, partner: &Partner) -> Result<(), StoreError> {
+    pub fn keep_partner(&self, role: Role, partner: &Partner) -> Result<()> {
         let sql = "INSERT OR REPLACE INTO partners VALUES (?1, ?2, ?3)";
-        self.execute(sql, params![role.name(), partner.address, partner.secret.expose()]).map(drop)
+        self.run(sql, params![role.name(), partner.address, partner.secret.expose()])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn forget_partner(&self, role: Role) -> Result<(), StoreError> {
-        self.execute("DELETE FROM partners WHERE role = ?1", [role.name()]).map(drop)
+    pub fn forget_partner(&self, role: Role) -> Result<()> {
+        self.run("DELETE FROM partners WHERE role = ?1", [role.name()])
     }
 }

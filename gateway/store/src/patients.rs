@@ -13,9 +13,8 @@ use rusqlite::{Row, params};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    column::{Millis, Text, damaged, optional_time, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
+    Ledger, Result, StoreError, View,
+    column::{Millis, Text, damaged, lenient_json, optional_time, text, time, to_json},
 };
 
 impl View<'_> {
@@ -23,7 +22,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn present_people(&self) -> Result<Vec<Person>, StoreError> {
+    pub fn present_people(&self) -> Result<Vec<Person>> {
         let sql =
             "SELECT * FROM patients INDEXED BY present_patients WHERE discharged IS NULL ORDER BY patient";
         self.all(sql, [], person)
@@ -33,22 +32,18 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn monitoring<T: DeserializeOwned>(&self) -> Result<BTreeMap<PatientId, T>, StoreError> {
+    pub fn monitoring<T: DeserializeOwned>(&self) -> Result<BTreeMap<PatientId, T>> {
         let sql =
             "SELECT patient, monitoring FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
-        let rows = self
-            .all(sql, [], |row| Ok((text(row, "patient")?, row.get::<_, Option<String>>("monitoring")?)))?;
-        Ok(rows
-            .into_iter()
-            .filter_map(|(patient, json)| Some((patient, serde_json::from_str(&json?).ok()?)))
-            .collect())
+        let rows = self.all(sql, [], |row| Ok((text(row, "patient")?, lenient_json(row, "monitoring")?)))?;
+        Ok(rows.into_iter().filter_map(|(patient, state)| Some((patient, state?))).collect())
     }
 
     /// Their ids alone: an emergency waits for it.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn present_patients(&self) -> Result<Vec<PatientId>, StoreError> {
+    pub fn present_patients(&self) -> Result<Vec<PatientId>> {
         let sql = "SELECT patient FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
         self.all(sql, [], |row| text(row, "patient"))
     }
@@ -57,7 +52,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn people_after(&self, id: &str, limit: u32) -> Result<Vec<Person>, StoreError> {
+    pub fn people_after(&self, id: &str, limit: u32) -> Result<Vec<Person>> {
         let sql = "SELECT * FROM patients WHERE patient > ?1 ORDER BY patient LIMIT ?2";
         self.all(sql, params![id, limit], person)
     }
@@ -66,7 +61,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn person(&self, patient: &PatientId) -> Result<Option<Person>, StoreError> {
+    pub fn person(&self, patient: &PatientId) -> Result<Option<Person>> {
         self.first("SELECT * FROM patients WHERE patient = ?1", [Text(patient)], person)
     }
 
@@ -74,7 +69,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn is_patient(&self, patient: &PatientId) -> Result<bool, StoreError> {
+    pub fn is_patient(&self, patient: &PatientId) -> Result<bool> {
         self.exists("SELECT 1 FROM patients WHERE patient = ?1", [Text(patient)])
     }
 
@@ -82,7 +77,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn alike(&self, patient: &PatientId) -> Result<Vec<PatientId>, StoreError> {
+    pub fn alike(&self, patient: &PatientId) -> Result<Vec<PatientId>> {
         let sql = "SELECT patient FROM patients WHERE patient = ?1 COLLATE NOCASE
                    UNION ALL SELECT patient FROM erased WHERE patient = ?1 COLLATE NOCASE";
         self.all(sql, [Text(patient)], |row| text(row, "patient"))
@@ -92,7 +87,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn free_id(&self) -> Result<PatientId, StoreError> {
+    pub fn free_id(&self) -> Result<PatientId> {
         let id = |n: u32| format!("P{n:03}");
         let is_taken = |n: u32| {
             let sql = "SELECT 1 FROM patients WHERE patient = ?1 COLLATE NOCASE
@@ -116,14 +111,11 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn equipment(&self, patient: &PatientId) -> Result<(bool, Vec<String>), StoreError> {
+    pub fn equipment(&self, patient: &PatientId) -> Result<(bool, Vec<String>)> {
         let has_computer = self.client(&ClientId::Patient(patient.clone()))?.is_some();
-        let wearables = self.all(
-            "SELECT coalesce(name, client) AS name FROM bindings INDEXED BY wearables_of_patient
-             WHERE patient = ?1 AND kind = 'wearable' AND state = 'active' ORDER BY 1",
-            [Text(patient)],
-            |row| row.get("name"),
-        )?;
+        let sql = "SELECT coalesce(name, client) AS name FROM bindings INDEXED BY wearables_of_patient
+                   WHERE patient = ?1 AND kind = 'wearable' AND state = 'active' ORDER BY 1";
+        let wearables = self.all(sql, [Text(patient)], |row| row.get("name"))?;
         Ok((has_computer, wearables))
     }
 
@@ -131,7 +123,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn clinic(&self) -> Result<(Option<String>, Option<String>), StoreError> {
+    pub fn clinic(&self) -> Result<(Option<String>, Option<String>)> {
         let sql = "SELECT clinic, phone FROM identity WHERE doctor = ?1";
         let clinic =
             self.first(sql, [Text(self.doctor)], |row| Ok((row.get("clinic")?, row.get("phone")?)))?;
@@ -144,44 +136,38 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_person(&self, person: &Person) -> Result<(), StoreError> {
+    pub fn keep_person(&self, person: &Person) -> Result<()> {
         let Person { patient, details, admitted, standby, discharged, limits, low_oxygen } = person;
-        self.execute(
+        self.run(
             "INSERT INTO patients VALUES (?1, ?2, ?3, ?4, ?5, (SELECT coalesce(max(version), 0) + 1 FROM patients), ?6, ?7, NULL)
              ON CONFLICT (patient) DO UPDATE SET details = excluded.details, admitted = excluded.admitted,
                  standby = excluded.standby, discharged = excluded.discharged, version = excluded.version,
                  limits = excluded.limits, low_oxygen = excluded.low_oxygen",
             params![
                 Text(patient),
-                serde_json::to_string(details).map_err(damaged)?,
+                to_json(details)?,
                 Millis(*admitted),
                 standby.map(Millis),
                 discharged.map(Millis),
-                serde_json::to_string(limits).map_err(damaged)?,
-                low_oxygen.as_ref().map(serde_json::to_string).transpose().map_err(damaged)?,
+                to_json(limits)?,
+                low_oxygen.as_ref().map(to_json).transpose()?,
             ],
-        )?;
-        Ok(())
+        )
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn save_monitoring(
-        &self,
-        patient: &PatientId,
-        monitoring: Option<&impl Serialize>,
-    ) -> Result<(), StoreError> {
-        let json = monitoring.map(serde_json::to_string).transpose().map_err(damaged)?;
+    pub fn save_monitoring(&self, patient: &PatientId, monitoring: Option<&impl Serialize>) -> Result<()> {
+        let json = monitoring.map(to_json).transpose()?;
         let sql = "UPDATE patients SET monitoring = ?2, version = (SELECT max(version) + 1 FROM patients) WHERE patient = ?1";
-        self.execute(sql, params![Text(patient), json])?;
-        Ok(())
+        self.run(sql, params![Text(patient), json])
     }
 
     /// Makes somebody a patient, unless they are one. Whoever comes gets the alerts to all that still matter.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn admit(&self, patient: &PatientId, now: UnixMillis) -> Result<Person, StoreError> {
+    pub fn admit(&self, patient: &PatientId, now: UnixMillis) -> Result<Person> {
         self.refuse_if_erased(patient)?;
         let person = match self.person(patient)? {
             Some(person) if person.discharged.is_none() => return Ok(person),
@@ -197,13 +183,11 @@ impl Ledger<'_> {
     }
 
     /// Alerts to all that have neither expired nor been called off, nor call another one off.
-    fn valid_for_all(&self, now: UnixMillis) -> Result<Vec<AlertId>, StoreError> {
-        let valid = self.verified_alerts(
-            "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2 AND cancels IS NULL
-               AND NOT EXISTS (SELECT 1 FROM alerts AS later
-                               WHERE later.doctor = ?1 AND later.cancels = alerts.alert)",
-            params![Text(self.doctor), Millis(now)],
-        )?;
+    fn valid_for_all(&self, now: UnixMillis) -> Result<Vec<AlertId>> {
+        let sql = "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2 AND cancels IS NULL
+                     AND NOT EXISTS (SELECT 1 FROM alerts AS later
+                                     WHERE later.doctor = ?1 AND later.cancels = alerts.alert)";
+        let valid = self.verified_alerts(sql, params![Text(self.doctor), Millis(now)])?;
         let for_all = valid.iter().filter(|alert| alert.audience() == Audience::Ward);
         Ok(for_all.map(protocol::alert::Alert::id).collect())
     }
@@ -212,10 +196,9 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn name_clinic(&self, name: Option<&str>, phone: Option<&str>) -> Result<(), StoreError> {
+    pub fn name_clinic(&self, name: Option<&str>, phone: Option<&str>) -> Result<()> {
         let sql = "UPDATE identity SET clinic = ?2, phone = ?3 WHERE doctor = ?1";
-        self.execute(sql, params![Text(self.doctor), name, phone])?;
-        Ok(())
+        self.run(sql, params![Text(self.doctor), name, phone])
     }
 }
 
@@ -238,8 +221,6 @@ fn person(row: &Row<'_>) -> rusqlite::Result<Person> {
         standby: optional_time(row, "standby")?,
         discharged: optional_time(row, "discharged")?,
         // An order that cannot be read is none.
-        low_oxygen: row
-            .get::<_, Option<String>>("low_oxygen")?
-            .and_then(|kept| serde_json::from_str(&kept).ok()),
+        low_oxygen: lenient_json(row, "low_oxygen")?,
     })
 }

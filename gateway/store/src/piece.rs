@@ -11,8 +11,8 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    Result,
     column::damaged,
-    error::StoreError,
     vitals::{StoredSample, SwitchedOn},
 };
 
@@ -37,8 +37,8 @@ impl Head {
     }
 
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub(crate) fn of(piece: &[u8]) -> Result<Self, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub(crate) fn of(piece: &[u8]) -> Result<Self> {
         postcard::take_from_bytes(piece).map(|(head, _)| head).map_err(damaged)
     }
 
@@ -72,19 +72,19 @@ pub(crate) struct Piece<'a> {
 
 impl Piece<'_> {
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub(crate) fn encode(&self) -> Result<Vec<u8>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub(crate) fn encode(&self) -> Result<Vec<u8>> {
         postcard::to_allocvec(self).map_err(damaged)
     }
 
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Piece<'static>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Piece<'static>> {
         postcard::from_bytes(bytes).map_err(damaged)
     }
 
     /// Whose an encoded one is, without reading its samples.
-    pub(crate) fn whose(bytes: &[u8]) -> Result<PatientId, StoreError> {
+    pub(crate) fn whose(bytes: &[u8]) -> Result<PatientId> {
         let ((_, _, patient), _) =
             postcard::take_from_bytes::<(Head, DeviceId, _)>(bytes).map_err(damaged)?;
         Ok(patient)
@@ -96,18 +96,14 @@ impl Piece<'_> {
         Self { head, switched_on: None, repeated: 0, previous: None, samples: Vec::new().into(), ..self }
     }
 
-    /// The samples that came with it for the first time.
-    pub(crate) fn new_samples(&self) -> impl DoubleEndedIterator<Item = &Sample> {
-        self.samples
-            .iter()
-            .enumerate()
-            .filter(|(at, _)| self.repeated >> at & 1 == 0)
-            .map(|(_, sample)| sample)
+    /// How many of its samples arrived for the first time.
+    pub(crate) fn new_count(&self) -> u64 {
+        (0..self.samples.len()).filter(|at| self.repeated >> at & 1 == 0).count() as u64
     }
 
-    /// The same as readers get them, in order.
+    /// Those samples as readers get them, in order.
     pub(crate) fn into_stored(self) -> impl Iterator<Item = StoredSample> {
-        let mut cursor = self.head.cursor - self.new_samples().count() as u64;
+        let mut cursor = self.head.cursor - self.new_count();
         let Piece { device, patient, received, switched_on, repeated, samples, .. } = self;
         let new = samples.into_owned().into_iter().enumerate().filter(move |(at, _)| repeated >> at & 1 == 0);
         new.map(move |(_, sample)| {
@@ -170,8 +166,8 @@ enum BareCode<'a> {
 
 impl<'a> Bare<'a> {
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self> {
         postcard::from_bytes(bytes).map_err(damaged)
     }
 
@@ -237,7 +233,7 @@ mod tests {
             (bare.device, bare.received, bare.switched_on),
             (piece.device, piece.received, piece.switched_on)
         );
-        let mut expected = piece.new_samples().next().unwrap().clone();
+        let mut expected = piece.clone().into_stored().next().unwrap().sample;
         expected.quantities.retain(|quantity| matches!(quantity.code, Code::Mdc(_)));
         expected.quantities.iter_mut().for_each(|quantity| quantity.unit.clear());
         assert_eq!(bare.new_samples(|_| true).collect::<Vec<_>>(), [expected]);

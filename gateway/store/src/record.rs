@@ -8,16 +8,16 @@ use protocol::{
     id::{AlertId, ClientId, PatientId},
     time::UnixMillis,
 };
-use rusqlite::{Row, params, types::FromSqlError};
+use rusqlite::{Row, params};
 
 use crate::{
+    Result, View,
     alarms::{Episode, episode},
     blocks::HOUR,
-    column::{Millis, Text, client_id, integer, optional_time, text, time, unsigned},
-    error::StoreError,
+    column::{Millis, Text, client_id, integer, json, lenient_json, optional_time, text, time, unsigned},
     history::Stretch,
+    journal::entry,
     observations::Observed,
-    transaction::View,
     vitals::StoredSample,
 };
 
@@ -64,21 +64,21 @@ impl Walk {
     /// What comes next, still sealed.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn stretch(&self, view: &View<'_>) -> Result<Stretch, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn stretch(&self, view: &View<'_>) -> Result<Stretch> {
         view.stretch(&self.patient, self.after)
     }
 
     /// Gives `each` the samples of that stretch until it has had about so many. What cannot be read is passed over.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`], [`StoreError::Damaged`].
+    /// [`crate::StoreError::Corrupt`], [`crate::StoreError::Damaged`].
     pub fn read(
         &mut self,
         stretch: &Stretch,
         mut most: usize,
         mut each: impl FnMut(&StoredSample),
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let stopped = stretch.samples(self.after, &self.span, |stored| {
             if stored.cursor <= self.last && self.span.contains(&stored.taken()) {
                 each(stored);
@@ -94,11 +94,9 @@ impl Walk {
 
 impl View<'_> {
     /// # Errors
-    /// [`StoreError::BeingMoved`] if some may be among the samples of an earlier version; [`StoreError::Damaged`].
-    pub fn walk(&self, patient: &PatientId, span: Span) -> Result<Walk, StoreError> {
-        if let Some(back_to) = self.former_newest()?.filter(|newest| *newest >= span.start) {
-            return Err(StoreError::BeingMoved { back_to });
-        }
+    /// [`crate::StoreError::BeingMoved`] if some may be among the samples of an earlier version; [`crate::StoreError::Damaged`].
+    pub fn walk(&self, patient: &PatientId, span: Span) -> Result<Walk> {
+        self.require_migrated(span.start)?;
         let sql = "SELECT first, run FROM hours JOIN files USING (run) WHERE patient = ?1 AND hour BETWEEN ?2 AND ?3 LIMIT ?4";
         let asked = params![Text(patient), integer(span.start.0 / HOUR), integer(span.end.0 / HOUR), HOURS];
         let files = self.all(sql, asked, |row| Ok((unsigned(row, "first")?, unsigned(row, "run")?)))?;
@@ -114,7 +112,7 @@ impl View<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn had(&self, patient: &PatientId) -> Result<Vec<Had>, StoreError> {
+    pub fn had(&self, patient: &PatientId) -> Result<Vec<Had>> {
         let sql = "SELECT * FROM bindings INDEXED BY wearables_of_patient WHERE patient = ?2 AND kind = 'wearable' AND state != 'pending'
                    UNION ALL SELECT * FROM bindings INDEXED BY bindings_of_client
                    WHERE doctor = ?1 AND kind = 'patient' AND client = ?2 AND state != 'pending' ORDER BY binding";
@@ -128,14 +126,10 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn events_of(&self, patient: &PatientId, after: u64) -> Result<Vec<Entry>, StoreError> {
+    pub fn events_of(&self, patient: &PatientId, after: u64) -> Result<Vec<Entry>> {
         let sql = "SELECT n, time, happening FROM journal INDEXED BY journal_of_records WHERE happening ->> 'patient' = ?1 AND n > ?2
                    AND happening ->> 'event' IN ('patient', 'limits', 'oxygen_scale', 'gap', 'broken_chain') ORDER BY n LIMIT ?3";
-        self.all(sql, params![Text(patient), integer(after), PAGE], |row| {
-            let happening = serde_json::from_str(row.get_ref("happening")?.as_str()?);
-            let happening = happening.map_err(FromSqlError::other)?;
-            Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
-        })
+        self.all(sql, params![Text(patient), integer(after), PAGE], entry)
     }
 
     /// Observations, each with its number, after one of a time and a number.
@@ -147,7 +141,7 @@ impl View<'_> {
         patient: &PatientId,
         after: (UnixMillis, u64),
         until: UnixMillis,
-    ) -> Result<Vec<(u64, Observed)>, StoreError> {
+    ) -> Result<Vec<(u64, Observed)>> {
         let sql = "SELECT * FROM observed WHERE patient = ?1 AND (time, n) > (?2, ?3) AND time < ?4 ORDER BY time, n LIMIT ?5";
         self.all(sql, params![Text(patient), Millis(after.0), integer(after.1), Millis(until), PAGE], |row| {
             observed(patient, row)
@@ -163,7 +157,7 @@ impl View<'_> {
         patient: &PatientId,
         span: &Span,
         after: u64,
-    ) -> Result<Vec<(u64, Option<Episode>)>, StoreError> {
+    ) -> Result<Vec<(u64, Option<Episode>)>> {
         let sql = "SELECT alarm, episode, ended FROM alarms INDEXED BY alarms_of_patient
                    WHERE patient = ?1 AND alarm > ?2 AND coalesce(ended, ?3) >= ?3 AND began < ?4 ORDER BY alarm LIMIT ?5";
         let asked = params![Text(patient), integer(after), Millis(span.start), Millis(span.end), ALARMS];
@@ -179,7 +173,7 @@ impl View<'_> {
         patient: &PatientId,
         after: AlertId,
         until: UnixMillis,
-    ) -> Result<(Vec<Sent>, Option<AlertId>), StoreError> {
+    ) -> Result<(Vec<Sent>, Option<AlertId>)> {
         let sql = "SELECT alert FROM alerts WHERE doctor = ?1 AND alert > ?2 ORDER BY alert LIMIT ?3";
         let mut ids: Vec<AlertId> =
             self.all(sql, params![Text(self.doctor), Text(after), PAGE], |row| text(row, "alert"))?;
@@ -191,7 +185,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn sent_to(&self, patient: &PatientId, ids: &[AlertId]) -> Result<Vec<Sent>, StoreError> {
+    pub fn sent_to(&self, patient: &PatientId, ids: &[AlertId]) -> Result<Vec<Sent>> {
         let mut sent = Vec::new();
         for id in ids {
             let sql =
@@ -211,14 +205,12 @@ impl View<'_> {
 
 /// A row of `observations`, with its number.
 pub(crate) fn observed(patient: &PatientId, row: &Row<'_>) -> rusqlite::Result<(u64, Observed)> {
-    let observation = serde_json::from_str(row.get_ref("observed")?.as_str()?);
-    let score = row.get::<_, Option<String>>("score")?;
     let observed = Observed {
         patient: patient.clone(),
         at: time(row, "time")?,
         by: row.get("who")?,
-        observation: observation.map_err(FromSqlError::other)?,
-        score: score.and_then(|score| serde_json::from_str(&score).ok()),
+        observation: json(row, "observed")?,
+        score: lenient_json(row, "score")?,
         withdrawn_by: row.get("withdrawn_by")?,
     };
     Ok((unsigned(row, "n")?, observed))

@@ -81,9 +81,7 @@ impl RecoveryKey {
     pub fn copy_key(&self) -> Secret<purpose::DatabaseKey> {
         Prk::extract(b"vitalward recovery key", &[self.0.expose()]).expand("backup database", &[])
     }
-}
 
-impl RecoveryKey {
     /// Reads a file that somebody has saved it in, in whichever encoding: the words need ASCII alone, and have it in all of them.
     ///
     /// # Errors

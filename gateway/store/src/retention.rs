@@ -10,11 +10,10 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
-    blocks::{Packed, Packer, block},
-    column::{Millis, Text, integer, text, time, unsigned},
-    error::StoreError,
+    Ledger, Result, StoreError, View,
+    blocks::{Packed, Packer},
+    column::{Millis, Text, integer, text, time},
     piece::{Head, Piece},
-    transaction::{Ledger, View},
     vitals::StoredSample,
 };
 
@@ -49,7 +48,7 @@ pub(crate) struct Pruned {
     stage: u8,
     /// Who was on hold when it was made.
     holds: BTreeMap<PatientId, UnixMillis>,
-    left: Result<Left, StoreError>,
+    left: Result<Left>,
 }
 
 /// What is left of a file, and how many samples of each device are not.
@@ -63,32 +62,28 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn holds(&self) -> Result<BTreeMap<PatientId, UnixMillis>, StoreError> {
+    pub fn holds(&self) -> Result<BTreeMap<PatientId, UnixMillis>> {
         let sql = "SELECT patient, since FROM holds";
         Ok(self.all(sql, [], |row| Ok((text(row, "patient")?, time(row, "since")?)))?.into_iter().collect())
     }
 
     /// Writes what is to be left of the next file whose time has come.
-    pub(crate) fn prune(&self, now: UnixMillis, keep: Keep) -> Result<Option<Pruned>, StoreError> {
+    pub(crate) fn prune(&self, now: UnixMillis, keep: Keep) -> Result<Option<Pruned>> {
         let is_past = |received: UnixMillis, time: Duration| {
             u128::from(now.0.saturating_sub(received.0)) >= time.as_millis()
         };
         let oldest = |stage: u8| {
             let sql = "SELECT run FROM files WHERE stage = ?1 ORDER BY run LIMIT 1";
-            let Some(run) = self.first(sql, [stage], |row| unsigned(row, "run"))? else { return Ok(None) };
+            let Some(run) = self.number(sql, [stage])? else { return Ok(None) };
             let sql = "SELECT max(received) AS received
                        FROM (SELECT received FROM files WHERE run >= ?1 ORDER BY run LIMIT ?2)";
             self.first(sql, params![integer(run), WITNESSES], |row| Ok((run, time(row, "received")?)))
         };
         let (whole, thinned) = (oldest(0)?, oldest(THINNED)?);
         let due = |file: Option<(u64, UnixMillis)>, age| file.filter(|(_, received)| is_past(*received, age));
-        let (run, stage) = match due(thinned, keep.some).or_else(|| due(whole, keep.some)) {
-            Some((run, _)) => (run, ON_HOLD),
-            None => match due(whole, keep.all) {
-                Some((run, _)) => (run, THINNED),
-                None => return Ok(None),
-            },
-        };
+        let to_delete = due(thinned, keep.some).or_else(|| due(whole, keep.some));
+        let Some((run, _)) = to_delete.or_else(|| due(whole, keep.all)) else { return Ok(None) };
+        let stage = if to_delete.is_some() { ON_HOLD } else { THINNED };
         let holds = self.holds()?;
         let left = self.left_of(run, stage, &holds);
         match left {
@@ -98,18 +93,13 @@ impl View<'_> {
         }
     }
 
-    fn left_of(
-        &self,
-        run: u64,
-        stage: u8,
-        holds: &BTreeMap<PatientId, UnixMillis>,
-    ) -> Result<Left, StoreError> {
+    fn left_of(&self, run: u64, stage: u8, holds: &BTreeMap<PatientId, UnixMillis>) -> Result<Left> {
         let (mut packer, mut gone) = (Packer::default(), BTreeMap::new());
         let mut pieces = Vec::new();
-        for block in self.all("SELECT * FROM places WHERE run = ?1", [integer(run)], block)? {
+        for block in self.blocks_in(run)? {
             let mut last_minute = None;
             for piece in self.open_block(&block)?.whole()? {
-                let count = piece.new_samples().count() as u64;
+                let count = piece.new_count();
                 let left = if holds.contains_key(&piece.patient) {
                     vec![piece]
                 } else if stage == THINNED {
@@ -117,8 +107,8 @@ impl View<'_> {
                 } else {
                     Vec::new()
                 };
-                let stays = left.iter().map(|piece| piece.new_samples().count() as u64).sum::<u64>();
-                *gone.entry(block.device()).or_default() += count - stays;
+                let stays = left.iter().map(Piece::new_count).sum::<u64>();
+                *gone.entry(block.device).or_default() += count - stays;
                 pieces.extend(left);
             }
         }
@@ -145,7 +135,7 @@ fn thin(piece: Piece<'static>, last_minute: &mut Option<u64>) -> Vec<Piece<'stat
 
 impl Ledger<'_> {
     /// Puts in place what is left of a file; gives how many samples went.
-    pub(crate) fn prune(&self, pruned: &Pruned) -> Result<u64, StoreError> {
+    pub(crate) fn prune(&self, pruned: &Pruned) -> Result<u64> {
         // Whoever is on hold since then loses nothing: the file has its turn again.
         if self.holds()? != pruned.holds {
             return Ok(0);
@@ -174,7 +164,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::UnknownClient`] if no patient of this id was ever here.
-    pub fn hold(&self, patient: &PatientId, holds: bool, now: UnixMillis) -> Result<(), StoreError> {
+    pub fn hold(&self, patient: &PatientId, holds: bool, now: UnixMillis) -> Result<()> {
         self.refuse_if_erased(patient)?;
         if !self.is_patient(patient)? && self.wearables_of(patient)?.is_empty() {
             return Err(StoreError::UnknownClient);
@@ -184,11 +174,10 @@ impl Ledger<'_> {
         } else {
             self.execute("DELETE FROM holds WHERE patient = ?1", [Text(patient)])?;
             // What was passed over for the patient's sake is looked at again.
-            let next = "SELECT run FROM blocks WHERE patient = ?1 AND run > ?2 ORDER BY run LIMIT 1";
-            let mut run = 0_i64;
-            while let Some(next) = self.first(next, params![Text(patient), run], |row| row.get("run"))? {
+            let mut run = 0;
+            while let Some(next) = self.next_run_of(patient, run)? {
                 run = next;
-                self.execute("UPDATE files SET stage = 0 WHERE run = ?1 AND stage > 0", [run])?;
+                self.execute("UPDATE files SET stage = 0 WHERE run = ?1 AND stage > 0", [integer(run)])?;
             }
         }
         Ok(())

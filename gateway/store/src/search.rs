@@ -7,11 +7,10 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
+    Result, View,
     column::{Millis, Text, integer, text, unsigned},
-    error::StoreError,
     observations::Observed,
     record::observed,
-    transaction::View,
 };
 
 /// A time and a number, up to which rows are wanted.
@@ -28,7 +27,7 @@ impl View<'_> {
         since: UnixMillis,
         (time, n): UpTo,
         limit: u32,
-    ) -> Result<Vec<(u64, Observed)>, StoreError> {
+    ) -> Result<Vec<(u64, Observed)>> {
         let sql = "SELECT * FROM observed WHERE patient = ?1 AND time >= ?2 AND (time, n) <= (?3, ?4)
                    ORDER BY time DESC, n DESC LIMIT ?5";
         self.all(sql, params![Text(patient), Millis(since), Millis(time), integer(n), limit], |row| {
@@ -46,7 +45,7 @@ impl View<'_> {
         since: UnixMillis,
         (time, n): UpTo,
         limit: u32,
-    ) -> Result<Vec<(u64, u64)>, StoreError> {
+    ) -> Result<Vec<(u64, u64)>> {
         let sql = "SELECT began, alarm FROM alarms INDEXED BY ecg_of_patient
                    WHERE patient = ?1 AND ecg IS NOT NULL AND began >= ?2 AND (began, alarm) <= (?3, ?4)
                    ORDER BY began DESC, alarm DESC LIMIT ?5";
@@ -59,12 +58,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn alerts_up_to(
-        &self,
-        since: UnixMillis,
-        time: UnixMillis,
-        limit: u32,
-    ) -> Result<Vec<AlertId>, StoreError> {
+    pub fn alerts_up_to(&self, since: UnixMillis, time: UnixMillis, limit: u32) -> Result<Vec<AlertId>> {
         let sql = "SELECT alert FROM alerts WHERE doctor = ?1 AND alert BETWEEN ?2 AND ?3 ORDER BY alert DESC LIMIT ?4";
         let (first, last) = (AlertId::new(since, [0; 10]), AlertId::new(time, [0xff; 10]));
         self.all(sql, params![Text(self.doctor), Text(first), Text(last), limit], |row| text(row, "alert"))

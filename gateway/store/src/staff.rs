@@ -5,9 +5,8 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, integer, optional_time, text, time, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// Somebody who works here, or did.
@@ -65,24 +64,24 @@ impl View<'_> {
     /// Those who work here, by name.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn staff(&self) -> Result<Vec<Member>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn staff(&self) -> Result<Vec<Member>> {
         self.all("SELECT * FROM staff WHERE removed IS NULL ORDER BY member", [], member)
     }
 
     /// Who has or had this name.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn member(&self, name: &str) -> Result<Option<Member>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn member(&self, name: &str) -> Result<Option<Member>> {
         self.first("SELECT * FROM staff WHERE member = ?1", [key(name)], member)
     }
 
     /// Who is on duty, in the order in which they came.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn duties(&self) -> Result<Vec<Duty>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn duties(&self) -> Result<Vec<Duty>> {
         self.all("SELECT * FROM duty ORDER BY turn", [], |row| {
             let for_all = row.get_ref("patient")?.as_str()?.is_empty();
             Ok(Duty {
@@ -96,8 +95,8 @@ impl View<'_> {
     /// All tokens that were not taken back, the oldest first.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn access(&self) -> Result<Vec<Access>, StoreError> {
+    /// [`crate::StoreError::Damaged`].
+    pub fn access(&self) -> Result<Vec<Access>> {
         self.all("SELECT * FROM access WHERE expires > 0 ORDER BY access", [], |row| {
             Ok(Access {
                 number: unsigned(row, "access")?,
@@ -117,9 +116,9 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_member(&self, member: &Member) -> Result<(), StoreError> {
+    pub fn keep_member(&self, member: &Member) -> Result<()> {
         let Member { name, role, pin, added, removed } = member;
-        self.execute(
+        self.run(
             "INSERT OR REPLACE INTO staff VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
             params![
                 key(name),
@@ -129,15 +128,14 @@ impl Ledger<'_> {
                 Millis(*added),
                 removed.map(Millis),
             ],
-        )?;
-        Ok(())
+        )
     }
 
     /// Somebody answers for a patient from now on, or for all; false if they did already.
     ///
     /// # Errors
     /// The disk's.
-    pub fn begin_duty(&self, duty: &Duty) -> Result<bool, StoreError> {
+    pub fn begin_duty(&self, duty: &Duty) -> Result<bool> {
         let begun = self.execute(
             "INSERT OR IGNORE INTO duty VALUES (?1, ?2, ?3, (SELECT coalesce(max(turn), 0) + 1 FROM duty))",
             params![duty.member, patient(duty.patient.as_ref()), Millis(duty.since)],
@@ -149,7 +147,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn end_duty(&self, name: &str, of: Option<&PatientId>) -> Result<bool, StoreError> {
+    pub fn end_duty(&self, name: &str, of: Option<&PatientId>) -> Result<bool> {
         let sql = "DELETE FROM duty WHERE member = ?1 AND ?2 IN ('', patient)";
         Ok(self.execute(sql, params![key(name), patient(of)])? > 0)
     }
@@ -158,16 +156,15 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn end_duties_for(&self, patient: &PatientId) -> Result<(), StoreError> {
-        self.execute("DELETE FROM duty WHERE patient = ?1", [Text(patient)])?;
-        Ok(())
+    pub fn end_duties_for(&self, patient: &PatientId) -> Result<()> {
+        self.run("DELETE FROM duty WHERE patient = ?1", [Text(patient)])
     }
 
     /// Keeps a token and gives it a number.
     ///
     /// # Errors
     /// The disk's.
-    pub fn keep_access(&self, access: Access) -> Result<Access, StoreError> {
+    pub fn keep_access(&self, access: Access) -> Result<Access> {
         let Access { number: _, hash, role, label, made, made_by, expires } = &access;
         let number = self.insert(
             "INSERT INTO access (hash, role, label, made, made_by, expires) VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
@@ -180,9 +177,8 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn end_access(&self, number: u64) -> Result<(), StoreError> {
-        self.execute("UPDATE access SET expires = 0 WHERE access = ?1", [integer(number)])?;
-        Ok(())
+    pub fn end_access(&self, number: u64) -> Result<()> {
+        self.run("UPDATE access SET expires = 0 WHERE access = ?1", [integer(number)])
     }
 }
 

@@ -11,9 +11,8 @@ use protocol::{
 use rusqlite::{params, types::FromSqlError};
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Millis, Text, client_id, suite, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// What a token stands for.
@@ -38,22 +37,19 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn token(&self, hash: &[u8; 32], now: UnixMillis) -> Result<Option<TokenRecord>, StoreError> {
-        self.first(
-            "SELECT * FROM tokens WHERE hash = ?1 AND doctor = ?2 AND expires > ?3",
-            params![hash, Text(self.doctor), Millis(now)],
-            |row| {
-                Ok(TokenRecord {
-                    client: client_id(row)?,
-                    suite: suite(row.get("suite")?)?,
-                    key_id: text(row, "key_id")?,
-                    psk: Secret::new(row.get("psk")?),
-                    expires: time(row, "expires")?,
-                    abilities: Abilities::from_bytes(row.get_ref("abilities")?.as_blob()?)
-                        .map_err(FromSqlError::other)?,
-                })
-            },
-        )
+    pub fn token(&self, hash: &[u8; 32], now: UnixMillis) -> Result<Option<TokenRecord>> {
+        let sql = "SELECT * FROM tokens WHERE hash = ?1 AND doctor = ?2 AND expires > ?3";
+        self.first(sql, params![hash, Text(self.doctor), Millis(now)], |row| {
+            Ok(TokenRecord {
+                client: client_id(row)?,
+                suite: suite(row.get("suite")?)?,
+                key_id: text(row, "key_id")?,
+                psk: Secret::new(row.get("psk")?),
+                expires: time(row, "expires")?,
+                abilities: Abilities::from_bytes(row.get_ref("abilities")?.as_blob()?)
+                    .map_err(FromSqlError::other)?,
+            })
+        })
     }
 }
 
@@ -62,14 +58,9 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if the hash is taken.
-    pub fn save_token(
-        &self,
-        hash: &[u8; 32],
-        token: &TokenRecord,
-        now: UnixMillis,
-    ) -> Result<(), StoreError> {
+    pub fn save_token(&self, hash: &[u8; 32], token: &TokenRecord, now: UnixMillis) -> Result<()> {
         self.execute("DELETE FROM tokens WHERE expires <= ?1", [Millis(now)])?;
-        self.execute(
+        self.run(
             "INSERT INTO tokens VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
             params![
                 hash,
@@ -82,15 +73,14 @@ impl Ledger<'_> {
                 Millis(token.expires),
                 token.abilities.as_bytes(),
             ],
-        )?;
-        Ok(())
+        )
     }
 
     /// Uses the token up, once.
     ///
     /// # Errors
     /// [`StoreError::TokenSpent`] if it was used or has expired, or its client is not active with the key of its login.
-    pub fn consume_token(&self, hash: &[u8; 32], now: UnixMillis) -> Result<(), StoreError> {
+    pub fn consume_token(&self, hash: &[u8; 32], now: UnixMillis) -> Result<()> {
         let TokenRecord { client, key_id, .. } = self.token(hash, now)?.ok_or(StoreError::TokenSpent)?;
         self.execute("DELETE FROM tokens WHERE hash = ?1 AND doctor = ?2", params![hash, Text(self.doctor)])?;
         let is_active = self.exists(
@@ -105,11 +95,8 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Unavailable`].
-    pub fn delete_tokens(&self, client: &ClientId) -> Result<(), StoreError> {
-        self.execute(
-            "DELETE FROM tokens WHERE doctor = ?1 AND kind = ?2 AND client = ?3",
-            params![Text(self.doctor), Text(client.kind()), Text(client)],
-        )?;
-        Ok(())
+    pub fn delete_tokens(&self, client: &ClientId) -> Result<()> {
+        let sql = "DELETE FROM tokens WHERE doctor = ?1 AND kind = ?2 AND client = ?3";
+        self.run(sql, params![Text(self.doctor), Text(client.kind()), Text(client)])
     }
 }

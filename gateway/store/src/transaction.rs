@@ -9,9 +9,9 @@ use std::{
 };
 
 use protocol::id::{DeviceId, DoctorId};
-use rusqlite::{Connection, OptionalExtension, Params, Row};
+use rusqlite::{Connection, OptionalExtension, Params, Row, types::FromSql};
 
-use crate::{error::StoreError, reserve};
+use crate::{Result, StoreError, reserve};
 
 /// The tables of one doctor, for reading.
 #[derive(Debug)]
@@ -38,10 +38,7 @@ impl<'a> View<'a> {
     }
 
     /// Runs `job` in one snapshot.
-    pub(crate) fn in_snapshot<T>(
-        &self,
-        job: impl FnOnce(&Self) -> Result<T, StoreError>,
-    ) -> Result<T, StoreError> {
+    pub(crate) fn in_snapshot<T>(&self, job: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         self.db.execute_batch("BEGIN")?;
         let result = caught(|| job(self));
         self.db.execute_batch("ROLLBACK")?;
@@ -54,8 +51,18 @@ impl<'a> View<'a> {
         sql: &str,
         params: impl Params,
         row: impl FnOnce(&Row<'_>) -> rusqlite::Result<T>,
-    ) -> Result<Option<T>, StoreError> {
+    ) -> Result<Option<T>> {
         Ok(self.db.prepare_cached(sql)?.query_row(params, row).optional()?)
+    }
+
+    /// The first value of a single-column query.
+    pub(crate) fn value<T: FromSql>(&self, sql: &str, params: impl Params) -> Result<Option<T>> {
+        self.first(sql, params, |row| row.get(0))
+    }
+
+    /// Like [`Self::value`], for an integer that is never negative or null.
+    pub(crate) fn number(&self, sql: &str, params: impl Params) -> Result<Option<u64>> {
+        Ok(self.value(sql, params)?.map(i64::unsigned_abs))
     }
 
     /// All rows of a query.
@@ -64,7 +71,7 @@ impl<'a> View<'a> {
         sql: &str,
         params: impl Params,
         row: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
-    ) -> Result<Vec<T>, StoreError> {
+    ) -> Result<Vec<T>> {
         Ok(self.db.prepare_cached(sql)?.query_map(params, row)?.collect::<Result<_, _>>()?)
     }
 
@@ -73,8 +80,8 @@ impl<'a> View<'a> {
         &self,
         sql: &str,
         params: impl Params,
-        mut row: impl FnMut(&Row<'_>) -> Result<bool, StoreError>,
-    ) -> Result<(), StoreError> {
+        mut row: impl FnMut(&Row<'_>) -> Result<bool>,
+    ) -> Result<()> {
         let mut statement = self.db.prepare_cached(sql)?;
         let mut rows = statement.query(params)?;
         while let Some(next) = rows.next()? {
@@ -94,7 +101,7 @@ impl<'a> View<'a> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn exists(&self, sql: &str, params: impl Params) -> Result<bool, StoreError> {
+    pub fn exists(&self, sql: &str, params: impl Params) -> Result<bool> {
         Ok(self.db.prepare_cached(sql)?.exists(params)?)
     }
 }
@@ -127,10 +134,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// Runs `job`; what it did is undone if it fails or panics.
-    pub(crate) fn in_savepoint<T>(
-        &self,
-        job: impl FnOnce(&Self) -> Result<T, StoreError>,
-    ) -> Result<T, StoreError> {
+    pub(crate) fn in_savepoint<T>(&self, job: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         self.device.set(None);
         self.execute("SAVEPOINT job", [])?;
         let result = caught(|| job(self));
@@ -139,7 +143,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// Apart from the job, so that it is compiled once and not for each.
-    fn end_savepoint(&self, failure: Option<&StoreError>) -> Result<(), StoreError> {
+    fn end_savepoint(&self, failure: Option<&StoreError>) -> Result<()> {
         let is_ended = (failure.is_none() || self.execute("ROLLBACK TO job", []).is_ok())
             && self.execute("RELEASE job", []).is_ok();
         if self.db.is_autocommit() || !is_ended {
@@ -156,7 +160,7 @@ impl<'a> Ledger<'a> {
     ///
     /// # Errors
     /// [`StoreError::Reserved`].
-    pub fn leave_reserve(&self) -> Result<(), StoreError> {
+    pub fn leave_reserve(&self) -> Result<()> {
         if *self.is_short.get_or_init(|| reserve::is_short(self.path())) {
             Err(StoreError::Reserved)
         } else {
@@ -168,15 +172,20 @@ impl<'a> Ledger<'a> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn execute(&self, sql: &str, params: impl Params) -> Result<usize, StoreError> {
+    pub fn execute(&self, sql: &str, params: impl Params) -> Result<usize> {
         Ok(self.db.prepare_cached(sql)?.execute(params)?)
+    }
+
+    /// Executes a statement, ignoring how many rows it changed.
+    pub(crate) fn run(&self, sql: &str, params: impl Params) -> Result<()> {
+        self.execute(sql, params).map(drop)
     }
 
     /// Executes an insertion; gives the id of the new row.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn insert(&self, sql: &str, params: impl Params) -> Result<i64, StoreError> {
+    pub fn insert(&self, sql: &str, params: impl Params) -> Result<i64> {
         Ok(self.db.prepare_cached(sql)?.insert(params)?)
     }
 }
@@ -188,7 +197,17 @@ impl<'a> Deref for Ledger<'a> {
     }
 }
 
+/// Collects the rows of an infrequent query on any connection, without caching the statement.
+pub(crate) fn collect<T, C: FromIterator<T>>(
+    db: &Connection,
+    sql: &str,
+    params: impl Params,
+    row: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
+) -> Result<C> {
+    Ok(db.prepare(sql)?.query_map(params, row)?.collect::<Result<_, _>>()?)
+}
+
 /// A panic in a job is the job's, not the store's: every other caller still needs it.
-fn caught<T>(job: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+fn caught<T>(job: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(job)).unwrap_or(Err(StoreError::Panicked))
 }

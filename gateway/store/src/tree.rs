@@ -15,9 +15,8 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Text, integer, unsigned},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// Rows of the past that are taken into the tree in one transaction.
@@ -28,7 +27,7 @@ const LONGEST_GAP: u64 = 10_000;
 impl Subtrees for View<'_> {
     type Error = StoreError;
 
-    fn subtree(&self, last: u64, level: u32) -> Result<Hash, StoreError> {
+    fn subtree(&self, last: u64, level: u32) -> Result<Hash> {
         let hash = self.first("SELECT hashes FROM tree WHERE n = ?1", [integer(last)], |row| {
             Ok(row.get_ref(0)?.as_bytes()?.as_chunks().0.get(level as usize).copied())
         })?;
@@ -41,16 +40,16 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn tree_size(&self) -> Result<u64, StoreError> {
+    pub fn tree_size(&self) -> Result<u64> {
         let sql = "SELECT max(0, coalesce((SELECT max(n) FROM tree), 0)) AS n";
-        Ok(self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default())
+        Ok(self.number(sql, [])?.unwrap_or_default())
     }
 
     /// Whether the journal has rows that the tree has not taken in yet.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn is_tree_behind(&self) -> Result<bool, StoreError> {
+    pub fn is_tree_behind(&self) -> Result<bool> {
         Ok(self.tree_size()? < self.end_of(Stream::Journal)?)
     }
 
@@ -58,7 +57,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::NoSuchRow`] if the tree has fewer.
-    pub fn head(&self, gateway: GatewayId, size: u64, now: UnixMillis) -> Result<Head, StoreError> {
+    pub fn head(&self, gateway: GatewayId, size: u64, now: UnixMillis) -> Result<Head> {
         let last = self.tree_size()?;
         if size > last {
             return Err(StoreError::NoSuchRow { cursor: size, last });
@@ -70,13 +69,13 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn rows_about(&self, patient: &PatientId, after: u64, size: u64) -> Result<Reply, StoreError> {
+    pub fn rows_about(&self, patient: &PatientId, after: u64, size: u64) -> Result<Reply> {
         let sql = "SELECT n FROM tree WHERE patient = ?1 AND n > ?2 AND n <= ?3 ORDER BY n LIMIT ?4";
         let asked = params![Text(patient), integer(after), integer(size), wire::PAGE + 1];
         let numbers = self.all(sql, asked, |row| unsigned(row, "n"))?;
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for &n in numbers.iter().take(wire::PAGE as usize) {
-            let mut row = self.kept_after(n - 1, 1)?.pop().filter(|kept| kept.n == n).map(|kept| kept.row);
+            let mut row = self.stored_row(n)?.map(|kept| kept.row);
             // The gateway writes none that is longer: such a one is changed, and fails its proof in any case.
             for text in row.iter_mut().flat_map(|row| [&mut row.text, &mut row.doctor]) {
                 text.truncate(text.floor_char_boundary(wire::TEXT));
@@ -96,26 +95,18 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// Takes row `n` into the tree, which has all before it; `None`: there is none of that number.
-    pub(crate) fn plant(
-        &self,
-        n: u64,
-        row: Option<&Row>,
-        about: Option<&PatientId>,
-    ) -> Result<(), StoreError> {
+    pub(crate) fn plant(&self, n: u64, row: Option<&Row>, about: Option<&PatientId>) -> Result<()> {
         let (leaf, mark) = row.map(|row| (row.leaf(n), row.mark())).unwrap_or_default();
         let hashes = self.completed(n, leaf)?.concat();
-        self.execute(
-            "INSERT INTO tree VALUES (?1, ?2, ?3, ?4)",
-            params![integer(n), hashes, mark, about.map(Text)],
-        )?;
-        Ok(())
+        let sql = "INSERT INTO tree VALUES (?1, ?2, ?3, ?4)";
+        self.run(sql, params![integer(n), hashes, mark, about.map(Text)])
     }
 
     /// Takes some rows that were written before there was a tree into it; whether there were any.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn grow_tree(&self) -> Result<bool, StoreError> {
+    pub fn grow_tree(&self) -> Result<bool> {
         let from = self.tree_size()?;
         let mut size = from;
         for kept in self.kept_after(from, AT_ONCE)? {

@@ -12,13 +12,11 @@ use protocol::time::UnixMillis;
 use rusqlite::params;
 
 use crate::{
-    Store, StoreError,
+    Ledger, Result, Store, View,
     blocks::{Packed, Packer},
     column::{integer, time, unsigned},
-    look,
     piece::Piece,
     reserve,
-    transaction::{Ledger, View},
 };
 
 /// How long samples stay in the table at most, and at least: what a device sends again is compared there.
@@ -36,13 +34,13 @@ impl Store {
     /// Does the next thing that is due; false if there is none. `all`: what came lately is due, too.
     ///
     /// # Errors
-    /// [`StoreError::Full`], [`StoreError::Unavailable`]: the same may work later.
-    pub async fn keep_up(&self, now: UnixMillis, all: bool) -> Result<bool, StoreError> {
+    /// [`crate::StoreError::Full`], [`crate::StoreError::Unavailable`]: the same may work later.
+    pub async fn keep_up(&self, now: UnixMillis, all: bool) -> Result<bool> {
         let _alone = self.alone.lock().await;
         if self.write(|ledger| Ok(ledger.drop_packed()? || ledger.drop_former()?)).await? {
             return Ok(true);
         }
-        let packed = self.look_aside(move |view| match view.pack_recent(now, all)? {
+        let packed = self.read_on(&self.upkeep, move |view| match view.pack_recent(now, all)? {
             None => Ok(view.pack_former()?.map(|packed| (packed, true))),
             recent => Ok(recent.map(|packed| (packed, false))),
         });
@@ -61,9 +59,11 @@ impl Store {
     ///
     /// # Errors
     /// As [`Self::keep_up`].
-    pub async fn prune(&self, now: UnixMillis) -> Result<Option<u64>, StoreError> {
+    pub async fn prune(&self, now: UnixMillis) -> Result<Option<u64>> {
         let (_alone, keep) = (self.alone.lock().await, self.keep);
-        let Some(pruned) = self.look_aside(move |view| view.prune(now, keep)).await? else { return Ok(None) };
+        let Some(pruned) = self.read_on(&self.upkeep, move |view| view.prune(now, keep)).await? else {
+            return Ok(None);
+        };
         self.write(move |ledger| ledger.prune(&pruned)).await.map(Some)
     }
 
@@ -71,9 +71,9 @@ impl Store {
     ///
     /// # Errors
     /// As [`Self::keep_up`].
-    pub async fn sweep(&self) -> Result<(), StoreError> {
+    pub async fn sweep(&self) -> Result<()> {
         let _alone = self.alone.lock().await;
-        self.look_aside(|view| view.sweep()).await
+        self.read_on(&self.upkeep, |view| view.sweep()).await
     }
 
     /// As [`Self::write`], while no file of samples is being made.
@@ -82,18 +82,10 @@ impl Store {
     /// As [`Self::write`].
     pub async fn write_alone<T: Send + 'static>(
         &self,
-        job: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
+        job: impl FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
         let _alone = self.alone.lock().await;
         self.write(job).await
-    }
-
-    pub(crate) async fn look_aside<T: Send + 'static>(
-        &self,
-        job: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
-        let _still = self.still.map(|still| still());
-        look(&self.upkeep, job).await
     }
 }
 
@@ -112,9 +104,9 @@ pub struct Figures {
 
 impl View<'_> {
     /// # Errors
-    /// [`StoreError::Damaged`].
-    pub fn figures(&self, now: UnixMillis) -> Result<Figures, StoreError> {
-        let in_files = self.first("SELECT bytes FROM in_files", [], |row| unsigned(row, "bytes"))?;
+    /// [`crate::StoreError::Damaged`].
+    pub fn figures(&self, now: UnixMillis) -> Result<Figures> {
+        let in_files = self.number("SELECT bytes FROM in_files", [])?;
         let log = PathBuf::from(format!("{}-wal", self.path().display()));
         // Where pages were given back, a file is longer than what it takes.
         let taken = |path: &Path| fs::metadata(path).map_or(0, |file| file.blocks() * 512);
@@ -137,16 +129,14 @@ impl View<'_> {
         })
     }
 
-    fn pack_recent(&self, now: UnixMillis, all: bool) -> Result<Option<Packed>, StoreError> {
+    fn pack_recent(&self, now: UnixMillis, all: bool) -> Result<Option<Packed>> {
         let packed = self.packed()?;
         let waiting = "SELECT coalesce(max(cursor) - min(cursor), 0) AS n FROM recent";
-        let is_full = self.first(waiting, [], |row| unsigned(row, "n"))?.unwrap_or_default() >= MOST;
+        let is_full = self.number(waiting, [])?.unwrap_or_default() >= MOST;
         // Times far ahead of the clock are those of a clock that was set back.
         let came_before = |piece: &Piece<'_>, age: Duration| piece.received.abs_diff(now) >= age;
         let (mut packer, mut count) = (Packer::default(), 0);
-        let sql = "SELECT piece FROM recent WHERE cursor > ?1 ORDER BY cursor";
-        self.each(sql, [integer(packed)], |row| {
-            let piece = Piece::decode(row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?)?;
+        self.recent_after(packed, |piece| {
             let is_due = all || is_full || came_before(&piece, if count == 0 { LONGEST } else { SHORTEST });
             count += piece.samples.len() as u64;
             if is_due {
@@ -160,7 +150,7 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// Takes out some rows that are in files; whether there were any.
-    fn drop_packed(&self) -> Result<bool, StoreError> {
+    fn drop_packed(&self) -> Result<bool> {
         let sql = "DELETE FROM recent WHERE cursor <= ?1
                    AND cursor <= (SELECT max(cursor) FROM (SELECT cursor FROM recent ORDER BY cursor LIMIT ?2))";
         Ok(self.execute(sql, params![integer(self.packed()?), AT_ONCE])? > 0)

@@ -19,11 +19,10 @@ use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    Ledger, Result, StoreError, View,
     blocks::{Pieces, block},
     column::{Millis, Text, damaged, integer},
-    error::StoreError,
     piece::{Head, Piece, taken},
-    transaction::{Ledger, View},
     wearers::{was_lost, was_unworn, worn_by},
 };
 
@@ -121,7 +120,7 @@ impl Sender {
 }
 
 /// A number as the database keeps it.
-pub(crate) fn in_series(series: u64, Seq(number): Seq) -> Result<i64, StoreError> {
+pub(crate) fn in_series(series: u64, Seq(number): Seq) -> Result<i64> {
     let fits = number <= NUMBER && series < 1 << (i64::BITS - 1 - NUMBER_BITS);
     if fits { Ok(integer(series << NUMBER_BITS | number)) } else { Err(StoreError::SequenceRange) }
 }
@@ -210,7 +209,7 @@ struct Past {
 
 impl View<'_> {
     /// How far a device has come.
-    pub(crate) fn sender(&self, device: DeviceId) -> Result<Sender, StoreError> {
+    pub(crate) fn sender(&self, device: DeviceId) -> Result<Sender> {
         let sql = "SELECT state FROM senders WHERE device = ?1";
         let state = self
             .first(sql, [Text(device)], |row| Ok(postcard::from_bytes(row.get_ref("state")?.as_blob()?)))?;
@@ -224,7 +223,7 @@ impl View<'_> {
         sender: &Sender,
         (series, seq): (u64, Seq),
         past: &mut Past,
-    ) -> Result<Option<Neighbour>, StoreError> {
+    ) -> Result<Option<Neighbour>> {
         match sender.ends.get(&series).and_then(|end| end.last.as_ref()) {
             Some(last) if last.seq > seq => {}
             last => return Ok(last.cloned()),
@@ -276,7 +275,7 @@ impl Past {
         self.read < MOST_READ && !self.known.contains_key(&(series, seq))
     }
 
-    fn learn(&mut self, piece: &[u8]) -> Result<(), StoreError> {
+    fn learn(&mut self, piece: &[u8]) -> Result<()> {
         if self.read >= MOST_READ {
             return Ok(());
         }
@@ -300,7 +299,7 @@ impl Ledger<'_> {
         batch: &VitalsBatch,
         switched_on: Option<SwitchedOn>,
         received: UnixMillis,
-    ) -> Result<Appended, StoreError> {
+    ) -> Result<Appended> {
         self.is_about(device);
         let wearers = self.wearers(device)?;
         let patient =
@@ -401,14 +400,11 @@ impl Ledger<'_> {
     }
 
     /// How far a device has come, and how many more of its samples are stored.
-    pub(crate) fn save_sender(&self, device: DeviceId, sender: &Sender, more: u64) -> Result<(), StoreError> {
+    pub(crate) fn save_sender(&self, device: DeviceId, sender: &Sender, more: u64) -> Result<()> {
         let state = postcard::to_allocvec(sender).map_err(damaged)?;
-        self.execute(
-            "INSERT INTO senders VALUES (?1, ?2, ?3)
-             ON CONFLICT DO UPDATE SET state = excluded.state, samples = samples + excluded.samples",
-            params![Text(device), state, integer(more)],
-        )?;
-        Ok(())
+        let sql = "INSERT INTO senders VALUES (?1, ?2, ?3)
+                   ON CONFLICT DO UPDATE SET state = excluded.state, samples = samples + excluded.samples";
+        self.run(sql, params![Text(device), state, integer(more)])
     }
 
     /// Finds the series in which a sample is or goes on, and what is at or before its place there; whether the device begins its
@@ -419,7 +415,7 @@ impl Ledger<'_> {
         sample: &Sample,
         sender: &mut Sender,
         past: &mut Past,
-    ) -> Result<(Option<Neighbour>, bool), StoreError> {
+    ) -> Result<(Option<Neighbour>, bool)> {
         let here = self.neighbour(device, sender, (sender.series, sample.seq), past)?;
         if here.as_ref().is_some_and(|here| here.leads_to(sample)) {
             return Ok((here, false));
@@ -447,7 +443,7 @@ impl Ledger<'_> {
 
     /// Whether a batch was not there before, and whether it follows a stored one. One that was sent again, whole or with samples added,
     /// names the same predecessor as the stored one.
-    fn follow_chain(&self, batch: &VitalsBatch, sender: &mut Sender) -> Result<(bool, bool), StoreError> {
+    fn follow_chain(&self, batch: &VitalsBatch, sender: &mut Sender) -> Result<(bool, bool)> {
         let hash = batch.hash();
         // A device begins its chain with zeros, also when it has lost its place in it.
         let mut follows = batch.previous == [0; 32] || sender.hashes.contains(&tag(&batch.previous));
@@ -479,13 +475,10 @@ impl Ledger<'_> {
         series: u64,
         (first, last): (Seq, Seq),
         noticed: UnixMillis,
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         let (first, last) = (in_series(series, first)?, in_series(series, last)?);
-        self.execute(
-            "INSERT INTO gaps VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO NOTHING",
-            params![Text(self.doctor), Text(device), first, last, Millis(noticed)],
-        )?;
-        Ok(())
+        let sql = "INSERT INTO gaps VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO NOTHING";
+        self.run(sql, params![Text(self.doctor), Text(device), first, last, Millis(noticed)])
     }
 }
 

@@ -11,9 +11,8 @@ use protocol::{
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
+    Ledger, Result, StoreError, View,
     column::{Millis, Text, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 impl View<'_> {
@@ -21,18 +20,15 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn settings(&self, device: DeviceId) -> Result<Option<Settings>, StoreError> {
-        self.first(
-            "SELECT sample_ms, upload_ms FROM settings WHERE doctor = ?1 AND device = ?2",
-            params![Text(self.doctor), Text(device)],
-            |row| {
-                let interval = |column: &str| -> rusqlite::Result<_> {
-                    row.get::<_, u32>(column)?.try_into().map_err(|e| FromSqlError::other(e).into())
-                };
-                Settings::new(interval("sample_ms")?, interval("upload_ms")?)
-                    .map_err(|e| FromSqlError::other(e).into())
-            },
-        )
+    pub fn settings(&self, device: DeviceId) -> Result<Option<Settings>> {
+        let sql = "SELECT sample_ms, upload_ms FROM settings WHERE doctor = ?1 AND device = ?2";
+        self.first(sql, params![Text(self.doctor), Text(device)], |row| {
+            let interval = |column: &str| -> rusqlite::Result<_> {
+                row.get::<_, u32>(column)?.try_into().map_err(|e| FromSqlError::other(e).into())
+            };
+            Settings::new(interval("sample_ms")?, interval("upload_ms")?)
+                .map_err(|e| FromSqlError::other(e).into())
+        })
     }
 
     /// What the wearable was set to whose place this one takes: that of its patient which was revoked last, in this stay, unless
@@ -40,7 +36,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn settings_of_replaced(&self, device: DeviceId) -> Result<Option<Settings>, StoreError> {
+    pub fn settings_of_replaced(&self, device: DeviceId) -> Result<Option<Settings>> {
         let Some(client) = self.client(&ClientId::Wearable(device))? else { return Ok(None) };
         let Some(person) = self.person(&client.patient)? else { return Ok(None) };
         let last = self.first(
@@ -61,33 +57,23 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn firmware(&self) -> Result<Vec<PublishedImage>, StoreError> {
-        self.all(
-            "SELECT image, hardware, version, length(body) AS length, verified, published FROM firmware
-             WHERE doctor = ?1 ORDER BY hardware, version",
-            [Text(self.doctor)],
-            published,
-        )
+    pub fn firmware(&self) -> Result<Vec<PublishedImage>> {
+        let sql = "SELECT image, hardware, version, length(body) AS length, verified, published FROM firmware
+                   WHERE doctor = ?1 ORDER BY hardware, version";
+        self.all(sql, [Text(self.doctor)], published)
     }
 
     /// The newest image for this hardware above this version, as it is offered.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn firmware_for(
-        &self,
-        hardware: &HardwareId,
-        version: u32,
-    ) -> Result<Option<FirmwareOffer>, StoreError> {
-        self.first(
-            "SELECT image, header, length(body) AS length FROM firmware
-             WHERE doctor = ?1 AND hardware = ?2 AND version > ?3 ORDER BY version DESC LIMIT 1",
-            params![Text(self.doctor), Text(hardware), version],
-            |row| {
-                let (image, header, length) = (row.get("image")?, row.get("header")?, row.get("length")?);
-                Ok(FirmwareOffer { image, header, length })
-            },
-        )
+    pub fn firmware_for(&self, hardware: &HardwareId, version: u32) -> Result<Option<FirmwareOffer>> {
+        let sql = "SELECT image, header, length(body) AS length FROM firmware
+                   WHERE doctor = ?1 AND hardware = ?2 AND version > ?3 ORDER BY version DESC LIMIT 1";
+        self.first(sql, params![Text(self.doctor), Text(hardware), version], |row| {
+            let (image, header, length) = (row.get("image")?, row.get("header")?, row.get("length")?);
+            Ok(FirmwareOffer { image, header, length })
+        })
     }
 
     /// A piece of an image; fewer bytes at its end, none if there is no such image for this hardware above this version.
@@ -99,13 +85,12 @@ impl View<'_> {
         hardware: &HardwareId,
         version: u32,
         piece: FirmwareRequest,
-    ) -> Result<Vec<u8>, StoreError> {
+    ) -> Result<Vec<u8>> {
         let FirmwareRequest { image, offset, length } = piece;
-        let piece = self.first(
+        let piece = self.value(
             "SELECT substr(body, ?5, ?6) AS piece FROM firmware
              WHERE doctor = ?1 AND image = ?2 AND hardware = ?3 AND version > ?4",
             params![Text(self.doctor), image, Text(hardware), version, i64::from(offset) + 1, length],
-            |row| row.get("piece"),
         );
         Ok(piece?.unwrap_or_default())
     }
@@ -116,14 +101,11 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn set(&self, device: DeviceId, settings: Settings) -> Result<(), StoreError> {
+    pub fn set(&self, device: DeviceId, settings: Settings) -> Result<()> {
         let cadence = settings.cadence();
-        self.execute(
-            "INSERT INTO settings VALUES (?1, ?2, ?3, ?4)
-             ON CONFLICT DO UPDATE SET sample_ms = excluded.sample_ms, upload_ms = excluded.upload_ms",
-            params![Text(self.doctor), Text(device), cadence.sample_ms, cadence.upload_ms],
-        )?;
-        Ok(())
+        let sql = "INSERT INTO settings VALUES (?1, ?2, ?3, ?4)
+                   ON CONFLICT DO UPDATE SET sample_ms = excluded.sample_ms, upload_ms = excluded.upload_ms";
+        self.run(sql, params![Text(self.doctor), Text(device), cadence.sample_ms, cadence.upload_ms])
     }
 
     /// Keeps an image that wearables are offered from now on. The same image again: notes that its signature was checked now.
@@ -136,7 +118,7 @@ impl Ledger<'_> {
         body: &[u8],
         verified: bool,
         now: UnixMillis,
-    ) -> Result<PublishedImage, StoreError> {
+    ) -> Result<PublishedImage> {
         let taken = self.first(
             "SELECT image, header = ?4 AND body = ?5 AS is_same FROM firmware
              WHERE doctor = ?1 AND hardware = ?2 AND version = ?3",
@@ -146,10 +128,8 @@ impl Ledger<'_> {
         let image = match taken {
             Some((_, false)) => return Err(StoreError::SameVersion),
             Some((image, true)) => {
-                self.execute(
-                    "UPDATE firmware SET verified = max(verified, ?2) WHERE image = ?1",
-                    params![image, verified],
-                )?;
+                let sql = "UPDATE firmware SET verified = max(verified, ?2) WHERE image = ?1";
+                self.execute(sql, params![image, verified])?;
                 image
             }
             None => self.insert(
@@ -166,12 +146,9 @@ impl Ledger<'_> {
                 ],
             )?,
         };
-        let kept = self.first(
-            "SELECT image, hardware, version, length(body) AS length, verified, published FROM firmware
-             WHERE image = ?1",
-            [image],
-            published,
-        )?;
+        let sql = "SELECT image, hardware, version, length(body) AS length, verified, published FROM firmware
+                   WHERE image = ?1";
+        let kept = self.first(sql, [image], published)?;
         kept.ok_or_else(|| StoreError::Damaged("an image was not kept".into()))
     }
 
@@ -179,11 +156,9 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn withdraw_firmware(&self, image: u32) -> Result<bool, StoreError> {
-        let gone = self.execute(
-            "DELETE FROM firmware WHERE doctor = ?1 AND image = ?2",
-            params![Text(self.doctor), image],
-        )?;
+    pub fn withdraw_firmware(&self, image: u32) -> Result<bool> {
+        let sql = "DELETE FROM firmware WHERE doctor = ?1 AND image = ?2";
+        let gone = self.execute(sql, params![Text(self.doctor), image])?;
         Ok(gone > 0)
     }
 }

@@ -9,9 +9,8 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
+    Ledger, Result, View,
     column::{Millis, Text, optional_time, text, time},
-    error::StoreError,
-    transaction::{Ledger, View},
 };
 
 /// Who wears a device, or did.
@@ -97,10 +96,10 @@ impl Ledger<'_> {
     /// Notes that a device which is about to be revoked is lost.
     ///
     /// # Errors
-    /// [`StoreError`] of the disk.
-    pub fn lose(&self, id: &ClientId) -> Result<(), StoreError> {
+    /// [`crate::StoreError`] of the disk.
+    pub fn lose(&self, id: &ClientId) -> Result<()> {
         let sql = "UPDATE bindings SET is_lost = 1 WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
-        self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id)]).map(drop)
+        self.run(sql, params![Text(self.doctor), Text(id.kind()), Text(id)])
     }
 
     /// Makes a device without a login a patient's wearable, and nobody else's; `binding` tells this time from others, as a login key would.
@@ -114,20 +113,17 @@ impl Ledger<'_> {
         binding: KeyId,
         patient: &PatientId,
         now: UnixMillis,
-    ) -> Result<(), StoreError> {
+    ) -> Result<()> {
         self.replace_binding(&ClientId::Wearable(device), now)?;
         // Every binding comes of an offer; this one was never open.
-        let offer = self.insert(
-            "INSERT INTO offers (doctor, selector, kind, patient, replaces, created, expires, tries_left, outcome, closed_at)
-             VALUES (?1, '', 'wearable', ?2, 0, ?3, ?3, 0, 'used', ?3)",
-            params![Text(self.doctor), Text(patient), Millis(now)],
-        )?;
-        self.execute(
+        let sql = "INSERT INTO offers (doctor, selector, kind, patient, replaces, created, expires, tries_left, outcome, closed_at)
+                   VALUES (?1, '', 'wearable', ?2, 0, ?3, ?3, 0, 'used', ?3)";
+        let offer = self.insert(sql, params![Text(self.doctor), Text(patient), Millis(now)])?;
+        self.run(
             "INSERT INTO bindings (doctor, kind, client, state, key_id, login_key, name, patient, offer, paired_at)
              VALUES (?1, 'wearable', ?2, 'active', ?3, x'', ?4, ?5, ?6, ?7)",
             params![Text(self.doctor), Text(device), Text(binding), Text(name), Text(patient), offer, Millis(now)],
-        )?;
-        Ok(())
+        )
     }
 }
 
@@ -136,7 +132,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn wearers_of(&self, device: DeviceId) -> Result<Wearers, StoreError> {
+    pub fn wearers_of(&self, device: DeviceId) -> Result<Wearers> {
         let (pairings, mut sender) = (self.wearers(device)?, self.sender(device)?);
         let last = sender.ends.remove(&sender.series).and_then(|end| end.last);
         let present = last.filter(|last| pairings.last().is_some_and(|worn| worn.patient == last.patient));
@@ -144,23 +140,20 @@ impl View<'_> {
     }
 
     /// All who have worn a device, in the order of their pairings.
-    pub(crate) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>, StoreError> {
-        self.all(
-            "SELECT paired_at, ended_at, patient, state = 'active' AS is_now, is_lost,
-                    EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings
-             WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state != 'pending'
-             ORDER BY binding",
-            params![Text(self.doctor), Text(device)],
-            |row| {
-                Ok(Worn {
-                    since: time(row, "paired_at")?,
-                    until: optional_time(row, "ended_at")?,
-                    patient: text(row, "patient")?,
-                    is_now: row.get("is_now")?,
-                    is_erased: row.get("is_erased")?,
-                    is_lost: row.get("is_lost")?,
-                })
-            },
-        )
+    pub(crate) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>> {
+        let sql = "SELECT paired_at, ended_at, patient, state = 'active' AS is_now, is_lost,
+                          EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings
+                   WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state != 'pending'
+                   ORDER BY binding";
+        self.all(sql, params![Text(self.doctor), Text(device)], |row| {
+            Ok(Worn {
+                since: time(row, "paired_at")?,
+                until: optional_time(row, "ended_at")?,
+                patient: text(row, "patient")?,
+                is_now: row.get("is_now")?,
+                is_erased: row.get("is_erased")?,
+                is_lost: row.get("is_lost")?,
+            })
+        })
     }
 }

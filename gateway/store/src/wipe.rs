@@ -6,12 +6,7 @@ use std::{ops::Range, sync::Arc, time::Duration};
 
 use rusqlite::params;
 
-use crate::{
-    Store, cipher,
-    column::integer,
-    error::StoreError,
-    transaction::{Ledger, View},
-};
+use crate::{Ledger, Result, Store, StoreError, View, cipher, column::integer};
 
 /// Tables that have more of a patient than the id.
 const TABLES: &str = r#"["sample_keys", "patients", "recent", "samples", "drawn", "observations", "withdrawals", "alarms", "alerts", "messages", "chunks"]"#;
@@ -54,12 +49,12 @@ impl Page {
 }
 
 impl View<'_> {
-    fn page(&self, number: usize) -> Result<Page, StoreError> {
+    fn page(&self, number: usize) -> Result<Page> {
         let sql = "SELECT data FROM sqlite_dbpage WHERE pgno = ?1";
-        Ok(Page(self.first(sql, [integer(number as u64)], |row| row.get("data"))?.unwrap_or_default()))
+        Ok(Page(self.value(sql, [integer(number as u64)])?.unwrap_or_default()))
     }
 
-    pub(crate) fn pages_with_leftovers(&self) -> Result<Vec<usize>, StoreError> {
+    pub(crate) fn pages_with_leftovers(&self) -> Result<Vec<usize>> {
         let sql = "SELECT rootpage FROM sqlite_schema WHERE type = 'table' AND name IN (SELECT value FROM json_each(?1))";
         let mut next = self.all(sql, [TABLES], |row| Ok(row.get::<_, u32>("rootpage")? as usize))?;
         let mut found = Vec::new();
@@ -74,7 +69,7 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// Writes zeros over what is not used of these pages.
-    pub(crate) fn wipe(&self, pages: &[usize]) -> Result<(), StoreError> {
+    pub(crate) fn wipe(&self, pages: &[usize]) -> Result<()> {
         for number in pages {
             let mut page = self.page(*number)?;
             if page.has_leftovers() {
@@ -93,13 +88,13 @@ impl Store {
     ///
     /// # Errors
     /// The disk's.
-    pub async fn wipe(&self) -> Result<bool, StoreError> {
+    pub async fn wipe(&self) -> Result<bool> {
         let _alone = self.alone.lock().await;
-        let unfinished = self.look_aside(|view| view.unfinished_erasures()).await?;
+        let unfinished = self.read_on(&self.upkeep, |view| view.unfinished_erasures()).await?;
         if unfinished.iter().all(|erasure| erasure.is_wiped) {
             return Ok(true);
         }
-        for pages in self.look_aside(|view| view.pages_with_leftovers()).await?.chunks(AT_ONCE) {
+        for pages in self.read_on(&self.upkeep, |view| view.pages_with_leftovers()).await?.chunks(AT_ONCE) {
             let pages = pages.to_vec();
             self.write(move |ledger| ledger.wipe(&pages)).await?;
         }
@@ -119,7 +114,7 @@ impl Store {
     }
 
     /// On a connection of its own, since the others are in a transaction whenever they do anything.
-    async fn empty_log(&self) -> Result<bool, StoreError> {
+    async fn empty_log(&self) -> Result<bool> {
         let (_still, place) = (self.still.map(|still| still()), Arc::clone(&self.place));
         let emptied = tokio::task::spawn_blocking(move || {
             let db = cipher::reader(&place.0, &place.1)?;

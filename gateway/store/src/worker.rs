@@ -20,15 +20,8 @@ use rusqlite::Connection;
 use tokio::sync::{mpsc::Receiver, watch::Sender};
 
 use crate::{
-    QUEUE, check,
-    check::Integrity,
-    cipher,
-    error::StoreError,
-    holes::Holes,
-    mirror::Mirror,
-    pace::Pace,
-    reserve,
-    transaction::{Ledger, View},
+    Ledger, QUEUE, Result, StoreError, View, check, check::Integrity, cipher, error::unavailable,
+    holes::Holes, mirror::Mirror, pace::Pace, reserve,
 };
 
 /// Most jobs in one transaction: what a fast disk syncs at once, and the longest that the first of them waits.
@@ -44,7 +37,7 @@ pub(crate) struct Write {
 }
 
 /// It is given the ledger, or the reason why its transaction is lost already.
-type Job = Box<dyn FnOnce(Result<&Ledger<'_>, StoreError>) -> Done + Send>;
+type Job = Box<dyn FnOnce(Result<&Ledger<'_>>) -> Done + Send>;
 
 /// A job for the reader.
 pub(crate) type Read = Box<dyn FnOnce(&View<'_>) + Send>;
@@ -59,7 +52,7 @@ pub(crate) struct Done {
     /// A failure of the storage.
     pub(crate) fault: Option<StoreError>,
     /// Tells the caller, once it is known how the commit went.
-    pub(crate) answer: Box<dyn FnOnce(Result<(), StoreError>)>,
+    pub(crate) answer: Box<dyn FnOnce(Result<()>)>,
 }
 
 /// What the writes say about the storage.
@@ -92,10 +85,10 @@ impl Vitality {
 /// Starts a reader's thread. It ends when its queue gives `None` or every handle is gone.
 pub(crate) fn read(
     name: &str,
-    open: impl Fn() -> Result<Connection, StoreError> + Send + 'static,
+    open: impl Fn() -> Result<Connection> + Send + 'static,
     doctor: DoctorId,
     mut queue: Receiver<Option<Read>>,
-) -> Result<JoinHandle<()>, StoreError> {
+) -> Result<JoinHandle<()>> {
     let mut db = open()?;
     spawn(name, move || {
         while let Some(Some(job)) = queue.blocking_recv() {
@@ -122,11 +115,11 @@ pub(crate) struct Writer {
 /// when the threads `beside` it have let go of it.
 pub(crate) fn write(
     mut writer: Writer,
-    renew: impl Fn() -> Result<Connection, StoreError> + Send + 'static,
+    renew: impl Fn() -> Result<Connection> + Send + 'static,
     mut queue: Receiver<Option<Write>>,
     beside: Vec<JoinHandle<()>>,
     closing: Arc<AtomicBool>,
-) -> Result<Running, StoreError> {
+) -> Result<Running> {
     let thread = spawn("store-writer", move || {
         let mut waiting = VecDeque::new();
         let pace = Arc::clone(&writer.pace);
@@ -220,8 +213,8 @@ impl Drop for Running {
     }
 }
 
-pub(crate) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, StoreError> {
-    Builder::new().name(name.into()).spawn(body).map_err(|error| StoreError::Unavailable(error.to_string()))
+pub(crate) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>> {
+    Builder::new().name(name.into()).spawn(body).map_err(unavailable)
 }
 
 impl Writer {
@@ -282,7 +275,7 @@ impl Writer {
 }
 
 /// Opens the transaction, after whatever a failed one left open.
-fn begin(db: &Connection) -> Result<(), StoreError> {
+fn begin(db: &Connection) -> Result<()> {
     if !db.is_autocommit() {
         db.execute_batch("ROLLBACK")?;
     }

@@ -1,5 +1,7 @@
 //! Which tables are in the backup, and which of their rows can have changed since the last copy.
 
+use std::sync::LazyLock;
+
 /// A table that is copied.
 pub(super) struct Table {
     pub(super) name: &'static str,
@@ -17,11 +19,11 @@ pub(super) enum Changes {
     /// Those of these groups.
     In {
         /// Of the copy: what `groups` needs to know.
-        since: &'static str,
+        since: String,
         /// Of either side: groups whose rows may have changed since `?1`; since 0: all.
-        groups: &'static str,
+        groups: String,
         /// The condition for the rows of the groups in the list `?1`.
-        of: &'static str,
+        of: String,
         /// Whether a group that both sides have is the same in both.
         is_fixed: bool,
     },
@@ -35,190 +37,155 @@ const fn growing(name: &'static str, key: &'static str) -> Table {
     Table { name, key, changes: Changes::AtTheEnd(key) }
 }
 
+/// Every write gives the row the table's next `version`.
+fn versioned(name: &'static str, key: &'static str) -> Table {
+    let since = format!("SELECT coalesce(max(version), 0) FROM {name}");
+    let groups = format!("SELECT {key} FROM {name} WHERE version >= ?1");
+    let of = format!("{key} IN (SELECT value FROM json_each(?1))");
+    Table { name, key, changes: Changes::In { since, groups, of, is_fixed: false } }
+}
+
+/// Rows have ascending keys and never change, but any of them may be deleted.
+fn immutable(name: &'static str, key: &'static str) -> Table {
+    let since = format!("SELECT coalesce(max({key}), 0) + 1 FROM {name}");
+    let groups = format!("SELECT {key} FROM {name} WHERE {key} >= ?1");
+    let of = format!("{key} IN (SELECT value FROM json_each(?1))");
+    Table { name, key, changes: Changes::In { since, groups, of, is_fixed: true } }
+}
+
 /// A receipt may come as long as its alert matters.
-const fn of_alerts(name: &'static str, key: &'static str) -> Table {
+fn of_alerts(name: &'static str, key: &'static str) -> Table {
     let changes = Changes::In {
         since: "SELECT coalesce(
                     (SELECT min(sequence) FROM alerts INDEXED BY alerts_by_expiry
                      WHERE doctor = (SELECT doctor FROM identity) AND expires > (SELECT copied FROM backup)),
                     (SELECT sequence + 1 FROM alerts WHERE doctor = (SELECT doctor FROM identity)
-                     ORDER BY sequence DESC LIMIT 1), 0)",
-        groups: "SELECT alert FROM alerts WHERE doctor = (SELECT doctor FROM identity) AND sequence >= ?1",
-        of: "doctor = (SELECT doctor FROM identity) AND alert IN (SELECT value FROM json_each(?1))",
+                     ORDER BY sequence DESC LIMIT 1), 0)"
+            .into(),
+        groups: "SELECT alert FROM alerts WHERE doctor = (SELECT doctor FROM identity) AND sequence >= ?1"
+            .into(),
+        of: "doctor = (SELECT doctor FROM identity) AND alert IN (SELECT value FROM json_each(?1))".into(),
         is_fixed: false,
     };
     Table { name, key, changes }
 }
 
 /// Files of samples come and go whole.
-const fn of_files(name: &'static str, key: &'static str, of: &'static str) -> Table {
-    let since = "SELECT coalesce(max(file), 0) + 1 FROM files";
-    let groups = "SELECT file FROM files WHERE file >= ?1";
-    Table { name, key, changes: Changes::In { since, groups, of, is_fixed: true } }
+fn of_files(name: &'static str, key: &'static str, of: &'static str) -> Table {
+    let since = "SELECT coalesce(max(file), 0) + 1 FROM files".into();
+    let groups = "SELECT file FROM files WHERE file >= ?1".into();
+    Table { name, key, changes: Changes::In { since, groups, of: of.into(), is_fixed: true } }
 }
 
+/// The condition for rows that refer to the files in the list `?1` by their run.
+const RUN_IN_FILES: &str = "run IN (SELECT run FROM files WHERE file IN (SELECT value FROM json_each(?1)))";
+
 /// In an order in which each condition still finds what it asks for.
-pub(super) const TABLES: &[Table] = &[
-    few("identity", "doctor"),
-    few("own_keys", "n"),
-    few("restores", "n"),
-    few("settings", "doctor, device"),
-    few("high_water", "doctor, device"),
-    few("readers", "doctor, reader, stream"),
-    few("sample_keys", "patient"),
-    few("senders", "device"),
-    few("holds", "patient"),
-    few("staff", "member"),
-    few("duty", "member, patient"),
-    few("access", "access"),
-    few("grants", "patient, holder"),
-    few("channels", "member, kind"),
-    few("timetables", "member, kind"),
-    few("certificates", "n"),
-    few("manifests", "serial"),
-    few("legacy_devices", "device"),
-    few("hospital_devices", "device"),
-    few("hospital_marks", "time, key, nonce"),
-    Table {
-        name: "patients",
-        key: "patient",
-        changes: Changes::In {
-            // Those of an earlier version have no number, here and there.
-            since: "SELECT coalesce(max(version), 0) FROM patients",
-            groups: "SELECT patient FROM patients WHERE version >= ?1",
-            of: "patient IN (SELECT value FROM json_each(?1))",
-            is_fixed: false,
+pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
+    vec![
+        few("identity", "doctor"),
+        few("own_keys", "n"),
+        few("restores", "n"),
+        few("settings", "doctor, device"),
+        few("high_water", "doctor, device"),
+        few("readers", "doctor, reader, stream"),
+        few("sample_keys", "patient"),
+        few("senders", "device"),
+        few("holds", "patient"),
+        few("staff", "member"),
+        few("duty", "member, patient"),
+        few("access", "access"),
+        few("grants", "patient, holder"),
+        few("channels", "member, kind"),
+        few("timetables", "member, kind"),
+        few("certificates", "n"),
+        few("manifests", "serial"),
+        few("legacy_devices", "device"),
+        few("hospital_devices", "device"),
+        few("hospital_marks", "time, key, nonce"),
+        // Those of an earlier version have no number, here and there.
+        versioned("patients", "patient"),
+        versioned("alarms", "alarm"),
+        immutable("drills", "n"),
+        versioned("messages", "n"),
+        versioned("attachments", "n"),
+        // Those of a file that was given up leave the copy at night.
+        immutable("chunks", "n"),
+        Table {
+            name: "firmware",
+            key: "image",
+            changes: Changes::In {
+                since: "SELECT 0".into(),
+                groups: "SELECT image FROM firmware WHERE image >= ?1".into(),
+                of: "image IN (SELECT value FROM json_each(?1))".into(),
+                is_fixed: true,
+            },
         },
-    },
-    Table {
-        name: "alarms",
-        key: "alarm",
-        changes: Changes::In {
-            since: "SELECT coalesce(max(version), 0) FROM alarms",
-            groups: "SELECT alarm FROM alarms WHERE version >= ?1",
-            of: "alarm IN (SELECT value FROM json_each(?1))",
-            is_fixed: false,
+        Table {
+            name: "offers",
+            key: "offer",
+            changes: Changes::In {
+                since: "SELECT coalesce(max(offer), 0) + 1 FROM offers".into(),
+                groups: "SELECT offer FROM offers WHERE offer >= ?1
+                         UNION SELECT offer FROM offers INDEXED BY open_offers WHERE outcome IS NULL"
+                    .into(),
+                of: "offer IN (SELECT value FROM json_each(?1))".into(),
+                is_fixed: false,
+            },
         },
-    },
-    Table {
-        name: "drills",
-        key: "n",
-        changes: Changes::In {
-            since: "SELECT coalesce(max(n), 0) + 1 FROM drills",
-            groups: "SELECT n FROM drills WHERE n >= ?1",
-            of: "n IN (SELECT value FROM json_each(?1))",
-            is_fixed: true,
+        Table {
+            name: "bindings",
+            key: "binding",
+            changes: Changes::In {
+                since: "SELECT coalesce(max(binding), 0) + 1 FROM bindings".into(),
+                groups: "SELECT client FROM bindings WHERE binding >= ?1
+                         UNION SELECT client FROM bindings INDEXED BY pending_binding WHERE state = 'pending'
+                         UNION SELECT client FROM bindings INDEXED BY current_binding
+                               WHERE state IN ('active', 'revoked') AND state = 'active'"
+                    .into(),
+                of: "doctor = (SELECT doctor FROM identity) AND kind IN ('patient', 'wearable')
+                     AND client IN (SELECT value FROM json_each(?1))"
+                    .into(),
+                is_fixed: false,
+            },
         },
-    },
-    Table {
-        name: "messages",
-        key: "n",
-        changes: Changes::In {
-            since: "SELECT coalesce(max(version), 0) FROM messages",
-            groups: "SELECT n FROM messages WHERE version >= ?1",
-            of: "n IN (SELECT value FROM json_each(?1))",
-            is_fixed: false,
+        // The journal tells them at once; the table is for whoever looks later.
+        Table {
+            name: "gaps",
+            key: "doctor, device, first",
+            changes: Changes::In {
+                since: "SELECT 1".into(),
+                groups: "SELECT device FROM senders WHERE ?1 = 0".into(),
+                of: "doctor = (SELECT doctor FROM identity) AND device IN (SELECT value FROM json_each(?1))"
+                    .into(),
+                is_fixed: false,
+            },
         },
-    },
-    Table {
-        name: "attachments",
-        key: "n",
-        changes: Changes::In {
-            since: "SELECT coalesce(max(version), 0) FROM attachments",
-            groups: "SELECT n FROM attachments WHERE version >= ?1",
-            of: "n IN (SELECT value FROM json_each(?1))",
-            is_fixed: false,
-        },
-    },
-    // Those of a file that was given up leave the copy at night.
-    Table {
-        name: "chunks",
-        key: "n",
-        changes: Changes::In {
-            since: "SELECT coalesce(max(n), 0) + 1 FROM chunks",
-            groups: "SELECT n FROM chunks WHERE n >= ?1",
-            of: "n IN (SELECT value FROM json_each(?1))",
-            is_fixed: true,
-        },
-    },
-    Table {
-        name: "firmware",
-        key: "image",
-        changes: Changes::In {
-            since: "SELECT 0",
-            groups: "SELECT image FROM firmware WHERE image >= ?1",
-            of: "image IN (SELECT value FROM json_each(?1))",
-            is_fixed: true,
-        },
-    },
-    Table {
-        name: "offers",
-        key: "offer",
-        changes: Changes::In {
-            since: "SELECT coalesce(max(offer), 0) + 1 FROM offers",
-            groups: "SELECT offer FROM offers WHERE offer >= ?1
-                     UNION SELECT offer FROM offers INDEXED BY open_offers WHERE outcome IS NULL",
-            of: "offer IN (SELECT value FROM json_each(?1))",
-            is_fixed: false,
-        },
-    },
-    Table {
-        name: "bindings",
-        key: "binding",
-        changes: Changes::In {
-            since: "SELECT coalesce(max(binding), 0) + 1 FROM bindings",
-            groups: "SELECT client FROM bindings WHERE binding >= ?1
-                     UNION SELECT client FROM bindings INDEXED BY pending_binding WHERE state = 'pending'
-                     UNION SELECT client FROM bindings INDEXED BY current_binding
-                           WHERE state IN ('active', 'revoked') AND state = 'active'",
-            of: "doctor = (SELECT doctor FROM identity) AND kind IN ('patient', 'wearable')
-                 AND client IN (SELECT value FROM json_each(?1))",
-            is_fixed: false,
-        },
-    },
-    // The journal tells them at once; the table is for whoever looks later.
-    Table {
-        name: "gaps",
-        key: "doctor, device, first",
-        changes: Changes::In {
-            since: "SELECT 1",
-            groups: "SELECT device FROM senders WHERE ?1 = 0",
-            of: "doctor = (SELECT doctor FROM identity) AND device IN (SELECT value FROM json_each(?1))",
-            is_fixed: false,
-        },
-    },
-    of_alerts("receipts", "doctor, alert, patient, stage"),
-    of_alerts("recipients", "doctor, alert, patient"),
-    of_alerts("alerts", "doctor, alert"),
-    few("disputes", "patient, restored"),
-    // Before the rows that it lets go.
-    few("segments", "last"),
-    growing("audit", "n"),
-    growing("journal", "n"),
-    growing("tree", "n"),
-    growing("observations", "n"),
-    growing("withdrawals", "n"),
-    growing("legacy_connections", "n"),
-    growing("hospital_keys", "n"),
-    growing("recent", "cursor"),
-    of_files(
-        "hours",
-        "patient, hour, run",
-        "run IN (SELECT run FROM files WHERE file IN (SELECT value FROM json_each(?1)))",
-    ),
-    of_files(
-        "blocks",
-        "run, start",
-        "run IN (SELECT run FROM files WHERE file IN (SELECT value FROM json_each(?1)))",
-    ),
-    of_files("files", "file", "file IN (SELECT value FROM json_each(?1))"),
-    // After the files, whose coming and going changes it.
-    few("in_files", "one"),
-    // A number that was given once is never given again.
-    few("sqlite_sequence", "name"),
-    // Until here it says when this copy was made last, whatever the gateway copied to since.
-    few("backup", "one"),
-];
+        of_alerts("receipts", "doctor, alert, patient, stage"),
+        of_alerts("recipients", "doctor, alert, patient"),
+        of_alerts("alerts", "doctor, alert"),
+        few("disputes", "patient, restored"),
+        // Before the rows that it lets go.
+        few("segments", "last"),
+        growing("audit", "n"),
+        growing("journal", "n"),
+        growing("tree", "n"),
+        growing("observations", "n"),
+        growing("withdrawals", "n"),
+        growing("legacy_connections", "n"),
+        growing("hospital_keys", "n"),
+        growing("recent", "cursor"),
+        of_files("hours", "patient, hour, run", RUN_IN_FILES),
+        of_files("blocks", "run, start", RUN_IN_FILES),
+        of_files("files", "file", "file IN (SELECT value FROM json_each(?1))"),
+        // After the files, whose coming and going changes it.
+        few("in_files", "one"),
+        // A number that was given once is never given again.
+        few("sqlite_sequence", "name"),
+        // Until here it says when this copy was made last, whatever the gateway copied to since.
+        few("backup", "one"),
+    ]
+});
 
 #[cfg(test)]
 mod tests {
@@ -265,7 +232,7 @@ mod tests {
         const PRESENT: [&str; 4] = ["open_offers", "pending_binding", "current_binding", "alerts_by_expiry"];
         let folder = tempfile::tempdir().unwrap();
         let db = cipher::writer(&folder.path().join("ward.db"), &Secret::new([1; 32])).unwrap();
-        for Table { name, changes, .. } in TABLES {
+        for Table { name, changes, .. } in TABLES.iter() {
             let rows = |condition: &str| format!("SELECT * FROM {name} WHERE {condition}");
             let asked = match changes {
                 Changes::Anywhere => {
@@ -273,7 +240,7 @@ mod tests {
                     continue;
                 }
                 Changes::AtTheEnd(column) => vec![rows(&format!("{column} > ?1 AND {column} <= ?1 + 1"))],
-                Changes::In { since, groups, of, .. } => vec![(*since).into(), (*groups).into(), rows(of)],
+                Changes::In { since, groups, of, .. } => vec![since.clone(), groups.clone(), rows(of)],
             };
             for sql in asked {
                 let mut plan = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();

@@ -14,7 +14,7 @@ mod token;
 
 use std::{fs, io::ErrorKind, os::unix::fs::MetadataExt, path::Path};
 
-use crypto::{Secret, purpose};
+use crypto::Secret;
 use gateway_model::settings::DATABASE;
 use host::{
     datadir::DataDir,
@@ -28,6 +28,7 @@ pub use self::{
     password::Password,
     sealed::{Guard, Token},
 };
+use crate::cipher::Key;
 
 const FILE: &str = "database.key";
 /// Where it is there, it counts.
@@ -40,8 +41,6 @@ const CHANGING: &str = "database.key.changing";
 
 /// The code of a [`Stop`] that another passphrase or PIN may mend.
 pub const WRONG_SECRET: &str = "wrong_secret";
-
-type Key = Secret<purpose::DatabaseKey>;
 
 /// A database key and what protects it, in words for `status`.
 #[derive(Debug)]
@@ -163,11 +162,8 @@ fn unseal(
     };
     let present = sealed.open(&password)?;
     // What a change has left that was cut off between writing the one file and removing the other.
-    if data_dir
-        .read(FILE)?
-        .map(Zeroizing::new)
-        .is_some_and(|text| parse(&text).is_ok_and(|key| key == present))
-    {
+    let plain = data_dir.read(FILE)?.map(Zeroizing::new);
+    if plain.is_some_and(|text| parse(&text).is_ok_and(|key| key == present)) {
         remove(data_dir, FILE)?;
     }
     remove(data_dir, &format!("{FILE}.new")).ok();

@@ -29,7 +29,7 @@ pub use self::{
     replica::Replica,
     tap::{Snapshot, Tap},
 };
-use crate::{blocks, error::StoreError, transaction::View};
+use crate::{Result, View, blocks};
 
 const PAGE: usize = 4_096;
 /// What of a page is SQLite's. The rest is the cipher's, and differs between two machines.
@@ -61,7 +61,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn past(&self) -> Result<Option<Past>, StoreError> {
+    pub fn past(&self) -> Result<Option<Past>> {
         let sql = "SELECT (SELECT gateway FROM identity), n, hash FROM journal ORDER BY n DESC LIMIT 1";
         let samples = self.last_cursor()?;
         self.first(sql, [], |row| {
@@ -73,7 +73,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn has_passed(&self, other: &Past) -> Result<bool, StoreError> {
+    pub fn has_passed(&self, other: &Past) -> Result<bool> {
         let sql = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL SELECT 1 FROM segments WHERE last >= ?1";
         let is_later =
             self.past()?.is_some_and(|own| own.gateway == other.gateway && own.samples >= other.samples);
@@ -84,11 +84,9 @@ impl View<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn lacking_samples(&self) -> Result<usize, StoreError> {
-        let (folder, files) = (
-            blocks::folder(self.path()),
-            self.all("SELECT file FROM files", [], |row| row.get::<_, i64>(0))?,
-        );
+    pub fn lacking_samples(&self) -> Result<usize> {
+        let folder = blocks::folder(self.path());
+        let files = self.all("SELECT file FROM files", [], |row| row.get::<_, i64>(0))?;
         Ok(files.iter().filter(|file| !folder.join(file.to_string()).exists()).count())
     }
 }
@@ -221,11 +219,6 @@ impl Mirror {
         });
     }
 
-    /// Nothing is noted any more.
-    fn untap(&self) {
-        *self.changed() = None;
-    }
-
     /// Ends the wait of a tap.
     pub fn wake(&self) {
         self.news.notify_one();
@@ -261,12 +254,12 @@ fn last_transaction(db: &Connection, frames: u64, pages: &mut BTreeSet<u32>) -> 
     Ok(())
 }
 
-fn page_count(db: &Connection) -> Result<u32, StoreError> {
+fn page_count(db: &Connection) -> Result<u32> {
     Ok(db.prepare_cached("PRAGMA page_count")?.query_row([], |row| row.get(0))?)
 }
 
 /// [`CONTENT`] bytes.
-fn content(db: &Connection, number: u32) -> Result<Vec<u8>, StoreError> {
+fn content(db: &Connection, number: u32) -> Result<Vec<u8>> {
     let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
     let mut page: Vec<u8> = page.query_row([number], |row| row.get(0))?;
     page.truncate(CONTENT);

@@ -7,18 +7,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crypto::{Secret, purpose};
 use protocol::id::DoctorId;
 use rusqlite::{Connection, params};
 
 use super::{CONTENT, LOCKS, PAGE, PageHash, content, hash, page_count};
-use crate::{
-    StoreError, blocks,
-    blocks::unavailable,
-    cipher,
-    column::damaged,
-    transaction::{Ledger, View},
-};
+use crate::{Ledger, Result, View, blocks, cipher, cipher::Key, column::damaged, error::unavailable};
 
 const PUT: &str = "INSERT INTO sqlite_dbpage (pgno, data) VALUES (?1, ?2)";
 
@@ -28,7 +21,7 @@ pub struct Replica {
     /// For pages alone: what it has learnt of tables is wrong after the first commit.
     db: Connection,
     path: PathBuf,
-    key: Secret<purpose::DatabaseKey>,
+    key: Key,
     doctor: DoctorId,
     /// Its length in pages, with those that are not committed.
     size: u32,
@@ -45,17 +38,13 @@ impl Replica {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn prepare(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<(), StoreError> {
+    pub fn prepare(path: &Path, key: &Key) -> Result<()> {
         cipher::writer(path, key).map(drop)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn open(
-        path: &Path,
-        key: &Secret<purpose::DatabaseKey>,
-        doctor: &DoctorId,
-    ) -> Result<Self, StoreError> {
+    pub fn open(path: &Path, key: &Key, doctor: &DoctorId) -> Result<Self> {
         let db = connect(path, key)?;
         let (size, path, key, doctor) = (page_count(&db)?, path.to_owned(), key.duplicate(), doctor.clone());
         Ok(Self { db, path, key, doctor, size, first_page: None, is_new: true })
@@ -65,7 +54,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn tables<T>(&self, job: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError>) -> Result<T, StoreError> {
+    pub fn tables<T>(&self, job: impl FnOnce(&Ledger<'_>) -> Result<T>) -> Result<T> {
         job(&Ledger::new(&connect(&self.path, &self.key)?, &self.doctor))
     }
 
@@ -75,7 +64,7 @@ impl Replica {
 
     /// # Errors
     /// If the store fails.
-    pub fn hashes(&self, pages: RangeInclusive<u32>) -> Result<Vec<PageHash>, StoreError> {
+    pub fn hashes(&self, pages: RangeInclusive<u32>) -> Result<Vec<PageHash>> {
         pages.map(|number| Ok(hash(&content(&self.db, number)?))).collect()
     }
 
@@ -92,16 +81,15 @@ impl Replica {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn put_file(&self, file: u64, content: &[u8]) -> Result<(), StoreError> {
-        blocks::write_file(&blocks::folder(&self.path), file, content)
-            .map_err(|error| cipher::told_full(unavailable(&error), &self.path))
+    pub fn put_file(&self, file: u64, content: &[u8]) -> Result<()> {
+        blocks::write_file(&self.path, file, content)
     }
 
     /// Removes the files of samples that no row names.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn sweep(&self) -> Result<(), StoreError> {
+    pub fn sweep(&self) -> Result<()> {
         View::new(&connect(&self.path, &self.key)?, &self.doctor).sweep()
     }
 
@@ -109,7 +97,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn put(&mut self, number: u32, content: &[u8; CONTENT]) -> Result<(), StoreError> {
+    pub fn put(&mut self, number: u32, content: &[u8; CONTENT]) -> Result<()> {
         let next = self.size.saturating_add(if self.size == LOCKS - 1 { 2 } else { 1 });
         if number == 0 || number == LOCKS || number > next {
             return Err(damaged(format!("page {number} came for a database of {}", self.size)));
@@ -132,7 +120,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn commit(&mut self, size: u32, empties_log: bool) -> Result<(), StoreError> {
+    pub fn commit(&mut self, size: u32, empties_log: bool) -> Result<()> {
         let first_page = self.first_page.take();
         if size == 0 || size > self.size || size < self.size && first_page.is_none() {
             return Err(damaged(format!("{size} pages should be there, and {} are", self.size)));
@@ -148,8 +136,7 @@ impl Replica {
             // Closing it empties the log. The first page says where the database ends; what lies beyond no erasure would reach.
             self.db = Connection::open_in_memory()?;
             let file = fs::File::options().write(true).open(&self.path);
-            file.and_then(|file| file.set_len(u64::from(size) * PAGE as u64))
-                .map_err(|error| unavailable(&error))?;
+            file.and_then(|file| file.set_len(u64::from(size) * PAGE as u64)).map_err(unavailable)?;
             self.db = connect(&self.path, &self.key)?;
         }
         if empties_log {
@@ -160,7 +147,7 @@ impl Replica {
 }
 
 /// Without migrations: the tables are as the first has them.
-fn connect(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Connection, StoreError> {
+fn connect(path: &Path, key: &Key) -> Result<Connection> {
     let db = cipher::reader(path, key)?;
     db.execute_batch(
         "PRAGMA query_only = OFF; PRAGMA synchronous = FULL; PRAGMA journal_size_limit = 67108864",

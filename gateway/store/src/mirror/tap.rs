@@ -13,7 +13,7 @@ use rusqlite::Connection;
 
 use super::{CONTENT, Changed, LOCKS, Mirror, content, page_count};
 use crate::{
-    Store, StoreError, blocks, cipher,
+    Result, Store, StoreError, blocks, cipher,
     column::{integer, unsigned},
     holes,
 };
@@ -52,7 +52,7 @@ impl Store {
 
     /// # Errors
     /// If the store fails.
-    pub fn tap(&self) -> Result<Tap, StoreError> {
+    pub fn tap(&self) -> Result<Tap> {
         let db = cipher::reader(&self.place.0, &self.place.1)?;
         Ok(Tap { db, mirror: Arc::clone(&self.mirror), samples: blocks::folder(&self.place.0), size: None })
     }
@@ -63,7 +63,7 @@ impl Tap {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn schema(&self) -> Result<u32, StoreError> {
+    pub fn schema(&self) -> Result<u32> {
         Ok(self.db.query_row("PRAGMA user_version", [], |row| row.get(0))?)
     }
 
@@ -71,19 +71,17 @@ impl Tap {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn files(&self, after: u64) -> Result<Vec<(u64, u64)>, StoreError> {
-        let mut files =
-            self.db.prepare_cached("SELECT file, bytes FROM files WHERE file > ?1 ORDER BY file")?;
-        let files =
-            files.query_map([integer(after)], |row| Ok((unsigned(row, "file")?, unsigned(row, "bytes")?)))?;
-        Ok(files.collect::<Result<_, _>>()?)
+    pub fn files(&self, after: u64) -> Result<Vec<(u64, u64)>> {
+        let sql = "SELECT file, bytes FROM files WHERE file > ?1 ORDER BY file";
+        let mut files = self.db.prepare_cached(sql)?;
+        Ok(files.query_map([integer(after)], blocks::file_and_size)?.collect::<Result<_, _>>()?)
     }
 
     /// What all files of samples take: it changes when one comes or goes.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn in_files(&self) -> Result<u64, StoreError> {
+    pub fn in_files(&self) -> Result<u64> {
         Ok(self
             .db
             .prepare_cached("SELECT bytes FROM in_files")?
@@ -100,7 +98,7 @@ impl Tap {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn next(&mut self, longest: Duration) -> Result<Snapshot<'_>, StoreError> {
+    pub fn next(&mut self, longest: Duration) -> Result<Snapshot<'_>> {
         let mut noted = self.mirror.changed();
         if self.size.is_none() {
             *noted = Some(Changed::default());
@@ -127,7 +125,8 @@ impl Tap {
 
 impl Drop for Tap {
     fn drop(&mut self) {
-        self.mirror.untap();
+        // Stops the tracking of changed pages.
+        *self.mirror.changed() = None;
     }
 }
 
@@ -145,7 +144,7 @@ impl Snapshot<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn page(&self, number: u32) -> Result<Vec<u8>, StoreError> {
+    pub fn page(&self, number: u32) -> Result<Vec<u8>> {
         let is_free = self.free.binary_search(&number.into()).is_ok();
         if is_free { Ok(vec![0; CONTENT]) } else { content(&self.tap.db, number) }
     }
