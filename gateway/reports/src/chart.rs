@@ -40,37 +40,18 @@ struct Look {
     colours: [RGBColor; 2],
 }
 
+impl Look {
+    const fn new(sign: &'static str, label: &'static str, span: f32, colours: [RGBColor; 2]) -> Self {
+        Self { sign, label, span, colours }
+    }
+}
+
 const LOOKS: [Look; 5] = [
-    Look {
-        sign: "heart rate",
-        label: "HR /min",
-        span: 40.0,
-        colours: [RGBColor(76, 217, 100), RGBColor(21, 115, 43)],
-    },
-    Look {
-        sign: "SpO2",
-        label: "SpO2 %",
-        span: 10.0,
-        colours: [RGBColor(90, 200, 250), RGBColor(0, 98, 148)],
-    },
-    Look {
-        sign: "respiration",
-        label: "RESP /min",
-        span: 15.0,
-        colours: [RGBColor(255, 214, 10), RGBColor(128, 92, 0)],
-    },
-    Look {
-        sign: "body temperature",
-        label: "TEMP °C",
-        span: 2.0,
-        colours: [RGBColor(230, 230, 235), RGBColor(70, 70, 80)],
-    },
-    Look {
-        sign: "systolic pressure",
-        label: "SYS mmHg",
-        span: 40.0,
-        colours: [RGBColor(255, 255, 255), RGBColor(28, 33, 40)],
-    },
+    Look::new("heart rate", "HR /min", 40.0, [RGBColor(76, 217, 100), RGBColor(21, 115, 43)]),
+    Look::new("SpO2", "SpO2 %", 10.0, [RGBColor(90, 200, 250), RGBColor(0, 98, 148)]),
+    Look::new("respiration", "RESP /min", 15.0, [RGBColor(255, 214, 10), RGBColor(128, 92, 0)]),
+    Look::new("body temperature", "TEMP °C", 2.0, [RGBColor(230, 230, 235), RGBColor(70, 70, 80)]),
+    Look::new("systolic pressure", "SYS mmHg", 40.0, [RGBColor(255, 255, 255), RGBColor(28, 33, 40)]),
 ];
 
 /// Draws a panel for each sign that was measured; where nothing was, nothing is.
@@ -253,10 +234,8 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
             ticks.push(at.timestamp().as_millisecond() as f64);
         }
         let next = if are_days { i64::from(step / 1_440).days() } else { i64::from(step).minutes() };
-        match at.checked_add(next) {
-            Ok(next) => at = next,
-            Err(_) => break,
-        }
+        let Ok(next) = at.checked_add(next) else { break };
+        at = next;
     }
     (ticks, are_days)
 }

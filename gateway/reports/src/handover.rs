@@ -75,12 +75,17 @@ pub enum Style {
 pub struct SharedFiles;
 
 impl Style {
-    /// For the head of a page that is printed.
-    pub(crate) fn of_paper(self) -> Markup {
+    /// The `head` element of a printable page.
+    pub(crate) fn head(self, title: &str) -> Markup {
         let css = SharedFiles::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
         html! {
-            @if self == Self::Linked { link rel="stylesheet" href="/files/paper.css"; }
-            @else { style { (PreEscaped(css.unwrap_or_default())) } }
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width";
+                title { (title) }
+                @if self == Self::Linked { link rel="stylesheet" href="/files/paper.css"; }
+                @else { style { (PreEscaped(css.unwrap_or_default())) } }
+            }
         }
     }
 }
@@ -103,12 +108,7 @@ pub fn write(
     let page = html! {
         (DOCTYPE)
         html lang=(says.language.code()) {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width";
-                title { (says.t("handover")) " - " (clinic) }
-                (style.of_paper())
-            }
+            (style.head(&format!("{} - {clinic}", says.t("handover"))))
             body {
                 main {
                     h1 { (says.t("handover")) ", " (clinic) }
@@ -175,21 +175,21 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             @for need in patient.needs.iter().filter(|need| !is_score(need)) {
                 p class="urgent" { (says.need(need, until)) }
             }
-            @if let Some(since) = &patient.question_since { p class="urgent" { (says.t("question.since").replace("{time}", &says.moment(since, until))) } }
+            @if let Some(since) = &patient.question_since { p class="urgent" { (says.with_time("question.since", since, until)) } }
             @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
-            @if let Some(back) = &patient.standby_until { p { (says.t("away_until").replace("{time}", &says.moment(back, until))) } }
+            @if let Some(back) = &patient.standby_until { p { (says.with_time("away_until", back, until)) } }
             @if !limits.is_empty() { p { (says.t("limits.changed")) ": " (limits) } }
             @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
             @match observed {
                 Ok(observed) => {
                     (observations(observed, says, until))
-                    @if *is_observed_cut { p { (says.t("list.cut").replace("{count}", &observed.len().to_string())) } }
+                    @if *is_observed_cut { p { (says.fill("list.cut", "{count}", observed.len())) } }
                 },
                 Err(error) => p class="urgent" { (says.t("observed")) ": " (error) },
             }
             (drawn)
             (table(alarms, "handover.standby", says, until))
-            @if let Some(since) = &patient.last_unread { p { (says.t("unread.last").replace("{time}", &says.moment(since, until))) } }
+            @if let Some(since) = &patient.last_unread { p { (says.with_time("unread.last", since, until)) } }
             @for text in unread { p { (says.t("not_read")) ": " (text) } }
         }
     }
@@ -200,16 +200,11 @@ fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) 
     let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
     let said = |Bed { patient, phone, .. }: &Bed| {
         let reason = awaited.get(patient.id.as_str())?;
-        let cause = report
-            .unread
-            .iter()
-            .find(|missing| missing.patient == patient.id)
-            .and_then(|missing| missing.cause.as_ref());
-        let why = says.why(
-            cause.map_or(reason, |cause| &cause.code),
-            cause.and_then(|cause| cause.since.as_deref()),
-            until,
-        );
+        let unread = report.unread.iter().find(|missing| missing.patient == patient.id);
+        let why = match unread.and_then(|missing| missing.cause.as_ref()) {
+            Some(cause) => says.why(&cause.code, cause.since.as_deref(), until),
+            None => says.why(reason, None, until),
+        };
         let phone = phone.as_ref().map(|phone| format!("; {} {phone}", says.t("person.phone")));
         let who = says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref());
         Some(format!("{who}: {why}{}", phone.unwrap_or_default()))
@@ -236,7 +231,7 @@ fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Mar
                     td { (says.moment(time, until)) }
                     @if let Some(name) = withdrawn_by {
                         td { "--" }
-                        td { s { (says.observation(observation)) } " " b { (says.t("observed.withdrawn").replace("{name}", name)) } }
+                        td { s { (says.observation(observation)) } " " b { (says.fill("observed.withdrawn", "{name}", name)) } }
                     } @else {
                         td { (total.map_or_else(|| says.t("risk.incomplete").to_owned(), |total| total.to_string())) }
                         td { (says.observation(observation)) }
@@ -270,11 +265,10 @@ fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis)
 fn taken(episode: &EpisodeView, says: Says) -> Option<String> {
     let (names, after) = episode.takers()?;
     let (first, later) = names.split_first()?;
-    let first = format!("{first}, {}", says.t("taken_after").replace("{time}", &Readable(after).to_string()));
-    let later = later.iter().map(|name| says.t("taken_then").replace("{name}", name));
+    let first = format!("{first}, {}", says.fill("taken_after", "{time}", Readable(after)));
+    let later = later.iter().map(|name| says.fill("taken_then", "{name}", name));
     // It called again after it was accepted.
-    let open =
-        episode.alarm.owner.is_none().then(|| says.t("taken_then").replace("{name}", says.t("nobody")));
+    let open = episode.alarm.owner.is_none().then(|| says.fill("taken_then", "{name}", says.t("nobody")));
     Some([first].into_iter().chain(later).chain(open).collect::<Vec<_>>().join("; "))
 }
 

@@ -47,12 +47,7 @@ pub fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, style: 
     let page = html! {
         (DOCTYPE)
         html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width";
-                title { "Invitation for " (name) }
-                (style.of_paper())
-            }
+            (style.head(&format!("Invitation for {name}")))
             body class="invitation" {
                 main {
                     h1 { @match &clinic.name { Some(name) => (name), None => { "The clinic of " (doctor) } } }

@@ -6,6 +6,7 @@ pub mod ecg;
 pub mod fhir;
 pub mod handover;
 pub mod invitation;
+mod json;
 pub mod proof;
 pub mod record;
 pub mod search;

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::verify::{Judge, Verdict, Was};
+use crate::json::write_line;
 
 const FORM: &str = "vitalward audit";
 const VERSION: u32 = 1;
@@ -80,7 +81,7 @@ pub enum Unfit {
 /// # Errors
 /// The disk's.
 pub fn begin(to: &mut impl Write, after: u64, frontier: Vec<u8>) -> io::Result<()> {
-    line(to, &Begin { file: FORM.to_owned(), version: VERSION, after, frontier })
+    write_line(to, &Begin { file: FORM.to_owned(), version: VERSION, after, frontier })
 }
 
 /// Writes a row.
@@ -88,7 +89,7 @@ pub fn begin(to: &mut impl Write, after: u64, frontier: Vec<u8>) -> io::Result<(
 /// # Errors
 /// The disk's.
 pub fn row(to: &mut impl Write, Place { n, hashes, row, .. }: Place) -> io::Result<()> {
-    line(to, &Line { n, leaf: hashes.first_chunk().copied().unwrap_or_default(), row })
+    write_line(to, &Line { n, leaf: hashes.first_chunk().copied().unwrap_or_default(), row })
 }
 
 /// Writes the last line.
@@ -96,12 +97,7 @@ pub fn row(to: &mut impl Write, Place { n, hashes, row, .. }: Place) -> io::Resu
 /// # Errors
 /// The disk's.
 pub fn end(to: &mut impl Write, head: Head, key: [u8; 32]) -> io::Result<()> {
-    line(to, &End { head, key })
-}
-
-fn line(to: &mut impl Write, line: &impl Serialize) -> io::Result<()> {
-    serde_json::to_writer(&mut *to, line)?;
-    to.write_all(b"\n")
+    write_line(to, &End { head, key })
 }
 
 /// A file whose head is signed by the key that it names.
@@ -139,13 +135,8 @@ impl<R: BufRead + Seek> Export<R> {
         let End { head, key } = serde_json::from_slice(last).map_err(|_| Unfit::CutOff)?;
         let key = VerifyingKey::from_bytes(&key).ok().filter(|key| head.is_signed_by(key));
         let before = Frontier::from_bytes(begin.after, &begin.frontier).filter(|_| begin.after <= head.size);
-        Ok(Self {
-            key: key.ok_or(Unfit::Signature)?,
-            before: before.ok_or(Unfit::Form)?,
-            head,
-            lines,
-            at: begin.after,
-        })
+        let (key, before) = (key.ok_or(Unfit::Signature)?, before.ok_or(Unfit::Form)?);
+        Ok(Self { head, key, before, lines, at: begin.after })
     }
 
     /// Its rows are those after this one.

@@ -240,10 +240,7 @@ impl Judge {
     }
 
     fn contradict(&mut self, head: &Head, witness: String, what: What, first: u64) {
-        let (what, first) = match self.restored_after(head.life) {
-            Some(restored) => (What::Lost, restored),
-            None => (what, first),
-        };
+        let (what, first) = self.restored_after(head.life).map_or((what, first), |n| (What::Lost, n));
         self.verdict.findings.push(Finding {
             what,
             first,
@@ -270,8 +267,6 @@ impl Judge {
 impl Judge {
     pub(super) fn of_file(before: Frontier, head: &Head, mut heads: Vec<(Head, String)>) -> Self {
         heads.push((head.clone(), "the file's last line".to_owned()));
-        let mut judge = Self::new(before, head, heads);
-        judge.size = 0;
-        judge
+        Self { size: 0, ..Self::new(before, head, heads) }
     }
 }

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, io, io::Write};
 use serde_json::Value;
 
 use super::{hours::Hours, millis, observation, resources};
-use crate::record::{Entry, Writer};
+use crate::{
+    json::write_line,
+    record::{Entry, Writer},
+};
 
 /// Writes the resources of a record.
 #[derive(Debug)]
@@ -26,10 +29,7 @@ impl<W> Resources<W> {
 impl<W: Write> Writer for Resources<W> {
     fn write(&mut self, entry: &Entry) -> io::Result<()> {
         let Self { to, patient, devices, hours } = self;
-        let mut line = |resource: &Value| {
-            serde_json::to_writer(&mut *to, resource)?;
-            to.write_all(b"\n")
-        };
+        let mut line = |resource: &Value| write_line(to, resource);
         if !matches!(entry, Entry::Device { .. }) {
             std::mem::take(devices).values().try_for_each(&mut line)?;
         }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use gateway_model::arguments::Kind;
 use jiff::{Span, Timestamp, civil::DateTime, tz::TimeZone};
+use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -84,9 +85,9 @@ impl Query {
                     self.span = 0..0;
                 }
                 match kind {
-                    Kind::Patient => self.about(id::patient(id).map(|patient| patient.to_string())),
+                    Kind::Patient => self.about(id::patient(id)),
                     Kind::Observation | Kind::Communication => {
-                        self.about(Place::of_id(id).map(|(patient, _)| patient.to_string()));
+                        self.about(Place::of_id(id).map(|(patient, _)| patient));
                     }
                     Kind::Device | Kind::AuditEvent => {}
                 }
@@ -96,8 +97,7 @@ impl Query {
             }
             ("identifier", Some(_)) => {
                 let (system, id) = one()?.split_once('|').unwrap_or((PATIENTS, value));
-                let id = id.parse::<protocol::id::PatientId>().ok().filter(|_| system == PATIENTS);
-                self.about(id.map(|patient| patient.to_string()));
+                self.about(id.parse().ok().filter(|_| system == PATIENTS));
             }
             (_, Some("reference")) => self.refer(one()?),
             ("subject:Patient" | "patient:Patient", _) if of_kind("subject").is_some() => self.refer(one()?),
@@ -127,11 +127,12 @@ impl Query {
     fn refer(&mut self, reference: &str) {
         let id = reference.rsplit_once("Patient/").map_or(reference, |(_, id)| id);
         // People also type the id that the gateway shows.
-        self.about(id::patient(id).or_else(|| id.parse().ok()).map(|patient| patient.to_string()));
+        self.about(id::patient(id).or_else(|| id.parse().ok()));
     }
 
     /// Nothing is of nobody, or of two patients.
-    fn about(&mut self, patient: Option<String>) {
+    fn about(&mut self, patient: Option<PatientId>) {
+        let patient = patient.map(|id| id.to_string());
         if patient.is_none() || self.patient.is_some() && self.patient != patient {
             self.span = 0..0;
         }

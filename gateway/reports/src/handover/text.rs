@@ -1,6 +1,6 @@
 //! The handover's sentences, made of the pages' words in English or German.
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use alarms::{Condition, Latch, State};
 use gateway_model::{
@@ -13,6 +13,8 @@ use gateway_model::{
 };
 use protocol::time::{Readable, UnixMillis};
 
+use crate::json::variant_name;
+
 /// Says things in somebody's language.
 #[derive(Clone, Copy)]
 pub(super) struct Says {
@@ -24,13 +26,23 @@ impl Says {
         self.language.get(key).unwrap_or(key)
     }
 
+    /// Translates a message and fills in its placeholder.
+    pub(super) fn fill(self, key: &str, placeholder: &str, value: impl Display) -> String {
+        self.t(key).replace(placeholder, &value.to_string())
+    }
+
+    /// Translates a message whose `{time}` is the given RFC 3339 timestamp.
+    pub(super) fn with_time(self, key: &str, time: &str, now: UnixMillis) -> String {
+        self.fill(key, "{time}", self.moment(time, now))
+    }
+
     pub(super) fn moment(self, time: &str, now: UnixMillis) -> String {
         time::parsed(time).map_or_else(String::new, |time| time::moment_in(time, now, self.language))
     }
 
     /// `Anna Berg, room 12`.
     pub(super) fn who(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
-        let room = room.map(|room| format!(", {}", self.t("room").replace("{room}", room)));
+        let room = room.map(|room| format!(", {}", self.fill("room", "{room}", room)));
         format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
     }
 
@@ -38,7 +50,7 @@ impl Says {
     /// would be wrong by the time that the page is read.
     pub(super) fn numbers(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Option<String> {
         let taken = UnixMillis(now.0.saturating_sub(u64::try_from(bed.age()?.as_millis()).ok()?));
-        let taken = self.t("measured.at").replace("{time}", &time::moment_in(taken, now, self.language));
+        let taken = self.fill("measured.at", "{time}", time::moment_in(taken, now, self.language));
         let said = |sign: Sign| {
             let number = bed.number(sign);
             let Some(value) = &number.value else {
@@ -62,10 +74,8 @@ impl Says {
                 format!("{} {value} mmHg ({})", self.t("observe.pressure"), self.moment(&spot.time, now))
             },
         );
-        let stopped = monitoring
-            .not_monitored
-            .iter()
-            .map(|sign| self.t("mark.unmonitored").replace("{sign}", sign.label()));
+        let stopped =
+            monitoring.not_monitored.iter().map(|sign| self.fill("mark.unmonitored", "{sign}", sign.label()));
         bed.rhythm().map(|rhythm| self.rhythm(&rhythm)).into_iter().chain(cuff).chain(stopped).collect()
     }
 
@@ -85,7 +95,7 @@ impl Says {
         let lower = diastolic.map_or_else(String::new, |lower| format!("/{lower}"));
         let awake = Consciousness::ALL.iter().find(|(known, ..)| Some(*known) == *consciousness);
         let said = [
-            systolic.map(|upper| self.t("observed.pressure").replace("{value}", &format!("{upper}{lower}"))),
+            systolic.map(|upper| self.fill("observed.pressure", "{value}", format!("{upper}{lower}"))),
             awake.map(|(_, letter, _)| self.t(&format!("awake.{letter}")).to_owned()),
             oxygen.map(|given| self.t(if given { "given.oxygen" } else { "given.air" }).to_owned()),
             number("respiration", respiration),
@@ -100,18 +110,15 @@ impl Says {
     pub(super) fn score(self, score: &News2View, now: UnixMillis) -> String {
         let points = match score.total {
             Some(_) => format!("NEWS2: {}", score.short().trim_end()),
-            None => self.t("score.partial").replace("{points}", &score.shown.to_string()),
+            None => self.fill("score.partial", "{points}", score.shown),
         };
         let risk = format!("risk.{}", score.shown_risk);
         let lacks = |key: &str, is_due: bool| {
             let parts = score.missing.iter().filter(|part| score.due.contains(part) == is_due);
             let names = parts.map(|part| self.named("part_of_score", part)).collect::<Vec<_>>().join(", ");
-            (!names.is_empty()).then(|| self.t(key).replace("{parts}", &names))
+            (!names.is_empty()).then(|| self.fill(key, "{parts}", names))
         };
-        let next = score
-            .next
-            .as_ref()
-            .map(|next| self.t("observe.again").replace("{time}", &self.moment(next, now)) + ".");
+        let next = score.next.as_ref().map(|next| self.with_time("observe.again", next, now) + ".");
         let said = [
             Some(format!("{points}, {}.", self.t(&risk))),
             lacks("score.due", true),
@@ -125,8 +132,7 @@ impl Says {
     pub(super) fn why(self, said: &str, since: Option<&str>, now: UnixMillis) -> String {
         let key = format!("unread.{said}");
         let said = self.language.get(&key).unwrap_or(said);
-        let since = since
-            .map(|since| format!(" {}", self.t("since_then").replace("{time}", &self.moment(since, now))));
+        let since = since.map(|since| format!(" {}", self.with_time("since_then", since, now)));
         format!("{said}{}", since.unwrap_or_default())
     }
 
@@ -138,9 +144,7 @@ impl Says {
         let worst = alarm.worst.filter(|_| {
             matches!(alarm.condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Rhythm(_))
         });
-        worst.map_or_else(String::new, |worst| {
-            format!(", {}", self.t("worst").replace("{value}", &worst.to_string()))
-        })
+        worst.map_or_else(String::new, |worst| format!(", {}", self.fill("worst", "{value}", worst)))
     }
 
     pub(super) fn lasted(self, alarm: &AlarmView) -> String {
@@ -148,7 +152,7 @@ impl Says {
         if matches!(alarm.state, State::Latched | State::Off) {
             time
         } else {
-            self.t("lasts").replace("{time}", &time)
+            self.fill("lasts", "{time}", time)
         }
     }
 
@@ -182,17 +186,12 @@ impl Says {
 
     /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
     fn course(self, course: &AlarmCourse) -> String {
-        let lasted = course.lasted_ms.map(|ms| Readable(Duration::from_millis(ms)).to_string());
+        let lasted = course.lasted_ms.map(|ms| Readable(Duration::from_millis(ms)));
         let parts = [
-            lasted.map(|time| format!(" {}", self.t("course.lasted").replace("{time}", &time))),
-            course
-                .count
-                .map(|count| format!(" ({})", self.t("course.count").replace("{count}", &count.to_string()))),
+            lasted.map(|time| format!(" {}", self.fill("course.lasted", "{time}", time))),
+            course.count.map(|count| format!(" ({})", self.fill("course.count", "{count}", count))),
             course.latch.map(|latch| format!(", {}", self.named("latch", latch))),
-            course
-                .latched_by
-                .as_ref()
-                .map(|name| format!(" {}", self.t("course.by").replace("{name}", name))),
+            course.latched_by.as_ref().map(|name| format!(" {}", self.fill("course.by", "{name}", name))),
         ];
         parts.into_iter().flatten().collect()
     }
@@ -206,8 +205,7 @@ impl Says {
             .map(|advice| self.named("alarm", advice).replace("{text}", &text))
             .unwrap_or(text);
         if need.course.latch.is_some_and(|latch| latch != Latch::Undated) {
-            text =
-                format!("{} {text}", self.t("course.at").replace("{time}", &self.moment(&need.since, now)));
+            text = format!("{} {text}", self.with_time("course.at", &need.since, now));
         }
         if need.course.reminder { format!("{}: {text}", self.t("alarm.reminder")) } else { text }
     }
@@ -215,8 +213,8 @@ impl Says {
     /// `SpO₂ % below 82 (urgent below 77)`, of each sign whose limits somebody has changed.
     pub(super) fn limits(self, limits: &LimitsView) -> Vec<String> {
         let beyond = |range: alarms::Range| {
-            let low = range.low.map(|low| self.t("limits.below").replace("{low}", &low.to_string()));
-            let high = range.high.map(|high| self.t("limits.above").replace("{high}", &high.to_string()));
+            let low = range.low.map(|low| self.fill("limits.below", "{low}", low));
+            let high = range.high.map(|high| self.fill("limits.above", "{high}", high));
             let both = low.into_iter().chain(high).collect::<Vec<_>>().join(", ");
             if both.is_empty() { self.t("no_alarm").to_owned() } else { both }
         };
@@ -230,8 +228,7 @@ impl Says {
 
     /// What the pages call a value, by its name in JSON.
     pub(super) fn named(self, kind: &str, value: impl serde::Serialize) -> String {
-        let name = serde_json::to_value(value).unwrap_or_default();
-        self.t(&format!("{kind}.{}", name.as_str().unwrap_or_default())).to_owned()
+        self.t(&format!("{kind}.{}", variant_name(value))).to_owned()
     }
 }
 

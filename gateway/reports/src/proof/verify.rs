@@ -155,7 +155,11 @@ pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotP
 /// The key that the first line names, also if the rest of it is damaged. In texts, quotes are escaped.
 fn gateway_key(first: &str) -> Option<VerifyingKey> {
     let (_, digits) = first.split_once("\"gateway_key\":\"")?;
-    VerifyingKey::from_bytes(&hex::decode(digits.get(..64)?).ok()?).ok()
+    parse_key(digits.get(..64)?)
+}
+
+fn parse_key(digits: &str) -> Option<VerifyingKey> {
+    VerifyingKey::from_bytes(&hex::decode(digits).ok()?).ok()
 }
 
 /// The content of a line, if the gateway signed it to the letter.
@@ -176,8 +180,7 @@ fn progress(
     let patient: PatientId = patient.parse().map_err(|_| "this is no patient's id")?;
     let mut furthest = None;
     for Signed { stage, time, signed, key, gateway_key, .. } in receipts {
-        let read = |key: &String| hex::decode(key).ok().and_then(|key| VerifyingKey::from_bytes(&key).ok());
-        let (key, named) = (read(key), gateway_key.as_ref().and_then(read));
+        let (key, named) = (parse_key(key), gateway_key.as_deref().and_then(parse_key));
         let gateway = named.as_ref().unwrap_or(gateway);
         let receipt = hex::decode(signed).ok().and_then(|bytes| UnverifiedReceipt::decode(&bytes).ok());
         let receipt =
@@ -232,24 +235,16 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
             Ok(stage) => {
                 decrypted += usize::from(stage.is_some());
                 acknowledged += usize::from(stage == Some(Stage::Acknowledged));
-                let furthest = line
-                    .receipts
-                    .iter()
-                    .find(|signed| Some(&signed.stage) == stage.map(|stage| stage.to_string()).as_ref());
+                let name = stage.map(|stage| stage.to_string());
+                let furthest = line.receipts.iter().find(|signed| Some(&signed.stage) == name.as_ref());
                 received.extend(furthest.map(|Signed { stage, time, .. }| Received {
                     patient: patient.clone(),
                     stage: stage.clone(),
                     time: time.clone(),
                 }));
                 if stage < Some(if drill { Stage::Decrypted } else { Stage::Acknowledged }) {
-                    let reason = line.missing.unwrap_or_else(|| {
-                        if stage.is_some() {
-                            "it arrived, and nobody answered"
-                        } else {
-                            "there is no receipt"
-                        }
-                        .into()
-                    });
+                    let usual = stage.map_or("there is no receipt", |_| "it arrived, and nobody answered");
+                    let reason = line.missing.unwrap_or_else(|| usual.into());
                     missing.push(Missing { patient: line.patient, reason, cause: None });
                 }
             }

@@ -31,6 +31,7 @@ pub use self::{
     paper::Paper,
     table::{Decimals, Table},
 };
+use crate::json::write_line;
 
 /// Something in a record. Entries of a kind follow one another, in this order. Serialised, it is a line of the export, and its names
 /// are a promise. Times are RFC 3339.
@@ -191,8 +192,7 @@ pub struct Lines<W>(pub W);
 
 impl<W: Write> Writer for Lines<W> {
     fn write(&mut self, entry: &Entry) -> io::Result<()> {
-        serde_json::to_writer(&mut self.0, entry)?;
-        self.0.write_all(b"\n")
+        write_line(&mut self.0, entry)
     }
 }
 

@@ -12,6 +12,7 @@ use host::plain::local;
 use protocol::time::Readable;
 
 use super::{Entry, Head};
+use crate::json::variant_name;
 
 /// An entry as a row.
 #[derive(Debug, Default)]
@@ -81,7 +82,7 @@ impl Words {
             Entry::Alarm(episode @ EpisodeView { alarm, .. }) => {
                 let text = format!(
                     "{} priority: {}{}{}",
-                    said(&alarm.priority),
+                    variant_name(alarm.priority),
                     alarm.plain_text(),
                     alarm.term(&[]),
                     alarm.whence()
@@ -128,11 +129,6 @@ fn range(range: Range) -> String {
     }
 }
 
-/// What a value is called in JSON.
-fn said(word: &impl serde::Serialize) -> String {
-    serde_json::to_value(word).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default()
-}
-
 pub(super) fn about(head: &Head) -> String {
     let bound = |word, time: &Option<String>| time.as_ref().map(|time| format!(" {word} {}", exactly(time)));
     let span: String =
@@ -161,7 +157,7 @@ fn became_of(message: &MessageView) -> String {
         (MessageState::Waiting, _) => "not arrived".into(),
         (MessageState::Delivered, _) => format!("arrived {}", exactly(&message.state_since)),
         (MessageState::Read, Some(who)) => format!("read by {who} {}", exactly(&message.state_since)),
-        (state, _) => format!("{} {}", said(&state), exactly(&message.state_since)),
+        (state, _) => format!("{} {}", variant_name(state), exactly(&message.state_since)),
     };
     let file = message.attachment.as_ref().map(|file| {
         let lacks = if file.received == Some(file.size) { "" } else { ", did not arrive whole" };
