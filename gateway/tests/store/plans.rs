@@ -2,7 +2,10 @@
 //! none may walk through the past: neither through a whole table, nor through all that is there of a device, a patient or a kind of
 //! event.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use rusqlite::Connection;
 
@@ -61,6 +64,32 @@ const PRESENT: [&str; 13] = [
     "patients USING PRIMARY KEY",
 ];
 
+/// Not checked here. The backup reads everything that is new, and its own test checks those plans. An erasure is rare and covers a
+/// patient's whole history.
+const SKIPPED: [&str; 3] = ["copy.rs", "copy/tables.rs", "erasure.rs"];
+
+/// Statements that are unbounded by design.
+const UNBOUNDED: [&str; 2] = [
+    // Runs once per failover, to check that the replica has every sample file.
+    "SELECT file FROM files",
+    // Lists all files when a replica connects, and afterwards only the new ones.
+    "SELECT file, bytes FROM files WHERE file > ?1 ORDER BY file",
+];
+
+/// The production Rust files in a directory and its subdirectories.
+fn sources(directory: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files.extend(sources(&path));
+        } else if path.extension().is_some_and(|extension| extension == "rs") && !path.ends_with("tests.rs") {
+            files.push(path);
+        }
+    }
+    files
+}
+
 /// The SQL in a source file: its string literals that begin as statements do.
 fn statements(source: &str) -> Vec<String> {
     let code =
@@ -98,21 +127,22 @@ async fn no_statement_of_the_store_walks_through_the_past() {
     let folder = Folder::new();
     folder.open().close().await;
     let db = folder.by_hand();
-    let mut planned = 0;
-    for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("store/src")).unwrap() {
-        let path = file.unwrap().path();
-        // The backup asks for all that came since, which has no other end; its own test sees to it that this is little.
-        // An erasure is rare, and about all of a patient's past.
-        if path.is_dir() || path.ends_with("copy.rs") || path.ends_with("erasure.rs") {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("store/src");
+    let mut planned = Vec::new();
+    for path in sources(&root) {
+        if SKIPPED.iter().any(|skipped| path == root.join(skipped)) {
             continue;
         }
         for sql in statements(&fs::read_to_string(&path).unwrap()) {
             let walk = walk(&db, &sql);
-            assert_eq!(walk, None, "{}: {sql}", path.display());
-            planned += 1;
+            assert_eq!(walk.is_some(), UNBOUNDED.contains(&&*sql), "{}: {sql}: {walk:?}", path.display());
+            planned.push(sql);
         }
     }
-    assert!(planned > 50, "only {planned} statements were found in the source");
+    assert!(planned.len() > 300, "only {} statements were found in the source", planned.len());
+    for sql in UNBOUNDED {
+        assert!(planned.iter().any(|found| found == sql), "not found in the source: {sql}");
+    }
 }
 
 #[tokio::test]
