@@ -1,14 +1,11 @@
 //! The file of a message. A picture is drawn, a document is saved; nothing in either is run.
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{Query, State},
+    extract::Query,
     http::header::{CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE},
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
-use gateway_api::Api;
 use gateway_model::{errors::usage, request::Request, view::PieceView};
 use serde::Deserialize;
 
@@ -23,7 +20,6 @@ pub(crate) struct Wanted {
 }
 
 pub(crate) async fn attachment(
-    State(api): State<Arc<Api>>,
     mut visitor: Visitor,
     Query(Wanted { patient, message }): Query<Wanted>,
 ) -> Result<Response, Refusal> {
@@ -31,7 +27,7 @@ pub(crate) async fn attachment(
     let file = loop {
         let offset = u32::try_from(bytes.len()).map_err(usage)?;
         let request = Request::Attachment { patient: patient.clone(), message, offset };
-        let piece = api.carry_out_for(request, &mut visitor.session, visitor.ends.source).await?;
+        let piece = visitor.execute(request).await?;
         let PieceView { of, data } = serde_json::from_value(piece).map_err(usage)?;
         STANDARD.decode_vec(&data, &mut bytes).map_err(usage)?;
         if bytes.len() >= of.size as usize || data.is_empty() {

@@ -4,8 +4,7 @@ use std::{sync::Arc, thread};
 
 use axum::{
     Extension, Json,
-    body::{Body, to_bytes},
-    extract::State,
+    body::Body,
     routing::{MethodRouter, post},
 };
 use gateway_api::Api;
@@ -17,15 +16,9 @@ use gateway_model::{
 use host::exit::{Exit, Stop};
 use rqrr::PreparedImage;
 use serde_json::{Value, json};
-use tokio::{
-    sync::{Mutex, oneshot},
-    time::timeout,
-};
+use tokio::sync::{Mutex, oneshot};
 
-use crate::{
-    PATIENCE,
-    request::{Refusal, Visitor},
-};
+use crate::request::{Refusal, Visitor, read_body};
 
 /// Pixels from edge to edge of a picture, which is square.
 const SMALLEST: usize = 64;
@@ -40,24 +33,17 @@ pub(crate) fn route() -> MethodRouter<Arc<Api>> {
 }
 
 async fn look(
-    State(api): State<Arc<Api>>,
     Extension(Turn(turn)): Extension<Turn>,
     mut visitor: Visitor,
     body: Body,
 ) -> Result<Json<Value>, Refusal> {
     // Only who may provision has a job that waits for a code.
-    let job =
-        Box::pin(api.carry_out_for(Request::Provisioning {}, &mut visitor.session, visitor.ends.source))
-            .await?;
+    let job = Box::pin(visitor.execute(Request::Provisioning {})).await?;
     if !serde_json::from_value::<JobView>(job).is_ok_and(|job| job.actions.contains(&Offered::Scan)) {
         let said = "pictures are read only for a technician who waits for a code; start provisioning first";
         return Err(ErrorCode::NotStarted.error(said).into());
     }
-    let grey = timeout(PATIENCE, to_bytes(body, LARGEST * LARGEST))
-        .await
-        .ok()
-        .and_then(Result::ok)
-        .unwrap_or_default();
+    let grey = read_body(body, LARGEST * LARGEST).await.unwrap_or_default();
     let side = grey.len().isqrt();
     if side < SMALLEST || side * side != grey.len() {
         let said = format!(

@@ -59,8 +59,7 @@ fn is_of_the_house(name: &str) -> bool {
 
 /// Under which names and addresses browsers find this machine, in order; `names`: what others call it.
 pub(crate) fn found_at(listen: SocketAddr, names: Vec<String>) -> Vec<String> {
-    let own = [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()].into_iter();
-    let mut addresses: Vec<IpAddr> = own.collect();
+    let mut addresses = vec![IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
     if listen.ip().is_unspecified() {
         // Addresses in the internet that a provider changes daily would need another authority each time.
         let is_lasting = |address: &IpAddr| address.is_ipv4() || is_of_the_house(&address.to_string());
@@ -99,10 +98,15 @@ pub(crate) fn renewed(
     Ok(Certificates { authority, page })
 }
 
-fn authority_params(doctor: &DoctorId, names: &[String]) -> CertificateParams {
+fn named(common_name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, format!("Vitalward gateway {doctor}"));
+    params.distinguished_name.push(DnType::CommonName, common_name);
+    params
+}
+
+fn authority_params(doctor: &DoctorId, names: &[String]) -> CertificateParams {
+    let mut params = named(&format!("Vitalward gateway {doctor}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let network = |(address, bits)| GeneralSubtree::IpAddress(CidrSubnet::from_addr_prefix(address, bits));
@@ -134,13 +138,8 @@ fn new_authority(doctor: &DoctorId, names: Vec<String>, now: u64) -> anyhow::Res
     let mut params = authority_params(doctor, &names);
     let (since, until) = last(&mut params, now, OF_AUTHORITY);
     let made = params.self_signed(&key).context("cannot make the authority")?;
-    Ok(Certificate {
-        der: made.der().to_vec(),
-        key: Zeroizing::new(key.serialize_der()),
-        names,
-        since,
-        until,
-    })
+    let (der, key) = (made.der().to_vec(), Zeroizing::new(key.serialize_der()));
+    Ok(Certificate { der, key, names, since, until })
 }
 
 fn new_page(
@@ -151,9 +150,7 @@ fn new_page(
 ) -> anyhow::Result<Certificate> {
     let key = KeyPair::try_from(authority.key.as_slice()).context("the authority's key is damaged")?;
     let issuer = rcgen::Issuer::new(authority_params(doctor, &authority.names), key);
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, "Vitalward");
+    let mut params = named("Vitalward");
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.use_authority_key_identifier_extension = true;
     for name in names {

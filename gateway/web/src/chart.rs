@@ -1,17 +1,15 @@
 //! Serves a patient's trend as an SVG chart.
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{Query, State},
+    extract::Query,
     http::header::CONTENT_TYPE,
     response::{IntoResponse, Response},
 };
-use gateway_api::Api;
 use gateway_model::{errors::usage, messages::Language, request::Request, view::AlarmView};
 use gateway_reports::{chart::draw, handover::translated};
 use host::exit::{Exit, Stop};
 use serde::Deserialize;
+use tokio::task::spawn_blocking;
 
 use crate::request::{Refusal, Visitor};
 
@@ -36,17 +34,13 @@ pub(crate) struct Wanted {
     german: bool,
 }
 
-pub(crate) async fn chart(
-    State(api): State<Arc<Api>>,
-    mut visitor: Visitor,
-    Query(wanted): Query<Wanted>,
-) -> Result<Response, Refusal> {
+pub(crate) async fn chart(mut visitor: Visitor, Query(wanted): Query<Wanted>) -> Result<Response, Refusal> {
     let Wanted { patient, since, until, width, height, light, german } = wanted;
 
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
         return Err(usage("a chart has a time, and a size of 200 x 80 to 4000 x 4000").into());
     }
-    let source = visitor.ends.source;
+    let language = Language::german_if(german);
     let step_ms = ((until - since) / POINTS).max(1_000);
     let trend = Request::Trend {
         patient: patient.clone(),
@@ -55,16 +49,13 @@ pub(crate) async fn chart(
         step_ms,
         overview: false,
     };
-    let trend = api.carry_out_for(trend, &mut visitor.session, source).await?;
-    let alarms = Request::Alarms { past: Some(ALARMS), patient: Some(patient) };
-    let alarms = api.carry_out_for(alarms, &mut visitor.session, source).await?;
+    let trend = visitor.execute(trend).await?;
+    let alarms = visitor.execute(Request::Alarms { past: Some(ALARMS), patient: Some(patient) }).await?;
     let broken = |error: serde_json::Error| Stop::new(Exit::Failed, error.to_string());
-    let trend = translated(serde_json::from_value(trend).map_err(broken)?, Language::german_if(german));
+    let trend = translated(serde_json::from_value(trend).map_err(broken)?, language);
     let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(broken)?;
-    let drawn = tokio::task::spawn_blocking(move || {
-        draw(&trend, &alarms, since..until, (width, height), light, Language::german_if(german))
-    });
-    let drawn = drawn.await.map_err(|error| error.to_string()).and_then(|drawn| drawn);
+    let drawn = spawn_blocking(move || draw(&trend, &alarms, since..until, (width, height), light, language));
+    let drawn = drawn.await.map_err(|error| error.to_string()).flatten();
     let drawn =
         drawn.map_err(|error| Stop::new(Exit::Failed, format!("the chart cannot be drawn: {error}")))?;
     Ok(([(CONTENT_TYPE, "image/svg+xml")], drawn).into_response())

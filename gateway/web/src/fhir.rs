@@ -5,11 +5,11 @@ use std::{fmt::Write, sync::Arc};
 
 use axum::{
     RequestPartsExt,
-    body::{Body, to_bytes},
+    body::Body,
     extract::{Query as Form, Request as Http, State},
     http::{
         HeaderMap, HeaderValue, Method, StatusCode,
-        header::{ACCEPT, ALLOW, CONTENT_TYPE, ETAG, HOST, IF_NONE_MATCH, WWW_AUTHENTICATE},
+        header::{ACCEPT, ALLOW, CONTENT_TYPE, ETAG, IF_NONE_MATCH, WWW_AUTHENTICATE},
         request::Parts,
     },
     response::{IntoResponse, Response},
@@ -21,11 +21,10 @@ use gateway_reports::fhir::{
     resources::outcome,
 };
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
 use crate::{
-    PATIENCE,
-    request::{Refusal, Visitor},
+    guard::host_of,
+    request::{Refusal, Visitor, read_body},
 };
 
 const JSON: &str = "application/fhir+json; charset=utf-8";
@@ -94,9 +93,7 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
         return Err(failure(StatusCode::METHOD_NOT_ALLOWED, "this gateway's FHIR is only read: use GET"));
     }
     // `guard` has seen to it that this machine is called so.
-    let host = parts.uri.authority().map(ToString::to_string);
-    let host = host.or_else(|| Some(parts.headers.get(HOST)?.to_str().ok()?.to_owned()));
-    let base = format!("https://{}/fhir", host.unwrap_or_default());
+    let base = format!("https://{}/fhir", host_of(&parts.uri, &parts.headers));
     let mut parameters = form(parts.uri.query().unwrap_or_default())?;
     let format = parameters.iter().find(|(name, _)| name == "_format").map(|(_, format)| format.as_str());
     let accepted: Vec<&str> =
@@ -116,12 +113,12 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
         [_, id] if id.len() <= 64 && !id.contains(',') => {
             let parameters = vec![("_id".into(), id.into())];
             let query = Query::read(kind, &parameters).map_err(usage)?;
-            return search(api, visitor, kind, &query).await?.resources.pop().ok_or_else(absent);
+            return search(visitor, kind, &query).await?.resources.pop().ok_or_else(absent);
         }
         _ => return Err(absent()),
     }
     if is_form {
-        let body = timeout(PATIENCE, to_bytes(body, LONGEST)).await.ok().and_then(Result::ok);
+        let body = read_body(body, LONGEST).await;
         let body = body.ok_or_else(|| usage("send the search as a form of at most 16 KiB"))?;
         parameters.extend(form(&String::from_utf8_lossy(&body))?);
     }
@@ -130,7 +127,7 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
         let unknown = query.ignored.join(", ");
         return Err(usage(format!("not supported: {unknown}; /fhir/metadata says what is")));
     }
-    let found = match search(api, visitor, kind, &query).await {
+    let found = match search(visitor, kind, &query).await {
         // Of a patient who never was here, nothing is found.
         Err(Failure(StatusCode::NOT_FOUND, ..)) => Found::default(),
         found => found?,
@@ -138,10 +135,9 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     Ok(bundle(&format!("{base}/{kind:?}"), &query, found))
 }
 
-async fn search(api: &Api, mut visitor: Visitor, kind: Kind, query: &Query) -> Result<Found, Failure> {
+async fn search(mut visitor: Visitor, kind: Kind, query: &Query) -> Result<Found, Failure> {
     let request = Request::Fhir { kind, patient: query.patient.clone(), parameters: query.used.clone() };
-    let found =
-        api.carry_out_for(request, &mut visitor.session, visitor.ends.source).await.map_err(Refusal)?;
+    let found = visitor.execute(request).await.map_err(Refusal)?;
     serde_json::from_value(found).map_err(usage)
 }
 

@@ -7,7 +7,7 @@ use axum::{
     body::{Body, to_bytes},
     extract::{Request, State},
     http::{
-        HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version, header,
+        HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, Version, header,
         header::{HOST, ORIGIN, UPGRADE},
     },
     middleware::Next,
@@ -81,10 +81,8 @@ fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
         return Some((StatusCode::FORBIDDEN, "nobody knows where this comes from\n".into()));
     };
     let headers = request.headers();
-    // HTTP/2 has it in the request's address.
-    let host = request.uri().authority().map(ToString::to_string);
-    let host = host.or_else(|| text(headers, &HOST).map(str::to_owned)).unwrap_or_default();
-    if !is_ours(&host, ends, &api.reached_names()) {
+    let host = host_of(request.uri(), headers);
+    if !is_ours(host, ends, &api.reached_names()) {
         let said = format!("this gateway is not called {host:?}; its address stands in: gateway status\n");
         return Some((StatusCode::MISDIRECTED_REQUEST, said));
     }
@@ -94,6 +92,11 @@ fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
         return Some((StatusCode::FORBIDDEN, "only this gateway's own pages may ask this\n".into()));
     }
     None
+}
+
+/// The host that a request names. HTTP/2 has it in the request's address.
+pub(crate) fn host_of<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> &'a str {
+    uri.authority().map(|host| host.as_str()).or_else(|| text(headers, &HOST)).unwrap_or_default()
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {

@@ -1,12 +1,6 @@
 //! Serves a patient's printable invitation.
 
-use std::sync::Arc;
-
-use axum::{
-    extract::{Query, State},
-    response::Html,
-};
-use gateway_api::Api;
+use axum::{extract::Query, response::Html};
 use gateway_model::{
     errors::usage,
     request::Request,
@@ -30,21 +24,18 @@ pub(crate) struct Wanted {
 
 /// The sheet for the newest code of a patient's computer.
 pub(crate) async fn invitation(
-    State(api): State<Arc<Api>>,
     mut visitor: Visitor,
     Query(Wanted { patient }): Query<Wanted>,
 ) -> Result<Html<String>, Refusal> {
-    let (session, source) = (&mut visitor.session, visitor.ends.source);
-    let offers =
-        api.carry_out_for(Request::Offers { patient: Some(patient.clone()) }, session, source).await?;
-    let status = api.carry_out_for(Request::Status {}, session, source).await?;
+    let offers = visitor.execute(Request::Offers { patient: Some(patient.clone()) }).await?;
+    let status = visitor.execute(Request::Status {}).await?;
     let (offers, status): (Vec<OfferView>, Status) =
         serde_json::from_value(json!([offers, status])).map_err(usage)?;
     let offer = offers.iter().rfind(|offer| offer.kind == "patient");
     let offer =
         offer.ok_or_else(|| usage("no code is open for this patient's computer; invite them again"))?;
     // A technician pairs also those whose names are not for them.
-    let person = api.carry_out_for(Request::Person { patient }, session, source).await.unwrap_or_default();
+    let person = visitor.execute(Request::Person { patient }).await.unwrap_or_default();
     let name = person.get("name").and_then(Value::as_str).unwrap_or(&offer.patient);
     Ok(Html(sheet(name, &status, offer, &line(&status, offer)?, Style::Linked)))
 }

@@ -166,9 +166,7 @@ impl Pages {
     async fn look(&mut self) -> Option<TlsAcceptor> {
         self.settle().await;
         let made = self.renew().await;
-        made.inspect_err(|error| tracing::error!(%error, "browsers are shown no new certificate"))
-            .ok()
-            .flatten()
+        made.inspect_err(|error| tracing::error!(%error, "browsers are shown no new certificate")).ok()?
     }
 
     async fn renew(&mut self) -> anyhow::Result<Option<TlsAcceptor>> {

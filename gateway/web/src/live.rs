@@ -1,13 +1,10 @@
 //! How everything stands, told to a page as it changes, and in any case once a second: a page that hears nothing for longer says so.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, time::Duration};
 
-use axum::{
-    extract::State,
-    response::sse::{Event, Sse},
-};
-use futures_util::{Stream, stream};
-use gateway_api::{Api, Values, Viewer};
+use axum::response::sse::{Event, Sse};
+use futures_util::{Stream, StreamExt, stream};
+use gateway_api::{Values, Viewer};
 use gateway_model::{
     event::{Latest, WardEvent},
     journal::Happening,
@@ -28,7 +25,6 @@ const LOOKED: Duration = Duration::from_secs(30);
 const LATELY: u32 = 200;
 
 struct Told {
-    api: Arc<Api>,
     visitor: Visitor,
     viewer: Viewer,
     events: Receiver<WardEvent>,
@@ -37,24 +33,19 @@ struct Told {
 }
 
 pub(crate) async fn live(
-    State(api): State<Arc<Api>>,
     visitor: Visitor,
 ) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Refusal> {
-    let by = visitor.by(&api).ok_or_else(signed_out)?;
+    let api = &visitor.api;
+    let by = visitor.by().ok_or_else(signed_out)?;
     api.is_watched_by(&by);
     let (events, values) = (api.watch_picture(), api.watch_values());
     // Whoever comes now sees what the others have seen.
     let past = api.lately(LATELY, &by).await.unwrap_or_default();
     let past = json!({ "event": "past", "entries": said(past) }).to_string();
     let looks = interval_at(Instant::now() + LOOKED, LOOKED);
-    let told = Told { api, visitor, viewer: Viewer::new(by), events, values, looks };
-    Ok(Sse::new(stream::unfold((Some(past), told), async |(past, mut told)| {
-        let text = match past {
-            Some(past) => past,
-            None => told.next().await?,
-        };
-        Some((Ok(Event::default().data(text)), (None, told)))
-    })))
+    let told = Told { visitor, viewer: Viewer::new(by), events, values, looks };
+    let events = stream::unfold(told, async |mut told| Some((told.next().await?, told)));
+    Ok(Sse::new(stream::iter([past]).chain(events).map(|text| Ok(Event::default().data(text)))))
 }
 
 impl Told {
@@ -63,18 +54,18 @@ impl Told {
         loop {
             let text = tokio::select! {
                 event = self.events.recv() => match event {
-                    Ok(event) => self.viewer.event(&self.api, event).as_ref().and_then(text),
+                    Ok(event) => self.viewer.event(&self.visitor.api, event).as_ref().and_then(text),
                     Err(RecvError::Lagged(count)) => text(&WardEvent::LinesLost { count }),
                     Err(RecvError::Closed) => return None,
                 },
                 values = self.values.recv() => match values {
                     // One that was not read in time is over.
-                    Ok(values) => values.get().map(|values| self.viewer.values(&self.api, values)).map(|values| json!({ "event": "values", "uptime_ms": values.uptime_ms, "patients": values.patients }).to_string()),
+                    Ok(values) => values.get().map(|values| self.viewer.values(&self.visitor.api, values)).map(|values| json!({ "event": "values", "uptime_ms": values.uptime_ms, "patients": values.patients }).to_string()),
                     Err(RecvError::Lagged(_)) => None,
                     Err(RecvError::Closed) => return None,
                 },
                 _ = self.looks.tick() => {
-                    self.visitor.by(&self.api)?;
+                    self.visitor.by()?;
                     None
                 }
             };

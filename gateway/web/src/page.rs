@@ -43,14 +43,10 @@ pub(crate) async fn page() -> Html<String> {
 }
 
 pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Response {
-    if let Some(language) =
-        Language::ALL.iter().find(|language| name.strip_suffix(".json") == Some(language.code()))
-    {
-        return (
-            [(header::CACHE_CONTROL, "no-cache"), (header::CONTENT_TYPE, "application/json")],
-            language.catalogue(),
-        )
-            .into_response();
+    let code = name.strip_suffix(".json");
+    if let Some(language) = Language::ALL.iter().find(|language| code == Some(language.code())) {
+        let head = [(header::CACHE_CONTROL, "no-cache"), (header::CONTENT_TYPE, "application/json")];
+        return (head, language.catalogue()).into_response();
     }
     let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)) else {
         return StatusCode::NOT_FOUND.into_response();
@@ -87,15 +83,9 @@ pub(crate) struct Wanted {
 
 /// What the next shift has to know, to be printed.
 pub(crate) async fn handover(
-    State(api): State<Arc<Api>>,
     visitor: Visitor,
     Query(Wanted { hours, german }): Query<Wanted>,
 ) -> Result<Html<String>, Refusal> {
-    let page = api.handover(
-        &visitor.session,
-        visitor.ends.source,
-        Duration::from_secs(hours.min(24 * 31) * 3_600),
-        german,
-    );
-    Ok(Html(page.await?))
+    let period = Duration::from_hours(hours.min(24 * 31));
+    Ok(Html(visitor.api.handover(&visitor.session, visitor.ends.source, period, german).await?))
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use axum::{
     Json,
-    body::{Body, to_bytes},
+    body::Body,
     extract::FromRequestParts,
     http::{
         StatusCode,
@@ -16,9 +16,12 @@ use axum::{
 use gateway_api::Api;
 use hospital::{INPUTS, Vitals, score, score::NOTICE};
 use serde_json::{Value, json};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use crate::{Ends, PATIENCE, request::bearer};
+use crate::{
+    Ends,
+    request::{bearer, read_body},
+};
 
 /// Bytes of a reading, with room for fields that are not read.
 const LONGEST: usize = 16 << 10;
@@ -49,7 +52,7 @@ fn refusal(status: StatusCode, code: &str, error: &str) -> Response {
 }
 
 pub(crate) async fn predict(_: Scorer, body: Body) -> Response {
-    let body = timeout(PATIENCE, to_bytes(body, LONGEST)).await.ok().and_then(Result::ok);
+    let body = read_body(body, LONGEST).await;
     let Some(fields) = body.and_then(|body| serde_json::from_slice(&body).ok()) else {
         return refusal(StatusCode::BAD_REQUEST, "usage", NO_READING);
     };

@@ -4,14 +4,14 @@ use std::sync::{Arc, atomic::Ordering};
 
 use axum::{
     Json, RequestExt,
-    body::{Body, to_bytes},
+    body::{Body, Bytes, to_bytes},
     extract::{FromRequestParts, Path, State},
     http::{
-        StatusCode,
+        HeaderName, StatusCode,
         header::{AUTHORIZATION, COOKIE, SET_COOKIE},
         request::Parts,
     },
-    response::{AppendHeaders, IntoResponse, Response},
+    response::{IntoResponse, Response},
 };
 use gateway_api::{Api, Entry, Session};
 use gateway_model::{
@@ -40,14 +40,27 @@ pub(crate) const PAIR: &str = "/api/provisioning/pair";
 /// Somebody who has shown who they are.
 #[derive(Debug, Clone)]
 pub(crate) struct Visitor {
+    pub(crate) api: Arc<Api>,
     pub(crate) session: Session,
+    /// Holding it keeps an upgraded WebSocket counted against its host's connection limit.
     pub(crate) ends: Ends,
 }
 
 impl Visitor {
     /// Who they are, if they still are.
-    pub(crate) fn by(&self, api: &Api) -> Option<By> {
-        api.visitor(&self.session, self.ends.source)
+    pub(crate) fn by(&self) -> Option<By> {
+        self.api.visitor(&self.session, self.ends.source)
+    }
+
+    /// Executes a request in this visitor's session.
+    pub(crate) async fn execute(&mut self, request: Request) -> Result<Value, Stop> {
+        self.api.carry_out_for(request, &mut self.session, self.ends.source).await
+    }
+
+    /// A JSON response that renews the session cookie.
+    fn respond(&self, body: Value) -> Response {
+        let cookie = self.api.remember(&self.session).map(|value| cookie(&self.api, &value, KEPT_SECONDS));
+        (cookie, Json(body)).into_response()
     }
 }
 
@@ -55,7 +68,7 @@ impl FromRequestParts<Arc<Api>> for Visitor {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Refusal> {
-        let ends = parts.extensions.get::<Ends>().ok_or_else(signed_out)?.clone();
+        let ends = parts.extensions.get::<Ends>().ok_or_else(signed_out)?;
         let cookies = parts.headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
         let mut cookies = cookies.flat_map(|cookies| cookies.split(';'));
         let name = cookie_name(api);
@@ -64,9 +77,9 @@ impl FromRequestParts<Arc<Api>> for Visitor {
             Some(session) => session,
             None => api.enter_once(bearer(parts).ok_or_else(signed_out)?, ends.source).await?,
         };
-        let visitor = Self { session, ends };
-        visitor.by(api).ok_or_else(signed_out)?;
-        visitor.ends.is_known.store(true, Ordering::Relaxed);
+        let visitor = Self { api: Arc::clone(api), session, ends: ends.clone() };
+        visitor.by().ok_or_else(signed_out)?;
+        ends.is_known.store(true, Ordering::Relaxed);
         Ok(visitor)
     }
 }
@@ -79,6 +92,11 @@ pub(crate) fn signed_out() -> Refusal {
 pub(crate) fn bearer(parts: &Parts) -> Option<&str> {
     let (scheme, token) = parts.headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     (scheme.eq_ignore_ascii_case("bearer") && token.len() <= LONGEST_ENTRY).then(|| token.trim())
+}
+
+/// Reads a request's body; `None` if it is longer than `limit` bytes, late or cut off.
+pub(crate) async fn read_body(body: Body, limit: usize) -> Option<Bytes> {
+    timeout(PATIENCE, to_bytes(body, limit)).await.ok()?.ok()
 }
 
 /// Why something was not done.
@@ -109,20 +127,14 @@ impl Refusal {
     }
 }
 
-/// What a browser keeps from now on.
-fn keep(api: &Api, session: &Session) -> AppendHeaders<Option<(axum::http::HeaderName, String)>> {
-    let kept = api.remember(session);
-    AppendHeaders(kept.map(|kept| (SET_COOKIE, cookie(api, &kept, KEPT_SECONDS))))
-}
-
 /// Browsers give it back to this machine alone, over HTTPS, and to no script. They do not tell ports apart: each gateway has its own.
 pub(crate) fn cookie_name(api: &Api) -> String {
     format!("__Host-vitalward-{}", api.gateway())
 }
 
-fn cookie(api: &Api, value: &str, seconds: u32) -> String {
+fn cookie(api: &Api, value: &str, seconds: u32) -> [(HeaderName, String); 1] {
     let name = cookie_name(api);
-    format!("{name}={value}; Path=/; Max-Age={seconds}; Secure; HttpOnly; SameSite=Strict")
+    [(SET_COOKIE, format!("{name}={value}; Path=/; Max-Age={seconds}; Secure; HttpOnly; SameSite=Strict"))]
 }
 
 /// Does something to its end, also if the browser goes away meanwhile: what is stored must also be told.
@@ -142,35 +154,30 @@ pub(crate) async fn enter(
     let entry: Entry = serde_json::from_slice(&body.map_err(usage)?).map_err(usage)?;
     let (own, source) = (Arc::clone(&api), ends.source);
     let session = to_its_end(async move { own.enter(&entry, source).await }).await?;
-    let visitor = Visitor { session, ends };
-    Ok((keep(&api, &visitor.session), Json(who(&api, &visitor))).into_response())
+    Ok(me(Visitor { api, session, ends }).await)
 }
 
-pub(crate) async fn leave(State(api): State<Arc<Api>>, visitor: Visitor) -> Response {
-    api.leave(&visitor.session);
-    (AppendHeaders([(SET_COOKIE, cookie(&api, "", 0))]), StatusCode::NO_CONTENT).into_response()
+pub(crate) async fn leave(Visitor { api, session, .. }: Visitor) -> Response {
+    api.leave(&session);
+    (cookie(&api, "", 0), StatusCode::NO_CONTENT).into_response()
 }
 
 /// Who is signed in. A page that is open asks now and then, and so stays so.
-pub(crate) async fn me(State(api): State<Arc<Api>>, visitor: Visitor) -> Response {
-    (keep(&api, &visitor.session), Json(who(&api, &visitor))).into_response()
-}
-
-fn who(api: &Api, visitor: &Visitor) -> Value {
-    let by = visitor.by(api);
+pub(crate) async fn me(visitor: Visitor) -> Response {
+    let by = visitor.by();
     let may: Vec<_> = by.iter().flat_map(|by| by.role().rights()).collect();
-    json!({ "name": by.as_ref().map(ToString::to_string), "role": by.map(|by| by.role()), "may": may })
+    let name = by.as_ref().map(ToString::to_string);
+    visitor.respond(json!({ "name": name, "role": by.map(|by| by.role()), "may": may }))
 }
 
 /// A request of `api`: its verb is in the address, its fields are the body.
 pub(crate) async fn ask(
-    State(api): State<Arc<Api>>,
     visitor: Visitor,
     Path(verb): Path<String>,
     Json(fields): Json<Map<String, Value>>,
 ) -> Result<Response, Refusal> {
-    let (done, session) = carry_out(&api, visitor, &verb, fields).await?;
-    Ok((keep(&api, &session), Json(done)).into_response())
+    let (done, visitor) = carry_out(visitor, &verb, fields).await?;
+    Ok(visitor.respond(done))
 }
 
 /// [`Request::ProvisionPair`] at [`PAIR`], where each answer says whether it is a `success`.
@@ -184,12 +191,11 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
         for repeated in ["deviceSerial", "ipAddress", "expiresAt", "firmwareVersion"] {
             fields.remove(repeated);
         }
-        carry_out(&api, visitor, "provision_pair", fields).await
+        carry_out(visitor, "provision_pair", fields).await
     };
     match paired.await {
-        Ok((job, session)) => {
-            let said = json!({ "success": true, "configuration": job.get("configuration") });
-            (keep(&api, &session), Json(said)).into_response()
+        Ok((job, visitor)) => {
+            visitor.respond(json!({ "success": true, "configuration": job.get("configuration") }))
         }
         Err(refusal) => {
             let (status, code) = refusal.coded();
@@ -199,16 +205,14 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
     }
 }
 
-/// The answer, and the session as it is afterwards.
+/// The answer, and the visitor with the updated session.
 async fn carry_out(
-    api: &Arc<Api>,
     mut visitor: Visitor,
     verb: &str,
     mut fields: Map<String, Value>,
-) -> Result<(Value, Session), Refusal> {
+) -> Result<(Value, Visitor), Refusal> {
     // Somebody else may do something once on a screen where another one is signed in.
-    let login = fields.remove("login").map(serde_json::from_value::<Entry>).transpose();
-    let login = login.map_err(usage)?;
+    let login = fields.remove("login").map(serde_json::from_value::<Entry>).transpose().map_err(usage)?;
     fields.insert("verb".into(), verb.into());
     if let Some(wait) =
         fields.get_mut("wait_ms").filter(|wait| wait.as_u64().is_some_and(|ms| ms > LONGEST_WAIT_MS))
@@ -217,20 +221,17 @@ async fn carry_out(
     }
     let request: Request = serde_json::from_value(Value::Object(fields)).map_err(usage)?;
     let is_journal = matches!(request, Request::Journal { .. });
-    let (own, source) = (Arc::clone(api), visitor.ends.source);
     let asked = async move {
-        if let Some(login) = login {
-            let done = own.carry_out_for(request, &mut own.enter(&login, source).await?, source).await?;
-            return Ok((done, visitor));
-        }
-        let done = own.carry_out_for(request, &mut visitor.session, source).await?;
+        let done = if let Some(login) = login {
+            let session = visitor.api.enter(&login, visitor.ends.source).await?;
+            Visitor { session, ..visitor.clone() }.execute(request).await?
+        } else {
+            visitor.execute(request).await?
+        };
         Ok((done, visitor))
     };
-    let (mut done, visitor) = to_its_end(asked).await?;
-    if is_journal {
-        done = said(done);
-    }
-    Ok((done, visitor.session))
+    let (done, visitor) = to_its_end(asked).await?;
+    Ok((if is_journal { said(done) } else { done }, visitor))
 }
 
 /// Rows of the journal, each with its sentence.

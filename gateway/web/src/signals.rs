@@ -3,16 +3,16 @@
 //! connection that was (u16, from 1 on), samples a second (f32), the number of the first sample (f64), when it was taken in seconds since 1970 (f64; 0: not known), the
 //! samples (f32).
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use axum::{
     extract::{
-        State, WebSocketUpgrade,
+        WebSocketUpgrade,
         ws::{Message, WebSocket},
     },
     response::Response,
 };
-use gateway_api::{Api, Viewer};
+use gateway_api::Viewer;
 use gateway_model::{
     event::{WardEvent, millivolts},
     request::Request,
@@ -36,15 +36,12 @@ const LONGEST: usize = 4_096;
 /// What is shown: the ECG, the light that the blood swallows, and in their place an old device's pulse signal.
 const SHOWN: [Signal; 3] = [Signal::ECG, Signal::PPG_INFRARED, Signal::PULSE];
 
-pub(crate) async fn signals(
-    State(api): State<Arc<Api>>,
-    visitor: Visitor,
-    socket: WebSocketUpgrade,
-) -> Response {
-    socket.max_message_size(LONGEST).on_upgrade(async move |socket| show(socket, &api, &visitor).await)
+pub(crate) async fn signals(visitor: Visitor, socket: WebSocketUpgrade) -> Response {
+    socket.max_message_size(LONGEST).on_upgrade(async move |socket| show(socket, &visitor).await)
 }
 
-async fn show(mut socket: WebSocket, api: &Api, visitor: &Visitor) {
+async fn show(mut socket: WebSocket, visitor: &Visitor) {
+    let api = &visitor.api;
     let (mut events, mut shown, mut list) = (api.watch_signals(), Vec::<String>::new(), 0_u16);
     let mut again = interval(AGAIN);
     again.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -61,7 +58,7 @@ async fn show(mut socket: WebSocket, api: &Api, visitor: &Visitor) {
                 Some(Ok(_)) => {}
             },
             _ = again.tick() => {
-                let Some(by) = visitor.by(api) else { return };
+                let Some(by) = visitor.by() else { return };
                 let is_shut = api.served().borrow().listen.is_some_and(|listen| listen.ip().is_loopback());
                 if is_shut && !visitor.ends.source.to_canonical().is_loopback() {
                     return;
@@ -78,7 +75,7 @@ async fn show(mut socket: WebSocket, api: &Api, visitor: &Visitor) {
             event = events.recv() => match event {
                 Ok(event) => {
                     let Some(piece) = piece(&event, &shown, list) else { continue };
-                    if visitor.by(api).and_then(|by| Viewer::new(by).event(api, event)).is_none() {
+                    if visitor.by().and_then(|by| Viewer::new(by).event(api, event)).is_none() {
                         continue;
                     }
                     if socket.send(Message::Binary(piece.into())).await.is_err() {

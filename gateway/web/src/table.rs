@@ -1,15 +1,14 @@
 //! What a patient's devices measured, as a table for spreadsheets: sent part by part, however long it is.
 
-use std::{io, sync::Arc};
+use std::io;
 
 use axum::{
     body::Body,
-    extract::{Query, State},
+    extract::Query,
     http::header::{CONTENT_DISPOSITION, CONTENT_TYPE},
     response::{IntoResponse, Response},
 };
 use futures_util::stream;
-use gateway_api::Api;
 use gateway_model::{arguments::PAGE, event::SampleView, request::Request};
 use gateway_reports::record::samples::csv;
 use serde::Deserialize;
@@ -27,20 +26,15 @@ pub(crate) struct Wanted {
 
 /// Where the next part begins.
 struct Next {
-    api: Arc<Api>,
     visitor: Visitor,
     wanted: Wanted,
     before: Option<u64>,
     is_first: bool,
 }
 
-pub(crate) async fn vitals(
-    State(api): State<Arc<Api>>,
-    visitor: Visitor,
-    Query(wanted): Query<Wanted>,
-) -> Result<Response, Refusal> {
+pub(crate) async fn vitals(visitor: Visitor, Query(wanted): Query<Wanted>) -> Result<Response, Refusal> {
     let name = format!("attachment; filename=\"vitals-{}.csv\"", in_a_name(&wanted.patient));
-    let mut next = Next { api, visitor, wanted, before: None, is_first: true };
+    let mut next = Next { visitor, wanted, before: None, is_first: true };
     // What is wrong is said before a file begins.
     let first = next.part().await?;
     let parts = stream::unfold((Ok(first), next), async |(part, mut next)| {
@@ -69,8 +63,7 @@ impl Next {
             since_ms: Some(*since),
             until_ms: Some(*until),
         };
-        let source = self.visitor.ends.source;
-        let samples = self.api.carry_out_for(request, &mut self.visitor.session, source).await?;
+        let samples = self.visitor.execute(request).await?;
         let samples: Vec<SampleView> = serde_json::from_value(samples).unwrap_or_default();
         let is_first = std::mem::take(&mut self.is_first);
         if let Some(last) = samples.last() {
