@@ -99,23 +99,14 @@ async fn open(
     }
     context.limits.attempt(&mut place, source.ip()).await;
     let Some(acceptor) = acceptor else {
-        let agreed = tls::Agreed::default();
-        return Some(Box::pin(connection::serve(
-            stream,
-            source,
-            place,
-            kind,
-            Channel::Plain,
-            agreed,
-            context,
-        )));
+        let (channel, agreed) = (Channel::Plain, tls::Agreed::default());
+        return Some(Box::pin(connection::serve(stream, source, place, kind, channel, agreed, context)));
     };
-    let accepted =
-        timeout(LOGIN_LIMIT, acceptor.accept(stream)).await.unwrap_or_else(|late| Err(late.into()));
-    match accepted.and_then(|stream| match tls::channel(&stream) {
-        Ok((channel, agreed)) => Ok((stream, channel, agreed)),
-        Err(error) => Err(io::Error::other(error)),
-    }) {
+    let handshake = async {
+        let stream = timeout(LOGIN_LIMIT, acceptor.accept(stream)).await??;
+        tls::channel(&stream).map(|(channel, agreed)| (stream, channel, agreed)).map_err(io::Error::other)
+    };
+    match handshake.await {
         Ok((stream, channel, agreed)) => {
             Some(Box::pin(connection::serve(stream, source, place, kind, channel, agreed, context)))
         }

@@ -63,10 +63,8 @@ pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Chan
     let group = session.negotiated_key_exchange_group().map(|group| group.name());
     let certificate = Certificate::of_client(session).map(Box::new);
     let name = session.server_name().map(str::to_owned);
-    Ok((
-        Channel::Tls { exporter },
-        Agreed { post_quantum: group == Some(NamedGroup::X25519MLKEM768), certificate, name },
-    ))
+    let post_quantum = group == Some(NamedGroup::X25519MLKEM768);
+    Ok((Channel::Tls { exporter }, Agreed { post_quantum, certificate, name }))
 }
 
 /// Asks the ward, so that its clock, its keys and its revocation list count from one handshake to the next.

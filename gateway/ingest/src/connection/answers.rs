@@ -114,11 +114,8 @@ impl Connection {
         }
     }
 
-    fn enter(
-        &mut self,
-        Entry { admitted, welcome, frame, instruction, notice }: Entry,
-        now: Now,
-    ) -> Result<(), Fault> {
+    fn enter(&mut self, entry: Entry, now: Now) -> Result<(), Fault> {
+        let Entry { admitted, welcome, frame, instruction, notice } = entry;
         let (life, client) =
             (self.context.ward.failover().life(&admitted.gateway.alerts), admitted.client.clone());
         self.admitted = Some(admitted);

@@ -10,7 +10,7 @@ use protocol::{
     error::Fault,
     id::{ClientId, DeviceId},
     message::Instruction,
-    vitals::{Sample, VitalsBatch},
+    vitals::VitalsBatch,
 };
 
 use super::{Connection, Done};
@@ -29,43 +29,7 @@ impl Connection {
                 Event::Closed(fault) if self.end.is_none() => {
                     self.end = Some(SessionEnd::Lost(fault.to_string()));
                 }
-                Event::Vitals(batch) => self.show(&batch.samples, false),
-                Event::LiveSample(sample) => {
-                    self.show(std::slice::from_ref(sample), true);
-                    continue;
-                }
-                Event::Status(status) => {
-                    if let Some(Admitted { client: ClientId::Wearable(device), patient, .. }) = &self.admitted
-                    {
-                        self.context.ward.devices().take_status(*device, patient, status);
-                    }
-                }
-                Event::FirmwareStatus(status) => {
-                    if let Some(Admitted { client: ClientId::Wearable(device), .. }) = &self.admitted {
-                        self.context.ward.updates().take_firmware_status(*device, *status);
-                    }
-                    continue;
-                }
-                Event::NoReceipt(alert, why) => {
-                    if let Some(Admitted { client: ClientId::Patient(patient), .. }) = &self.admitted {
-                        self.context.ward.broadcasts().take_no_receipt(*alert, patient, *why);
-                    }
-                    continue;
-                }
-                Event::Help(help) => {
-                    if let Some(Admitted { client: ClientId::Patient(patient), .. }) = &self.admitted {
-                        self.context.ward.monitoring().take_help(patient, *help);
-                    }
-                    continue;
-                }
-                // A signal that was asked for waits for no disk; any other is refused in its turn.
-                Event::Waveform(waveform) => {
-                    if let Some(Admitted { client: ClientId::Wearable(device), .. }) = &self.admitted
-                        && self.context.ward.devices().take_waveform(*device, waveform).is_ok()
-                    {
-                        continue;
-                    }
-                }
+                _ if self.handle_at_once(&event) => continue,
                 _ => {}
             }
             // What a wearable says again, while the disk holds up its samples, is answered once.
@@ -83,22 +47,45 @@ impl Connection {
         }
     }
 
-    fn show(&self, samples: &[Sample], is_live: bool) {
-        if let Some(Admitted { client: ClientId::Wearable(device), patient, paired, .. }) = &self.admitted {
-            self.context.ward.show_vitals(*device, patient, *paired, samples, is_live);
+    /// Handles the part of an event that needs no disk. Returns whether nothing is left to queue.
+    fn handle_at_once(&self, event: &Event) -> bool {
+        use ClientId::{Patient, Wearable};
+        let is_transient = matches!(
+            event,
+            Event::LiveSample(_) | Event::FirmwareStatus(_) | Event::NoReceipt(..) | Event::Help(_)
+        );
+        let Some(Admitted { client, patient, paired, .. }) = &self.admitted else { return is_transient };
+        let ward = &self.context.ward;
+        match (event, client) {
+            (Event::Vitals(batch), Wearable(id)) => {
+                ward.show_vitals(*id, patient, *paired, &batch.samples, false);
+            }
+            (Event::LiveSample(sample), Wearable(id)) => {
+                ward.show_vitals(*id, patient, *paired, std::slice::from_ref(sample), true);
+            }
+            (Event::Status(status), Wearable(id)) => ward.devices().take_status(*id, patient, status),
+            (Event::FirmwareStatus(status), Wearable(id)) => {
+                ward.updates().take_firmware_status(*id, *status);
+            }
+            (Event::NoReceipt(alert, why), Patient(id)) => {
+                ward.broadcasts().take_no_receipt(*alert, id, *why);
+            }
+            (Event::Help(help), Patient(id)) => ward.monitoring().take_help(id, *help),
+            // A signal that was asked for waits for no disk; any other is refused in its turn.
+            (Event::Waveform(wave), Wearable(id)) => return ward.devices().take_waveform(*id, wave).is_ok(),
+            _ => {}
         }
+        is_transient
     }
 
     fn begin(&mut self, event: Event) {
         let ward = Arc::clone(&self.context.ward);
-        let (client, patient) = match &self.admitted {
-            Some(admitted) => (Some(&admitted.client), Some(admitted.patient.clone())),
-            None => (None, None),
-        };
+        let client = self.admitted.as_ref().map(|admitted| admitted.client.clone());
+        let patient = self.admitted.as_ref().map(|admitted| admitted.patient.clone());
         match (event, client, patient) {
             (Event::Work(work), ..) if !self.endpoint.is_closed() => self.log_in(work),
             (Event::Vitals(batch), Some(ClientId::Wearable(device)), _) => {
-                let (device, mut batches) = (*device, vec![batch]);
+                let mut batches = vec![batch];
                 // All that waits shares one commit and one acknowledgement.
                 while let Some(Event::Vitals(_)) = self.events.front()
                     && let Some(Event::Vitals(batch)) = self.events.pop_front()
@@ -107,23 +94,19 @@ impl Connection {
                 }
                 self.store_vitals(device, Arc::new(batches), Duration::ZERO);
             }
-            (Event::Status(status), Some(ClientId::Wearable(device)), _) => {
-                let device = *device;
-                self.start(async move {
-                    let offer = ward.updates().firmware_offer(device, status.firmware).await?;
-                    Ok(offer.map_or(Done::Noted, |offer| Done::Instruct(Instruction::Offer(offer))))
-                });
-            }
+            (Event::Status(status), Some(ClientId::Wearable(device)), _) => self.start(async move {
+                let offer = ward.updates().firmware_offer(device, status.firmware).await?;
+                Ok(offer.map_or(Done::Noted, |offer| Done::Instruct(Instruction::Offer(offer))))
+            }),
             (Event::Waveform(waveform), Some(ClientId::Wearable(device)), _) => {
                 // What nobody asked for is dropped, and told of once in a session.
-                if let Err(fault) = ward.devices().take_waveform(*device, &waveform)
+                if let Err(fault) = ward.devices().take_waveform(device, &waveform)
                     && !std::mem::replace(&mut self.dropped, true)
                 {
                     self.note_refusal(&fault);
                 }
             }
             (Event::FirmwareRequest(request), Some(ClientId::Wearable(device)), _) => {
-                let device = *device;
                 self.start(async move {
                     Ok(Done::Instruct(ward.updates().firmware_piece(device, request).await?))
                 });
@@ -132,9 +115,8 @@ impl Connection {
                 let keys = self.keys();
                 self.start(async move {
                     let (key, gateway) = keys?;
-                    ward.broadcasts()
-                        .take_receipt(patient, key, &gateway.alerts.verifying_key(), receipt)
-                        .await?;
+                    let alert_key = gateway.alerts.verifying_key();
+                    ward.broadcasts().take_receipt(patient, key, &alert_key, receipt).await?;
                     Ok(Done::Noted)
                 });
             }
@@ -142,9 +124,8 @@ impl Connection {
                 let keys = self.keys();
                 self.start(async move {
                     let (key, gateway) = keys?;
-                    Ok(Done::Consult(
-                        Box::pin(ward.messaging().consult(patient, key, gateway, request)).await?,
-                    ))
+                    let reply = Box::pin(ward.messaging().consult(patient, key, gateway, request)).await?;
+                    Ok(Done::Consult(reply))
                 });
             }
             (Event::Audit(body), Some(ClientId::Patient(_)), Some(patient)) => {
@@ -153,21 +134,16 @@ impl Connection {
                     Ok(Done::Audit(ward.audit().prove(patient, &keys?.1.alerts, &body).await?))
                 });
             }
-            (Event::Provision(body), Some(client), _) => {
-                let client = client.clone();
-                self.start(async move {
-                    if let Err(error) = ward.provisioning().take_answer(&client, &body).await {
-                        tracing::warn!(%client, %error, "its certificate is not renewed");
-                    }
-                    Ok(Done::Noted)
-                });
-            }
-            (Event::Life(life), Some(_), _) => {
-                self.start(async move {
-                    ward.failover().hear_life(&life).await?;
-                    Ok(Done::Noted)
-                });
-            }
+            (Event::Provision(body), Some(client), _) => self.start(async move {
+                if let Err(error) = ward.provisioning().take_answer(&client, &body).await {
+                    tracing::warn!(%client, %error, "its certificate is not renewed");
+                }
+                Ok(Done::Noted)
+            }),
+            (Event::Life(life), Some(_), _) => self.start(async move {
+                ward.failover().hear_life(&life).await?;
+                Ok(Done::Noted)
+            }),
             (Event::Closed(fault), ..) if !matches!(fault, Fault::PeerSilent(_)) => self.note_refusal(&fault),
             // The endpoint passes on only what such a client may say.
             _ => {}

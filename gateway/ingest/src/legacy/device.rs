@@ -108,11 +108,8 @@ impl Device {
             };
             let Some(connection) = next else { return };
             let Ok(_place) = free.try_acquire() else {
-                self.ward.legacy().refuse_legacy(
-                    connection.ends.0,
-                    Some(self.id),
-                    Refusal::TooMany(self.name.clone()),
-                );
+                let refusal = Refusal::TooMany(self.name.clone());
+                self.ward.legacy().refuse_legacy(connection.ends.0, Some(self.id), refusal);
                 continue;
             };
             let end = self.read(connection).await;
@@ -204,11 +201,8 @@ impl Device {
             self.second = self.connections.try_recv().ok().map(|second| (second, now));
         }
         if let Some((second, _)) = self.second.take_if(|(_, since)| self.heard.since(*since) >= BESIDE) {
-            self.ward.legacy().refuse_legacy(
-                second.ends.0,
-                Some(self.id),
-                Refusal::Second(self.name.clone(), source),
-            );
+            let refusal = Refusal::Second(self.name.clone(), source);
+            self.ward.legacy().refuse_legacy(second.ends.0, Some(self.id), refusal);
         }
         match now.since(self.heard) {
             silent if silent >= GIVES_WAY && self.second.is_some() => Some("the device connected anew"),

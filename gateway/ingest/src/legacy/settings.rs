@@ -70,11 +70,8 @@ impl LegacySettings {
             let patient = ward.admissions().named(alike.unwrap_or(patient).as_str()).await.map_err(wrong)?;
             patients.insert(name.clone(), patient);
         }
-        let imported = ward
-            .legacy()
-            .import_legacy(keys, patients, &By::program("the settings file"))
-            .await
-            .map_err(wrong)?;
+        let actor = By::program("the settings file");
+        let imported = ward.legacy().import_legacy(keys, patients, &actor).await.map_err(wrong)?;
         if !imported.sample_keys.is_empty() {
             let names = imported.sample_keys.join(", ");
             tracing::warn!(

@@ -41,11 +41,8 @@ impl Wave {
     }
 
     /// Somebody asks for a signal; the answer, if there is no such signal.
-    pub(super) fn ask(
-        &mut self,
-        WaveformRequest { signal, seconds }: WaveformRequest,
-        now: Monotonic,
-    ) -> Option<Waveform> {
+    pub(super) fn ask(&mut self, request: WaveformRequest, now: Monotonic) -> Option<Waveform> {
+        let WaveformRequest { signal, seconds } = request;
         if signal == Signal::PULSE {
             self.wanted_until = now + Duration::from_secs(seconds.into());
         }

@@ -21,19 +21,14 @@ use provision::{
     station::Applicant,
 };
 
-use super::{SharedJob, Station, Target};
+use super::{Result, SharedJob, Station, Target};
 
 /// Between the beginnings of two attempts.
 const PACE: Duration = Duration::from_millis(500);
 
 impl Station {
     /// Leaves the job provisioned, failed or cancelled. `is_new`: its start is not in the journal yet.
-    pub(super) async fn carry_out(
-        &self,
-        job: &SharedJob,
-        target: Target,
-        is_new: bool,
-    ) -> Result<JobView, ProvisionError> {
+    pub(super) async fn carry_out(&self, job: &SharedJob, target: Target, is_new: bool) -> Result<JobView> {
         let began = self.ward.now().mono;
         let error = match self.use_code(job, &target, is_new).await {
             Ok(()) => {
@@ -77,7 +72,7 @@ impl Station {
     }
 
     /// A code is in one hand at a time, and in none after it has worked.
-    async fn use_code(&self, job: &SharedJob, target: &Target, is_new: bool) -> Result<(), ProvisionError> {
+    async fn use_code(&self, job: &SharedJob, target: &Target, is_new: bool) -> Result<()> {
         if is_new {
             self.note(job, Done::ProvisioningModeEntered, None).await?;
         }
@@ -93,7 +88,7 @@ impl Station {
         self.attempts(job, target).await.inspect_err(|_| self.desk().used.retain(|(used, _)| *used != code))
     }
 
-    async fn attempts(&self, job: &SharedJob, target: &Target) -> Result<(), ProvisionError> {
+    async fn attempts(&self, job: &SharedJob, target: &Target) -> Result<()> {
         let mut wrong = Vec::new();
         let mut address = match target.address {
             Some(address) => address,
@@ -137,12 +132,7 @@ impl Station {
         nearby::find_device(target.shown.code.selector, wrong, is_alone || !self.facts.mdns).await
     }
 
-    async fn attempt(
-        &self,
-        job: &SharedJob,
-        target: &Target,
-        address: SocketAddr,
-    ) -> Result<(), ProvisionError> {
+    async fn attempt(&self, job: &SharedJob, target: &Target, address: SocketAddr) -> Result<()> {
         let mut changes = job.0.subscribe();
         let applicant = tokio::select! {
             biased;
@@ -155,10 +145,8 @@ impl Station {
         });
         let (applicant, accepted) = match self.server_url_for(&applicant, target, address) {
             Ok(url) => {
-                self.ward
-                    .provisioning()
-                    .accept(applicant, target.shown.code, job.read(|job| job.plan.clone()), url)
-                    .await?
+                let plan = job.read(|job| job.plan.clone());
+                self.ward.provisioning().accept(applicant, target.shown.code, plan, url).await?
             }
             Err(error) => (applicant, Err(error)),
         };
@@ -198,12 +186,7 @@ impl Station {
     }
 
     /// Where a device is to log in, if it is the one that was meant and its code is young enough for this gateway.
-    fn server_url_for(
-        &self,
-        applicant: &Applicant,
-        target: &Target,
-        at: SocketAddr,
-    ) -> Result<String, ProvisionError> {
+    fn server_url_for(&self, applicant: &Applicant, target: &Target, at: SocketAddr) -> Result<String> {
         if applicant.age >= self.facts.code_lifetime {
             return Err(Failure::CodeExpired.into());
         }
@@ -220,10 +203,8 @@ impl Station {
         } else {
             nearby::reached_at(listen)
         };
-        let address = self
-            .facts
-            .said_address(listen, kind == ClientKind::Patient)
-            .or_else(|| Some(reached?.to_string()));
+        let configured = self.facts.said_address(listen, kind == ClientKind::Patient);
+        let address = configured.or_else(|| Some(reached?.to_string()));
         Ok(server_url(kind, &address.ok_or(ProvisionError::OnlyHere)?))
     }
 }

@@ -21,6 +21,8 @@ use provision::{
 };
 use rand_core::CryptoRng;
 
+use super::Result;
+
 /// The device that is to be called.
 #[derive(Debug, Clone)]
 pub struct Target {
@@ -87,7 +89,7 @@ impl Job {
     }
 
     /// A code was scanned or typed.
-    pub(super) fn call(&mut self, target: Target, now: Monotonic) -> Result<(), ProvisionError> {
+    pub(super) fn call(&mut self, target: Target, now: Monotonic) -> Result<()> {
         let is_other = self.last.attempts > 0
             && self.last.target.as_ref().is_none_or(|last| last.shown.code != target.shown.code);
         let is_taken = if is_other { self.takes_any_code(now) } else { self.takes_code(now) };
@@ -106,7 +108,7 @@ impl Job {
     }
 
     /// The next step of a call. Only a person who has cancelled it can be in its way.
-    pub(super) fn go_on(&mut self, input: Input) -> Result<(), ProvisionError> {
+    pub(super) fn go_on(&mut self, input: Input) -> Result<()> {
         self.machine.take(input).map_err(|_| ProvisionError::Cancelled)
     }
 
@@ -146,10 +148,7 @@ impl Job {
             error_summary: error.map(|(_, text)| without_command(text)),
             took_ms: last.took_ms,
             configuration: last.took_ms.and(last.configuration.as_ref()).map(SignedConfiguration::to_json),
-            actions: actions
-                .into_iter()
-                .filter_map(|(action, is_allowed)| is_allowed.then_some(action))
-                .collect(),
+            actions: actions.into_iter().filter_map(|(action, allowed)| allowed.then_some(action)).collect(),
         }
     }
 }

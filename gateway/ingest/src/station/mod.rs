@@ -39,15 +39,14 @@ pub use self::job::Target;
 pub const WRONG_CODES: usize = 10;
 pub const MINUTE: Duration = Duration::from_secs(60);
 
+type Result<T> = std::result::Result<T, ProvisionError>;
+
 /// A job, for its person and for the task that carries it out.
 #[derive(Debug, Clone)]
 struct SharedJob(watch::Sender<Job>);
 
 impl SharedJob {
-    fn change(
-        &self,
-        change: impl FnOnce(&mut Job) -> Result<(), ProvisionError>,
-    ) -> Result<(), ProvisionError> {
+    fn change(&self, change: impl FnOnce(&mut Job) -> Result<()>) -> Result<()> {
         let mut outcome = Ok(());
         self.0.send_modify(|job| outcome = change(job));
         outcome
@@ -102,7 +101,7 @@ impl Station {
         desk
     }
 
-    fn job(&self, by: &By) -> Result<SharedJob, ProvisionError> {
+    fn job(&self, by: &By) -> Result<SharedJob> {
         self.desk().jobs.get(&by.to_string()).cloned().ok_or(ProvisionError::NotStarted)
     }
 
@@ -122,7 +121,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn start(&self, plan: Plan, by: &By) -> Result<JobView, ProvisionError> {
+    pub async fn start(&self, plan: Plan, by: &By) -> Result<JobView> {
         self.conclude(by).await?;
         let job = self.begin(plan, false, by)?;
         self.note(&job, ProvisioningStep::ProvisioningModeEntered, None).await?;
@@ -130,7 +129,7 @@ impl Station {
     }
 
     /// In the place of this person's last job. `has_code`: its code comes in the same step.
-    fn begin(&self, plan: Plan, has_code: bool, by: &By) -> Result<SharedJob, ProvisionError> {
+    fn begin(&self, plan: Plan, has_code: bool, by: &By) -> Result<SharedJob> {
         let (now, person) = (self.ward.now().mono, by.to_string());
         let mut desk = self.desk();
         let before = desk.jobs.get(&person).map(|job| {
@@ -164,7 +163,7 @@ impl Station {
     }
 
     /// A person goes on after a failure, so what was granted then is void. True: its device has come with it meanwhile, and stays.
-    async fn conclude(&self, by: &By) -> Result<bool, ProvisionError> {
+    async fn conclude(&self, by: &By) -> Result<bool> {
         let Ok(job) = self.job(by) else { return Ok(false) };
         let failed = |job: &Job| job.last.granted.clone().filter(|_| job.machine.state() == State::Error);
         let Some((client, login)) = job.read(failed) else { return Ok(false) };
@@ -180,13 +179,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn reprovision(
-        &self,
-        name: &str,
-        mut plan: Plan,
-        confirmed: bool,
-        by: &By,
-    ) -> Result<JobView, ProvisionError> {
+    pub async fn reprovision(&self, name: &str, mut plan: Plan, confirmed: bool, by: &By) -> Result<JobView> {
         let device = self.ward.provisioning().find_device(name).await?;
         let patient = plan.patient.get_or_insert_with(|| device.patient.clone());
         let is_computer = matches!(device.id, ClientId::Patient(_));
@@ -234,12 +227,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn provision(
-        self: &Arc<Self>,
-        target: Target,
-        plan: Option<Plan>,
-        by: &By,
-    ) -> Result<JobView, ProvisionError> {
+    pub async fn provision(self: &Arc<Self>, target: Target, plan: Option<Plan>, by: &By) -> Result<JobView> {
         self.refuse_guessing(by)?;
         self.conclude(by).await?;
         let job = plan.map_or_else(|| self.job(by), |plan| self.begin(plan, true, by))?;
@@ -254,7 +242,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn retry(self: &Arc<Self>, by: &By) -> Result<JobView, ProvisionError> {
+    pub async fn retry(self: &Arc<Self>, by: &By) -> Result<JobView> {
         if self.conclude(by).await? {
             return Ok(self.view(by));
         }
@@ -266,7 +254,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn cancel(&self, by: &By) -> Result<JobView, ProvisionError> {
+    pub async fn cancel(&self, by: &By) -> Result<JobView> {
         if self.conclude(by).await? || self.desk().lapsed.remove(&by.to_string()) {
             return Ok(self.view(by));
         }
@@ -283,7 +271,7 @@ impl Station {
     }
 
     /// What this job has granted is void.
-    async fn withdraw(&self, job: &SharedJob) -> Result<(), ProvisionError> {
+    async fn withdraw(&self, job: &SharedJob) -> Result<()> {
         let granted = job.read(|job| {
             job.last.granted.as_ref().and(job.last.target.as_ref()).map(|target| target.shown.code)
         });
@@ -309,7 +297,7 @@ impl Station {
         self.ward.happened(Happening::Provisioning(Provisioning { error: Some(why.to_string()), ..failed }));
     }
 
-    fn refuse_guessing(&self, by: &By) -> Result<(), ProvisionError> {
+    fn refuse_guessing(&self, by: &By) -> Result<()> {
         let person = by.to_string();
         let wrong = self.desk().wrong.iter().filter(|(who, _)| *who == person).count();
         if wrong < WRONG_CODES { Ok(()) } else { Err(ProvisionError::Locked) }
@@ -320,7 +308,7 @@ impl Station {
         job: &SharedJob,
         step: ProvisioningStep,
         error: Option<&ProvisionError>,
-    ) -> Result<(), ProvisionError> {
+    ) -> Result<()> {
         Ok(self.ward.note_now(job.read(|job| job.happening(step, error))).await?)
     }
 }
