@@ -23,6 +23,7 @@ use crate::{
     PORT,
     message::{Ended, FromFirst},
     primary::{Primary, dial},
+    replica::failed,
     wire,
     wire::{Met, Wire},
 };
@@ -115,7 +116,7 @@ pub async fn remove(ward: &Ward, primary: &Primary, by: &By) -> Result<bool, Sto
         let was_there = ledger.partner(Role::Former)?.is_some();
         ledger.forget_partner(Role::Former).map(|()| was_there)
     });
-    if !forgotten.await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))? {
+    if !forgotten.await.map_err(failed)? {
         return Err(ErrorCode::NoSecond.error("this gateway has no second machine"));
     }
     primary.former_is_forgotten.notify_one();
@@ -141,7 +142,7 @@ async fn replace(
     });
     if let Err(error) = written.await {
         primary.want(ward, before);
-        return Err(Stop::new(Exit::Failed, error.to_string()));
+        return Err(failed(error));
     }
     primary.want(ward, next);
     ward.publish(happening);

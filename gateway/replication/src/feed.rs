@@ -11,10 +11,11 @@ use gateway_store::{
 use gateway_ward::Ward;
 use host::Clock;
 use protocol::time::UnixMillis;
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, sync::Notify};
 
 use crate::{
     message::{CHUNK, Commit, Ended, Equipment, FromFirst, FromSecond},
+    primary::Setup,
     wire::{USUAL, Wire},
 };
 
@@ -71,13 +72,9 @@ impl<'a> Feed<'a> {
         Self { wire, ward, files: (0, None), progress: None }
     }
 
-    /// Goes on until the connection ends. `welcomed` is told what the second is equipped with.
-    pub(crate) fn run(
-        mut self,
-        hello: impl FnOnce(u32) -> FromFirst,
-        welcomed: impl FnOnce(&[Equipment]),
-    ) -> Ended {
-        let Err(ended) = self.feed(hello, welcomed);
+    /// Goes on until the connection ends. `welcomed` is notified once the replica has accepted this primary.
+    pub(crate) fn run(mut self, own: &Setup, welcomed: &Notify) -> Ended {
+        let Err(ended) = self.feed(own, welcomed);
         if !matches!(ended, Ended::HoldOn) {
             return ended;
         }
@@ -86,13 +83,12 @@ impl<'a> Feed<'a> {
         self.wire.answered().err().unwrap_or_else(Ended::nonsense)
     }
 
-    fn feed(
-        &mut self,
-        hello: impl FnOnce(u32) -> FromFirst,
-        welcomed: impl FnOnce(&[Equipment]),
-    ) -> Result<std::convert::Infallible, Ended> {
+    fn feed(&mut self, own: &Setup, welcomed: &Notify) -> Result<std::convert::Infallible, Ended> {
         let mut tap = self.ward.store().tap()?;
-        self.wire.send(&hello(tap.schema()?), &[])?;
+        let (settings, has) = own.clone();
+        let hello =
+            FromFirst::Hello { schema: tap.schema()?, life: self.ward.failover().own_life(), settings, has };
+        self.wire.send(&hello, &[])?;
         let FromSecond::Welcome { past, has } = self.wire.answered()?.0 else {
             return Err(Ended::nonsense());
         };
@@ -103,7 +99,10 @@ impl<'a> Feed<'a> {
                 "it knows what this gateway does not, so it is left as it is. If older data was put back here, type there: gateway take-over",
             ));
         }
-        welcomed(&has);
+        let mut status = self.ward.replica_status();
+        (status.lacks, status.trouble) = (Equipment::lacking(&own.1, &has), None);
+        welcomed.notify_one();
+        drop(status);
         self.wire.wait_up_to(LONG);
         self.catch_up(&mut tap)?;
         self.wire.wait_up_to(USUAL);

@@ -1,7 +1,7 @@
 //! What two machines of a gateway say once each knows who the other is. The first speaks, and the second answers where it says so here.
 //! A message is one of these in postcard, and after it the bytes that it is about.
 
-use std::{io, io::ErrorKind};
+use std::{collections::BTreeSet, io, io::ErrorKind};
 
 use gateway_store::{StoreError, mirror::Past};
 use protocol::time::UnixMillis;
@@ -64,7 +64,7 @@ pub(crate) enum FromSecond {
 }
 
 /// What is set up on a machine, and does not come with the database.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Equipment {
     Channels,
@@ -86,19 +86,8 @@ impl Equipment {
             Self::Scores => "settings for [score]",
             Self::KeyProtection => "a protection of its database key",
         };
-        let all = [
-            Self::Channels,
-            Self::Brokers,
-            Self::OldDevices,
-            Self::Metrics,
-            Self::Scores,
-            Self::KeyProtection,
-        ];
-        all.iter()
-            .filter(|one| first.contains(one) && !second.contains(one))
-            .map(words)
-            .map(Into::into)
-            .collect()
+        let lacking: BTreeSet<_> = first.iter().filter(|one| !second.contains(one)).collect();
+        lacking.into_iter().map(words).map(Into::into).collect()
     }
 }
 

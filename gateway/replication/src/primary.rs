@@ -27,7 +27,7 @@ use tokio::{
 use crate::{
     feed::Feed,
     folder::Inherited,
-    message::{Ended, Equipment, FromFirst},
+    message::{Ended, Equipment},
     superseded::refuse_former,
     wire::{Met, Wire},
 };
@@ -35,6 +35,9 @@ use crate::{
 const DIAL: Duration = Duration::from_secs(2);
 /// How soon a second that is not there is called again.
 const AGAIN: Duration = Duration::from_secs(1);
+
+/// The primary's settings and equipment, which it sends to the replica.
+pub(crate) type Setup = (Inherited, Vec<Equipment>);
 
 /// The primary's control over its link to the replica. The link's status is reported to the ward.
 #[derive(Debug, Default)]
@@ -113,10 +116,7 @@ async fn keep_telling(ward: &Ward) {
     let mut standing = ward.store().mirror().watch();
     for is_in_step in [true, false].into_iter().cycle() {
         standing.wait_for(|now| (now.step == Step::Together) == is_in_step).await.map(drop).ok();
-        if ward
-            .second_view()
-            .is_some_and(|second| matches!(second.state, SecondState::InStep | SecondState::Behind))
-        {
+        if let Some(SecondState::InStep | SecondState::Behind) = ward.second_view().map(|view| view.state) {
             report_sync(ward, is_in_step);
         }
     }
@@ -131,7 +131,7 @@ impl Drop for Calling<'_> {
     }
 }
 
-async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<(Inherited, Vec<Equipment>)>) {
+async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<Setup>) {
     let mirror = ward.store().mirror();
     let mut wanted = primary.wanted.subscribe();
     loop {
@@ -203,7 +203,7 @@ async fn call(
     ward: &Arc<Ward>,
     primary: &Arc<Primary>,
     partner: &Arc<Partner>,
-    own: &Arc<(Inherited, Vec<Equipment>)>,
+    own: &Arc<Setup>,
     mut wanted: watch::Receiver<Option<Arc<Partner>>>,
 ) -> Ended {
     let (socket, same) =
@@ -216,13 +216,7 @@ async fn call(
     let primary = Arc::clone(primary);
     let mut feeding = spawn_blocking(move || {
         let Met { wire, .. } = Wire::call(socket, &ward.identity().doctor, partner.secret.expose(), false)?;
-        let (settings, has) = (*own).clone();
-        let hello = |schema| FromFirst::Hello { life: ward.failover().own_life(), schema, settings, has };
-        Ok(Feed::new(wire, &ward).run(hello, |has| {
-            let mut seen = ward.replica_status();
-            (seen.lacks, seen.trouble) = (Equipment::lacking(&own.1, has), None);
-            primary.asked.notify_one();
-        }))
+        Ok(Feed::new(wire, &ward).run(&own, &primary.asked))
     });
     let ended = tokio::select! {
         ended = &mut feeding => ended,

@@ -38,13 +38,11 @@ pub(crate) fn calling() -> Result<Connection, Error> {
 pub(crate) fn called() -> Result<Connection, Error> {
     let key = KeyPair::generate_for(&PKCS_ED25519).map_err(general)?;
     let certificate = CertificateParams::new([NAME.to_owned()]).and_then(|named| named.self_signed(&key));
+    let chain = vec![certificate.map_err(general)?.into()];
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
         .with_no_client_auth()
-        .with_single_cert(
-            vec![certificate.map_err(general)?.into()],
-            PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
-        )?;
+        .with_single_cert(chain, PrivatePkcs8KeyDer::from(key.serialize_der()).into())?;
     config.send_tls13_tickets = 0;
     Ok(ServerConnection::new(Arc::new(config))?.into())
 }

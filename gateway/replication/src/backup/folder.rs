@@ -162,11 +162,9 @@ impl Found {
             .then(|| format!("{} of samples were damaged and are copied anew", files(self.mended)));
         let bad = database.into_iter().chain(mended).collect::<Vec<_>>().join(", and ");
         let bad = (!bad.is_empty()).then(|| format!("{bad}: use another disk soon"));
-        let lost = (self.lost > 0).then(|| {
-            format!(
-                "the gateway's own disk has damaged {} of samples: use another one soon",
-                files(self.lost)
-            )
+        let lost = (self.lost > 0).then(|| files(self.lost));
+        let lost = lost.map(|lost| {
+            format!("the gateway's own disk has damaged {lost} of samples: use another one soon")
         });
         let all = bad.into_iter().chain(lost).collect::<Vec<_>>().join(". ");
         Some(all).filter(|all| !all.is_empty())
@@ -317,14 +315,13 @@ impl Folder {
         }
         let draft = target.with_extension("new");
         let mut copy = private(&draft)?;
-        let hash = self.hash(&source, &mut copy);
-        if hash.is_err() {
-            remove(&draft)?;
-        }
-        if matches!(hash, Err(Trouble::NotThere(_))) {
-            return Ok(UNREADABLE);
-        }
-        let hash = hash?;
+        let hash = match self.hash(&source, &mut copy) {
+            Ok(hash) => hash,
+            Err(error) => {
+                remove(&draft)?;
+                return if matches!(error, Trouble::NotThere(_)) { Ok(UNREADABLE) } else { Err(error) };
+            }
+        };
         copy.sync_all()?;
         fs::rename(&draft, &target)?;
         File::open(self.path.join(SAMPLES))?.sync_all()?;

@@ -30,7 +30,7 @@ use gateway_store::{
     copy::{BackupRecord, Brought},
     recovery::RecoveryKey,
 };
-use gateway_ward::Ward;
+use gateway_ward::{Ward, elapsed_ms};
 use host::{entropy::system_rng, exit::Stop};
 use protocol::time::{Monotonic, UnixMillis};
 use thiserror::Error;
@@ -340,16 +340,11 @@ impl Backup {
     fn fails(&self, trouble: Trouble) {
         let now = self.ward.now().mono;
         let reason = trouble.to_string();
-        let is_news = {
-            let mut state = self.state();
-            let is_news = !state.was_told && state.told.is_none_or(|told| now.since(told) >= TOLD);
-            state.trouble = Some(trouble);
-            if is_news {
-                (state.told, state.was_told) = (Some(now), true);
-            }
-            is_news
-        };
-        if is_news {
+        let mut state = self.state();
+        state.trouble = Some(trouble);
+        if !state.was_told && state.told.is_none_or(|told| now.since(told) >= TOLD) {
+            (state.told, state.was_told) = (Some(now), true);
+            drop(state);
             self.tell(BackupStep::Fails { reason });
         }
     }
@@ -429,9 +424,7 @@ impl Backup {
     /// [`BackupError::NotSetUp`].
     pub fn ask(&self) -> Result<u64, BackupError> {
         let mut state = self.state();
-        if state.record.folder.is_none() {
-            return Err(BackupError::NotSetUp);
-        }
+        state.record.folder.as_ref().ok_or(BackupError::NotSetUp)?;
         state.asked += 1;
         self.wake.notify_one();
         Ok(state.asked)
@@ -490,11 +483,7 @@ impl Backup {
             if job.moved.0 != done {
                 job.moved = (done, now.mono);
             }
-            CopyProgress {
-                done,
-                all,
-                silent_ms: u64::try_from(now.mono.since(job.moved.1).as_millis()).unwrap_or(u64::MAX),
-            }
+            CopyProgress { done, all, silent_ms: elapsed_ms(now.mono, job.moved.1) }
         });
         let State { record, bytes, is_on_same_disk, trouble, .. } = &*state;
         let hangs =
@@ -539,7 +528,6 @@ async fn apart<T: Send + 'static>(
 ) -> Result<T, Trouble> {
     let (sender, answer) = oneshot::channel();
     // Whoever asked may have gone on.
-    let thread = thread::Builder::new().name("backup".into()).spawn(move || drop(sender.send(job())));
-    thread?;
+    thread::Builder::new().name("backup".into()).spawn(move || drop(sender.send(job())))?;
     answer.await.unwrap_or_else(|_| Err(Trouble::Disk("a job of the backup panicked".into())))
 }

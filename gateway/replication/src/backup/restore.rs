@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::folder::{NEXT, SAMPLES, WHOSE, Whose, private};
+use crate::replica::failed;
 
 /// A backup that somebody has found.
 #[derive(Debug)]
@@ -77,11 +78,6 @@ fn no_room() -> Stop {
     failed(
         "the disk is full on this machine, and nothing was restored; the backup is as it was. Free space, or choose another disk with --data-dir",
     )
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn failed(error: impl ToString) -> Stop {
-    Stop::new(Exit::Failed, error.to_string())
 }
 
 impl Found {
@@ -150,17 +146,19 @@ impl Found {
     ) -> Result<Restored, Stop> {
         let draft = draft_of(data_dir)?;
         let data_dir = &draft.with_extension("");
-        make_room(data_dir, &draft)?;
+        refuse_taken(data_dir)?;
+        if draft.exists() {
+            // Clears an abandoned draft. Opening it fails while another restore uses it.
+            drop(DataDir::open(&draft)?);
+            fs::remove_dir_all(&draft).map_err(failed)?;
+        }
         let restored = async {
             let folder = DataDir::open(&draft)?;
             let own = keyfile::obtain(&folder)?.key;
             let store = self.open(key, &folder, own).await?;
             let lost = self.bring_samples(&store, &draft, said).await?;
-            let reaches = store
-                .read(|view| Ok(view.backup()?.and_then(|backup| backup.copied)))
-                .await
-                .map_err(failed)?;
-            let happening = Happening::Restored { reaches: reaches.map(rfc3339), second: false };
+            let backup = store.read(|view| view.backup()).await.map_err(failed)?;
+            let reaches = backup.and_then(|backup| backup.copied).map(rfc3339);
             let gone = lost.clone();
             let begun = store.write(move |ledger| {
                 ledger.is_restored(&gone)?;
@@ -170,7 +168,7 @@ impl Found {
                     ledger.save_backup(&backup)?;
                 }
                 ledger.begin_life(now)?;
-                ledger.note(&happening, now)
+                ledger.note(&Happening::Restored { reaches, second: false }, now)
             });
             begun.await.map_err(failed)?;
             let restored = self.tell(&store, data_dir, lost.len()).await?;
@@ -228,8 +226,7 @@ impl Found {
             Store::open(&database, &own, &doctor)
         });
         opened.await.map_err(failed)?.map_err(|error| match error {
-            StoreError::WrongKey => Stop::new(
-                Exit::Failed,
+            StoreError::WrongKey => failed(
                 "these words do not open this backup; compare them and their order with the paper. If somebody has made a new recovery key, take the newer words",
             ),
             StoreError::Full => no_room(),
@@ -311,16 +308,6 @@ pub fn draft_of(data_dir: &Path) -> Result<PathBuf, Stop> {
     let mut draft = whole.components().as_path().as_os_str().to_owned();
     draft.push(".restoring");
     Ok(draft.into())
-}
-
-/// Clears a draft that was left, unless somebody is at it.
-fn make_room(data_dir: &Path, draft: &Path) -> Result<(), Stop> {
-    refuse_taken(data_dir)?;
-    if draft.exists() {
-        drop(DataDir::open(draft)?);
-        fs::remove_dir_all(draft).map_err(failed)?;
-    }
-    Ok(())
 }
 
 /// Refuses a folder that something is in.
