@@ -114,9 +114,7 @@ impl ChannelSettings {
         ];
         let webhooks =
             self.webhooks.iter().enumerate().map(|(at, webhook)| ("webhook", at, plain, webhook.allow_plain));
-        all.into_iter()
-            .chain(webhooks)
-            .filter_map(|(table, at, unfit, is_so)| is_so.then_some((table, at, unfit)))
-            .collect()
+        let found = all.into_iter().chain(webhooks).filter(|(.., is_so)| *is_so);
+        found.map(|(table, at, unfit, _)| (table, at, unfit)).collect()
     }
 }

@@ -195,16 +195,12 @@ impl Bridge {
             _ => format!("the connection to NATS broke ({error})"),
         })?;
         let answer: Value = serde_json::from_slice(&answer.payload).unwrap_or_default();
-        match (
-            answer.pointer("/error/description").and_then(Value::as_str),
-            answer.get("seq").and_then(Value::as_u64),
-        ) {
-            (None, Some(1..)) => Ok(()),
-            (why, _) => {
-                let why = harmless(why.unwrap_or("its answer is no acknowledgement"));
-                Err(format!("the stream refuses records ({why:.200}); tell who runs the centre"))
-            }
+        let error = answer.pointer("/error/description").and_then(Value::as_str);
+        if error.is_none() && matches!(answer.get("seq").and_then(Value::as_u64), Some(1..)) {
+            return Ok(());
         }
+        let why = harmless(error.unwrap_or("its answer is no acknowledgement"));
+        Err(format!("the stream refuses records ({why:.200}); tell who runs the centre"))
     }
 
     async fn hear(&self, mut answers: Subscriber) {

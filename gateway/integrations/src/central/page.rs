@@ -61,22 +61,13 @@ impl Page {
     /// Moves its next records into an empty batch.
     pub(super) fn fill(&mut self, batch: &mut Batch) {
         let samples = self.samples.drain(..self.samples.len().min(MOST_SAMPLES));
-        batch.samples.extend(samples.map(
-            |StoredSample { cursor, patient, device, received, dated, sample }| Record {
-                cursor,
-                patient,
-                device,
-                received,
-                dated,
-                sample,
-            },
-        ));
-        let rows = self.rows.drain(..self.rows.len().min(MOST_ROWS));
-        batch.rows.extend(rows.map(|Entry { n, time, happening }| Row {
-            n,
-            time,
-            happening: told(&happening),
-        }));
+        batch.samples.reserve(samples.len());
+        for StoredSample { cursor, patient, device, received, dated, sample } in samples {
+            batch.samples.push(Record { cursor, patient, device, received, dated, sample });
+        }
+        for Entry { n, time, happening } in self.rows.drain(..self.rows.len().min(MOST_ROWS)) {
+            batch.rows.push(Row { n, time, happening: told(&happening) });
+        }
         batch.until = Both {
             samples: self.samples.front().map_or(self.end.samples, |next| next.cursor - 1),
             journal: self.rows.front().map_or(self.end.journal, |next| next.n - 1),

@@ -60,6 +60,7 @@ fn bed(bed: &PatientView) -> Bed {
             Some(format!("{} -- {}", sign.label(), reading.quantity.why_not()?))
         });
     let origin = readings().filter_map(|reading| reading.origin.clone()).max();
+    let notes = [simulated, origin, without].into_iter().flatten().chain(reasons);
     Bed {
         patient: bed.id.clone(),
         signs: shown.map(|shown| {
@@ -68,13 +69,7 @@ fn bed(bed: &PatientView) -> Bed {
             })
         }),
         age_ms: readings().map(|reading| reading.age_ms).max().or(bed.vitals_age_ms),
-        notes: simulated
-            .into_iter()
-            .chain(origin)
-            .chain(without)
-            .chain(reasons)
-            .chain(rhythm.map(ToString::to_string))
-            .collect(),
+        notes: notes.chain(rhythm.map(ToString::to_string)).collect(),
     }
 }
 

@@ -22,7 +22,8 @@ use tokio::{
 
 use super::{
     Pagers,
-    telegram::{BLOCKED, Bot, UPDATES, quota},
+    pager::Pager,
+    telegram::{BLOCKED, Bot, CONFLICT, UPDATES, quota},
     told::{PASS, TAKE, may_pass},
     wire::{Note, Trouble, pause},
     words,
@@ -72,9 +73,9 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
         let began = Instant::now();
         let updates = match chats.poll(offset, waits).await {
             Ok(updates) => updates,
-            Err(Trouble { why, wait, is_shared }) => {
+            Err(Trouble { why, wait, code }) => {
                 // A second poller shows only while a poll waits: one that comes back at once would hide it.
-                (failures, waits) = (failures.saturating_add(1), is_shared);
+                (failures, waits) = (failures.saturating_add(1), code == Some(CONFLICT));
                 ward.notifications().report_channel(&channel, Some(why));
                 sleep(wait.max(pause(failures, 4))).await;
                 continue;
@@ -130,8 +131,8 @@ impl Chats {
             now: self.api.ward.now().wall,
         };
         let member = member.map(|(by, names)| (reader(&by, names), by));
-        let (command, rest) =
-            text(what, "/text").trim().split_once(' ').unwrap_or_else(|| (text(what, "/text").trim(), ""));
+        let message = text(what, "/text");
+        let (command, rest) = message.trim().split_once(' ').unwrap_or_else(|| (message.trim(), ""));
         let command = command.split('@').next().unwrap_or_default().to_lowercase();
         match (kind, member) {
             ("callback_query", member) => {
@@ -147,17 +148,13 @@ impl Chats {
             }
             ("my_chat_member", Some((reader, _))) => {
                 let trouble = (text(what, "/new_chat_member/status") == "kicked").then(|| BLOCKED.into());
-                self.api
-                    .ward
-                    .notifications()
-                    .report_channel(&called(&reader.name, ChannelKind::Telegram), trouble);
+                let channel = called(&reader.name, ChannelKind::Telegram);
+                self.api.ward.notifications().report_channel(&channel, trouble);
             }
             ("message", member) if is_private && command == "/start" && !rest.is_empty() => {
                 self.sign_in(chat, rest, member.map(|(_, by)| by)).await;
             }
-            ("message", None) if is_private && is_code(text(what, "/text")) => {
-                self.sign_in(chat, text(what, "/text"), None).await;
-            }
+            ("message", None) if is_private && is_code(message) => self.sign_in(chat, message, None).await,
             (_, Some(_)) if self.commands.check_key(&chat).is_err() => {}
             ("edited_message", Some(_)) => {
                 self.say(chat, "An edit does nothing. Send it as a new message.".into());
@@ -170,18 +167,13 @@ impl Chats {
                     bot.send(chat, &Note { text, ..Note::default() }).await.ok();
                 });
             }
+            (_, None) if !is_private => _ = self.refuse(chat, "it is a group"),
             (_, None) => {
-                let why = if is_private { "it is not signed in" } else { "it is a group" };
-                if self.refuse(chat, why)
-                    && is_private
-                    && kind == "message"
-                    && self.tries.check_key(&chat).is_ok()
-                {
-                    self.say(
-                        chat,
-                        "This chat is not signed in. If you work here, ask for a code and send: /start CODE"
-                            .into(),
-                    );
+                let may_answer = self.refuse(chat, "it is not signed in");
+                if may_answer && kind == "message" && self.tries.check_key(&chat).is_ok() {
+                    let hint =
+                        "This chat is not signed in. If you work here, ask for a code and send: /start CODE";
+                    self.say(chat, hint.into());
                 }
             }
         }
@@ -228,15 +220,12 @@ impl Chats {
         if what == TAKE && call.alarm.owner.is_some() || what == PASS && !may_pass(call, &reader.name) {
             return (format!("{with}."), call.alarm.owner.as_ref() != Some(&reader.name));
         }
-        let is_theirs = |pager: &super::pager::Pager| {
-            pager.contact.kind == ChannelKind::Telegram && pager.contact.address == chat.to_string()
+        let spends_ticket = |pager: &Pager| {
+            pager.contact.kind == ChannelKind::Telegram
+                && pager.contact.address == chat.to_string()
+                && pager.told().spend((alarm, began), ticket)
         };
-        if !self
-            .pagers
-            .all()
-            .iter()
-            .any(|(pager, _)| is_theirs(pager) && pager.told().spend((alarm, began), ticket))
-        {
+        if !self.pagers.all().iter().any(|(pager, _)| spends_ticket(pager)) {
             return (format!("Nothing was done: this button is old. {with}. Press again."), true);
         }
         let request = if what == TAKE {
@@ -255,11 +244,8 @@ impl Chats {
     /// Notes or counts it. Whether it is worth an answer.
     fn refuse(&mut self, chat: i64, why: &str) -> bool {
         if self.unnoted == 0 && self.refusals_noted.check().is_ok() {
-            self.api.ward.happened(Happening::Refused {
-                source: format!("Telegram chat {chat}"),
-                client: None,
-                reason: why.into(),
-            });
+            let source = format!("Telegram chat {chat}");
+            self.api.ward.happened(Happening::Refused { source, client: None, reason: why.into() });
         } else {
             self.unnoted += 1;
         }

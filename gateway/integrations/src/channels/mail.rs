@@ -36,15 +36,10 @@ pub(super) struct Mail {
 }
 
 impl Mail {
-    pub(super) fn of(
-        MailSettings { server, from, user, password_file, ca, allow_plain }: &MailSettings,
-    ) -> Result<Self, String> {
-        let place = Place::of(
-            "server",
-            &server.0,
-            &[("smtp+starttls", 587), ("smtps", 465), ("smtp", 25)],
-            *allow_plain,
-        )?;
+    pub(super) fn of(settings: &MailSettings) -> Result<Self, String> {
+        let MailSettings { server, from, user, password_file, ca, allow_plain } = settings;
+        let schemes = [("smtp+starttls", 587), ("smtps", 465), ("smtp", 25)];
+        let place = Place::of("server", &server.0, &schemes, *allow_plain)?;
         let parameters = || {
             // lettre takes the process's; whoever was first put the same there.
             rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
@@ -84,10 +79,8 @@ impl Mail {
 
     pub(super) async fn send(&self, to: &str, note: &Note) -> Result<Sent, Trouble> {
         let unfit = || Trouble::new("this is no mailbox; say it again with: gateway channel add");
-        let mail = Message::builder()
-            .from(self.from.clone())
-            .to(to.parse().map_err(|_| unfit())?)
-            .subject(&note.title);
+        let to = to.parse().map_err(|_| unfit())?;
+        let mail = Message::builder().from(self.from.clone()).to(to).subject(&note.title);
         let id = |id: &str| format!("<{id}@{}>", self.from.email.domain());
         let own = Some(id(&super::told::drawn()));
         let mail = match note.thread.as_deref().map(id) {
@@ -125,14 +118,13 @@ impl Mail {
             thread.ok()?;
             told.await.ok()
         };
-        timeout(IN_ALL, done).await.ok().flatten().ok_or_else(|| Trouble::silence(&self.shown))?.map_err(
-            |error| {
-                let error = quote(&error.to_string(), &[&self.password]);
-                Trouble::new(format!(
-                    "{}: {error}; check the network, [mail] in the settings, and the mailbox",
-                    self.shown
-                ))
-            },
-        )
+        let server = &self.shown;
+        let result = timeout(IN_ALL, done).await.ok().flatten().ok_or_else(|| Trouble::silence(server))?;
+        result.map_err(|error| {
+            let error = quote(&error.to_string(), &[&self.password]);
+            Trouble::new(format!(
+                "{server}: {error}; check the network, [mail] in the settings, and the mailbox"
+            ))
+        })
     }
 }

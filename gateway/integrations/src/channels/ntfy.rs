@@ -16,14 +16,11 @@ pub(super) struct Ntfy {
 }
 
 impl Ntfy {
-    pub(super) fn of(
-        NtfySettings { server, token_file, ca, proxy, allow_plain }: &NtfySettings,
-    ) -> Result<Self, String> {
+    pub(super) fn of(settings: &NtfySettings) -> Result<Self, String> {
+        let NtfySettings { server, token_file, ca, proxy, allow_plain } = settings;
         let token = token_file.as_ref().map(|path| secret("token_file", path)).transpose()?;
-        Ok(Self {
-            server: Server::of("server", &server.0, ca.as_deref(), proxy.as_ref(), *allow_plain)?,
-            token,
-        })
+        let server = Server::of("server", &server.0, ca.as_deref(), proxy.as_ref(), *allow_plain)?;
+        Ok(Self { server, token })
     }
 
     pub(super) async fn send(&self, topic: &str, note: &Note) -> Result<Sent, Trouble> {

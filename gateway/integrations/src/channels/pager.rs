@@ -23,6 +23,9 @@ use super::{
 /// Longest pause between two tries, in seconds: of an alarm, and of all else.
 const LONGEST_PAUSES: (u64, u64) = (4, 30);
 
+/// The ward's escalating alarms. It changes with every alarm, and once a second.
+type Calls = watch::Receiver<Option<Arc<[Calling]>>>;
+
 pub(super) struct Pager {
     pub(super) contact: Contact,
     name: String,
@@ -35,44 +38,25 @@ pub(super) struct Pager {
 impl Pager {
     /// `None`: the settings have no server for it.
     pub(super) fn new(ward: &Ward, servers: &[Channel], contact: Contact, told: &str) -> Option<Self> {
-        let (member, channel) = (
-            ward.personnel().member(&contact.member)?,
-            servers.iter().find(|server| server.place().0 == contact.kind)?,
-        );
+        let member = ward.personnel().member(&contact.member)?;
+        let channel = servers.iter().find(|server| server.place().0 == contact.kind)?.clone();
         // What cannot be read is told again.
         let told = Mutex::new(serde_json::from_str(told).unwrap_or_default());
-        Some(Self {
-            contact,
-            name: member.name,
-            is_clinical: member.role.is_clinical(),
-            channel: channel.clone(),
-            told,
-        })
+        Some(Self { contact, name: member.name, is_clinical: member.role.is_clinical(), channel, told })
     }
 
     pub(super) fn told(&self) -> MutexGuard<'_, Told> {
         self.told.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Never returns. `calls` changes with every alarm, and once a second.
-    pub(super) async fn run(
-        self: Arc<Self>,
-        ward: Arc<Ward>,
-        calls: watch::Receiver<Option<Arc<[Calling]>>>,
-    ) {
+    /// Never returns.
+    pub(super) async fn run(self: Arc<Self>, ward: Arc<Ward>, calls: Calls) {
         let remembered = watch::Sender::new(json_of(&*self.told()));
-        tokio::join!(
-            self.keep_books(&ward, remembered.subscribe()),
-            self.keep_telling(&ward, calls, &remembered)
-        );
+        let saving = self.keep_books(&ward, remembered.subscribe());
+        tokio::join!(saving, self.keep_telling(&ward, calls, &remembered));
     }
 
-    async fn keep_telling(
-        &self,
-        ward: &Ward,
-        mut news: watch::Receiver<Option<Arc<[Calling]>>>,
-        remembered: &watch::Sender<String>,
-    ) {
+    async fn keep_telling(&self, ward: &Ward, mut news: Calls, remembered: &watch::Sender<String>) {
         let Contact { member, kind, address, names, .. } = &self.contact;
         // Failures in a row, when the last was, and what it was.
         let mut failed: Option<(u32, Instant, Trouble)> = None;
@@ -111,10 +95,8 @@ impl Pager {
                 continue;
             };
             let sent = self.channel.send(address, &due.note).await;
-            ward.notifications().report_channel(
-                &called(&self.name, *kind),
-                sent.as_ref().err().map(|trouble| trouble.why.clone()),
-            );
+            let error = sent.as_ref().err().map(|trouble| trouble.why.clone());
+            ward.notifications().report_channel(&called(&self.name, *kind), error);
             match sent {
                 Ok(sent) => {
                     if let What::Ring { alarm, is_repeat: false, .. } = due.what {
@@ -125,11 +107,8 @@ impl Pager {
                 }
                 Err(trouble) => {
                     excuse(Excuse::Down, &trouble.why);
-                    failed = Some((
-                        failed.map_or(1, |(failures, ..)| failures.saturating_add(1)),
-                        Instant::now(),
-                        trouble,
-                    ));
+                    let failures = failed.map_or(1, |(failures, ..)| failures.saturating_add(1));
+                    failed = Some((failures, Instant::now(), trouble));
                 }
             }
         }

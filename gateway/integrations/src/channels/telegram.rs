@@ -22,6 +22,8 @@ const POLL_S: u32 = 20;
 const BETWEEN_ANY: Duration = Duration::from_millis(40);
 /// The kinds that are asked for.
 pub(super) const UPDATES: [&str; 4] = ["callback_query", "message", "edited_message", "my_chat_member"];
+/// The error code when another program polls the same bot.
+pub(super) const CONFLICT: u64 = 409;
 pub(super) const BLOCKED: &str = "the bot is blocked in that chat; unblock it in Telegram";
 
 pub(super) struct Bot {
@@ -38,9 +40,8 @@ pub(super) fn quota(at_once: u32, period: Duration) -> Quota {
 }
 
 impl Bot {
-    pub(super) fn of(
-        TelegramSettings { token_file, api, ca, proxy, allow_plain }: &TelegramSettings,
-    ) -> Result<Self, String> {
+    pub(super) fn of(settings: &TelegramSettings) -> Result<Self, String> {
+        let TelegramSettings { token_file, api, ca, proxy, allow_plain } = settings;
         let token = secret("token_file", token_file)?;
         let is_token = token.split_once(':').is_some_and(|(bot, rest)| {
             bot.parse::<u64>().is_ok()
@@ -50,31 +51,26 @@ impl Bot {
         if !is_token {
             return Err("token_file must have what @BotFather gave: digits, a colon, letters".into());
         }
+        let api = api.as_ref().map_or(API, |api| &api.0);
         Ok(Self {
-            server: Server::of(
-                "api",
-                api.as_ref().map_or(API, |api| &api.0),
-                ca.as_deref(),
-                proxy.as_ref(),
-                *allow_plain,
-            )?,
+            server: Server::of("api", api, ca.as_deref(), proxy.as_ref(), *allow_plain)?,
             token,
             of_chat: RateLimiter::keyed(quota(1, Duration::from_secs(1))),
             of_all: RateLimiter::direct(quota(1, BETWEEN_ANY)),
         })
     }
 
-    /// The result, or the trouble with the code that Telegram gave it; 0: it gave none.
-    async fn call(&self, method: &str, params: Value, patience: Duration) -> Result<Value, (u64, Trouble)> {
+    /// Calls a method and returns its `result`.
+    async fn call(&self, method: &str, params: Value, patience: Duration) -> Result<Value, Trouble> {
         let (path, body) =
             (Zeroizing::new(format!("/bot{}/{method}", *self.token)), serde_json::to_vec(&params).ok());
-        let answer = self.server.ask(&path, &[], body, patience).await.map_err(|trouble| (0, trouble))?;
+        let answer = self.server.ask(&path, &[], body, patience).await?;
         let mut said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         if answer.status.is_success() && said.get("ok") == Some(&Value::Bool(true)) {
             return Ok(said.get_mut("result").map(Value::take).unwrap_or_default());
         }
         let Some(code) = said.get("error_code").and_then(Value::as_u64) else {
-            return Err((0, answer.trouble("that is not Telegram's way; check api in the settings")));
+            return Err(answer.trouble("that is not Telegram's way; check api in the settings"));
         };
         let hidden = self.token.split_once(':').map_or("", |(_, secret)| secret);
         let words = quote(said.get("description").and_then(Value::as_str).unwrap_or_default(), &[hidden]);
@@ -83,25 +79,19 @@ impl Bot {
                 "the token is wrong; put the one from @BotFather into token_file, and start the gateway again"
             }
             403 => BLOCKED,
-            409 => {
+            CONFLICT => {
                 "another program reads this bot's answers, so buttons fail; give each gateway a bot of its own"
             }
             429 => "Telegram wants fewer messages; it is tried again when it says",
             _ => "Telegram refuses; it is tried again",
         };
         let wait = said.pointer("/parameters/retry_after").and_then(Value::as_u64).or(answer.retry_after);
-        Err((
-            code,
-            Trouble {
-                is_shared: code == 409,
-                ..Trouble::new(format!("{what} ({code} {words})")).waiting(wait)
-            },
-        ))
+        Err(Trouble { code: Some(code), ..Trouble::new(format!("{what} ({code} {words})")).waiting(wait) })
     }
 
     /// Its name, without the `@`.
     pub(super) async fn name(&self) -> Result<String, Trouble> {
-        let me = self.call("getMe", json!({}), PATIENCE).await.map_err(|(_, trouble)| trouble)?;
+        let me = self.call("getMe", json!({}), PATIENCE).await?;
         let is_name =
             |name: &&str| name.len() <= 64 && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let name = me.get("username").and_then(Value::as_str).filter(is_name);
@@ -122,15 +112,15 @@ impl Bot {
             });
             return match self.call("editMessageText", params, PATIENCE).await {
                 // It says so already, or was deleted: no other try ends otherwise.
-                Ok(_) | Err((400, _)) => Ok(Sent { message, answer: String::new() }),
-                Err((_, trouble)) => Err(trouble),
+                Ok(_) | Err(Trouble { code: Some(400), .. }) => Ok(Sent { message, answer: String::new() }),
+                Err(trouble) => Err(trouble),
             };
         }
         let params = json!({
             "chat_id": chat, "text": text, "link_preview_options": preview, "reply_markup": buttons,
             "protect_content": true, "disable_notification": note.rings.is_none(),
         });
-        let sent = self.call("sendMessage", params, PATIENCE).await.map_err(|(_, trouble)| trouble)?;
+        let sent = self.call("sendMessage", params, PATIENCE).await?;
         let message = sent.get("message_id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
         let message =
             message.ok_or_else(|| Trouble::new("Telegram's answer names no message; it is tried again"))?;
@@ -151,10 +141,9 @@ impl Bot {
         self.of_chat.retain_recent();
         let wait = if waits { POLL_S } else { 0 };
         let params = json!({"offset": offset.unwrap_or_default(), "limit": PAGE, "timeout": wait, "allowed_updates": UPDATES});
-        match self.call("getUpdates", params, PATIENCE + Duration::from_secs(POLL_S.into())).await {
-            Ok(Value::Array(updates)) => Ok(updates.into_iter().take(PAGE as usize).collect()),
-            Ok(_) => Err(Trouble::new("Telegram's answer is no list; check api in the settings")),
-            Err((_, trouble)) => Err(trouble),
+        match self.call("getUpdates", params, PATIENCE + Duration::from_secs(POLL_S.into())).await? {
+            Value::Array(updates) => Ok(updates.into_iter().take(PAGE as usize).collect()),
+            _ => Err(Trouble::new("Telegram's answer is no list; check api in the settings")),
         }
     }
 }

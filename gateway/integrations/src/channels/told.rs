@@ -175,9 +175,8 @@ impl Told {
                 }
                 last => {
                     let simulated = last.is_some_and(|last| last.simulated);
-                    let (id, ticket) = (drawn(), drawn());
                     self.entries.push(Entry {
-                        id,
+                        id: drawn(),
                         alarm,
                         round,
                         priority,
@@ -188,7 +187,7 @@ impl Told {
                         simulated,
                         sent: None,
                         excuse: None,
-                        ticket,
+                        ticket: drawn(),
                         about: None,
                         owner: None,
                         patient: None,
@@ -285,10 +284,8 @@ impl Told {
                     What::Close,
                 ),
             };
-            return Some(Due {
-                note: Note { thread: Some(entry.id.clone()), replaces: Some(*message), ..note },
-                what,
-            });
+            let note = Note { thread: Some(entry.id.clone()), replaces: Some(*message), ..note };
+            return Some(Due { note, what });
         }
         (self.missed > 0 && !is_quiet)
             .then(|| Due { note: words::missed(self.missed, calls.len()), what: What::Missed(self.missed) })
@@ -335,10 +332,9 @@ impl Told {
     pub(super) fn spend(&mut self, alarm: (u64, u64), ticket: &str) -> bool {
         let mut of_alarm = self.entries.iter().filter(|entry| entry.alarm == alarm);
         let is_good = !ticket.is_empty() && of_alarm.any(|entry| entry.ticket == ticket);
-        self.entries
-            .iter_mut()
-            .filter(|entry| is_good && entry.alarm == alarm)
-            .for_each(|entry| entry.ticket = drawn());
+        for entry in self.entries.iter_mut().filter(|entry| is_good && entry.alarm == alarm) {
+            entry.ticket = drawn();
+        }
         is_good
     }
 

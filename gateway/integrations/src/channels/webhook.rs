@@ -10,7 +10,7 @@ use gateway_model::{
     journal::{Entry, Happening},
     view::EntryView,
 };
-use gateway_store::StoreError;
+use gateway_store::{Ledger, StoreError};
 use gateway_ward::Ward;
 use hmac::{Hmac, KeyInit, Mac};
 use host::Clock;
@@ -45,9 +45,8 @@ pub(super) struct Webhook {
 }
 
 impl Webhook {
-    pub(super) fn of(
-        WebhookSettings { name, url, secret_file, events, ca, proxy, allow_plain }: &WebhookSettings,
-    ) -> Result<Self, String> {
+    pub(super) fn of(settings: &WebhookSettings) -> Result<Self, String> {
+        let WebhookSettings { name, url, secret_file, events, ca, proxy, allow_plain } = settings;
         if !(1..=32).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         {
@@ -166,13 +165,8 @@ impl Webhook {
                     health.set_channel_lag(&self.called(), end.saturating_sub(cursor));
                 });
             }
-            if cursor != kept
-                && ward
-                    .store()
-                    .write(move |ledger| ledger.advance(&reader, Stream::Journal, cursor))
-                    .await
-                    .is_ok()
-            {
+            let advance = move |ledger: &Ledger<'_>| ledger.advance(&reader, Stream::Journal, cursor);
+            if cursor != kept && ward.store().write(advance).await.is_ok() {
                 kept = cursor;
             }
             sleep(SOON).await;

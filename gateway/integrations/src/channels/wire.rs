@@ -43,13 +43,13 @@ pub(super) struct Trouble {
     pub(super) why: String,
     /// For how long the other side wants nothing.
     pub(super) wait: Duration,
-    /// Another program polls the same bot.
-    pub(super) is_shared: bool,
+    /// Telegram's error code, if it sent one.
+    pub(super) code: Option<u64>,
 }
 
 impl Trouble {
     pub(super) fn new(why: impl Into<String>) -> Self {
-        Self { why: why.into(), wait: Duration::ZERO, is_shared: false }
+        Self { why: why.into(), wait: Duration::ZERO, code: None }
     }
 
     pub(super) fn silence(server: &str) -> Self {

@@ -55,15 +55,14 @@ impl Reader {
     fn patient(&self, id: &str, room: Option<&str>, name: Option<&str>) -> String {
         let initial =
             |word: &str| Some(format!("{}.", word.chars().find(|c| c.is_alphanumeric())?.to_uppercase()));
-        let name = name.map(|name| {
-            if self.names {
-                name.into()
-            } else {
-                name.split_whitespace().filter_map(initial).collect::<String>()
-            }
-        });
         let place = room.map_or_else(|| id.into(), |room| format!("room {room}"));
-        harmless(&name.into_iter().fold(place, |place, name| format!("{place}, {name}")))
+        harmless(&match name {
+            None => place,
+            Some(name) if self.names => format!("{place}, {name}"),
+            Some(name) => {
+                format!("{place}, {}", name.split_whitespace().filter_map(initial).collect::<String>())
+            }
+        })
     }
 
     fn of_bed(&self, bed: &PatientView) -> String {
@@ -110,13 +109,11 @@ pub(super) fn about(alarm: &AlarmView, is_simulated: bool, reader: &Reader) -> S
 
 pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note {
     let (alarm, with) = (&call.alarm, reader.with(&call.alarm));
-    let head = match &alarm.owner {
-        Some(_) => format!("{with}:"),
-        None if call.is_unanswered() => format!("{} {with}:", mark(alarm.priority)),
-        None => mark(alarm.priority).into(),
+    let (head, with) = match &alarm.owner {
+        Some(_) => (format!("{with}:"), String::new()),
+        None if call.is_unanswered() => (format!("{} {with}:", mark(alarm.priority)), String::new()),
+        None => (mark(alarm.priority).into(), format!("{with}. ")),
     };
-    let with =
-        if alarm.owner.is_some() || call.is_unanswered() { String::new() } else { format!("{with}. ") };
     let how =
         if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
     // A number says who somebody is as well as a name does.
@@ -129,14 +126,12 @@ pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note
 /// A message whose alarm is over, or has rung again.
 pub(super) fn closed(number: u64, about: Option<&str>, owner: Option<&str>, is_again: bool) -> Note {
     let about = about.map_or_else(|| format!("alarm {number}"), str::to_owned);
-    let (title, text) = match owner {
-        _ if is_again => {
-            (format!("Earlier: {about}"), format!("A newer message says how alarm {number} stands."))
-        }
-        Some(owner) => (format!("Over: {about}"), format!("{owner} had alarm {number}.")),
-        None => (format!("Over: {about}"), format!("Alarm {number} needs nobody any more.")),
+    let (state, text) = match owner {
+        _ if is_again => ("Earlier", format!("A newer message says how alarm {number} stands.")),
+        Some(owner) => ("Over", format!("{owner} had alarm {number}.")),
+        None => ("Over", format!("Alarm {number} needs nobody any more.")),
     };
-    Note { title, text, ..Note::default() }
+    Note { title: format!("{state}: {about}"), text, ..Note::default() }
 }
 
 pub(super) fn missed(count: u64, standing: usize) -> Note {
@@ -154,10 +149,8 @@ pub(super) fn test() -> Note {
 
 /// ` (SIMULATED)` if that is so of this patient.
 fn mark_of(patient: Option<&str>, beds: &[PatientView]) -> &'static str {
-    simulated(
-        beds.iter()
-            .any(|bed| Some(&*bed.id) == patient && bed.readings.iter().any(|reading| reading.simulated)),
-    )
+    let mut readings = beds.iter().filter(|bed| Some(&*bed.id) == patient).flat_map(|bed| &bed.readings);
+    simulated(readings.any(|reading| reading.simulated))
 }
 
 pub(super) fn status(
@@ -197,15 +190,13 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> Strin
     let head = |bed: &PatientView| reader.of_bed(bed) + mark_of(Some(&bed.id), std::slice::from_ref(bed));
     let without =
         |bed: &PatientView| bed.without.map(|why| why.sentence(bed.vitals_age_ms.map(Duration::from_millis)));
+    let marked = |alarm: &AlarmView| format!("{} {}", mark(alarm.priority), alarm.text);
     let brief = |bed: &PatientView| {
-        let need = bed.needs.first().map(|alarm| format!("{} {}", mark(alarm.priority), alarm.text));
+        let need = bed.needs.first().map(marked);
         format!("{}: {}", head(bed), need.or_else(|| without(bed)).unwrap_or_else(|| "no alarm".into()))
     };
     let whole = |bed: &PatientView| {
-        let needs = bed
-            .needs
-            .iter()
-            .map(|alarm| format!("{} {}  {}", mark(alarm.priority), alarm.text, reader.with(alarm)));
+        let needs = bed.needs.iter().map(|alarm| format!("{}  {}", marked(alarm), reader.with(alarm)));
         let value = |Reading { quantity, age_ms, current, origin, .. }: &Reading| {
             let said = if *current { quantity.said() } else { format!("{} --", quantity.name) };
             let origin = origin.as_ref().map(|origin| format!(", {origin}")).unwrap_or_default();

@@ -70,16 +70,10 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
         (hospital.strangers.clone(), hospital.encrypted, hospital.plain)
     };
     fail(&Labels::new("device_id", UNKNOWN), strangers);
-    page.extend([
-        successes,
-        failures,
-        Family::single(
-            "encrypted_messages_total",
-            "Sealed envelopes of known devices, taken or not.",
-            encrypted,
-        ),
-        Family::single("plain_messages_total", "Plain envelopes of known devices, taken or not.", plain),
-        // A series of failures begins with its first, which `increase` cannot see. This one begins at 0.
-        Family::single("vitalward_messages_dropped_total", "All messages that were dropped.", all_dropped),
-    ]);
+    page.extend([successes, failures]);
+    let mut add = |name, help, value| page.push(Family::single(name, help, value));
+    add("encrypted_messages_total", "Sealed envelopes of known devices, taken or not.", encrypted);
+    add("plain_messages_total", "Plain envelopes of known devices, taken or not.", plain);
+    // A series of failures begins with its first, which `increase` cannot see. This one begins at 0.
+    add("vitalward_messages_dropped_total", "All messages that were dropped.", all_dropped);
 }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use axum::{
-    http::{HeaderValue, Method, StatusCode, header, request::Parts, uri::Authority},
+    http::{Method, StatusCode, header, request::Parts, uri::Authority},
     response::{IntoResponse, Response},
 };
 use gateway_ward::Ward;
@@ -59,10 +59,8 @@ impl MetricsPort {
         let token =
             settings.token().map_err(|why| Stop::new(Exit::Configuration, format!("[metrics] {why}")))?;
         let refused = |error: std::io::Error| {
-            Stop::new(
-                Exit::Unavailable,
-                format!("cannot listen on {listen}: {error}; choose another [metrics] listen"),
-            )
+            let message = format!("cannot listen on {listen}: {error}; choose another [metrics] listen");
+            Stop::new(Exit::Unavailable, message)
         };
         let listener = TcpListener::bind(listen).await.map_err(refused)?;
         let desk = Desk { token: token.map(|token| hash(&token)), scraper: Scraper::new(Arc::clone(ward)) };
@@ -105,16 +103,13 @@ impl Desk {
             let refusal = desk.refusal(&request);
             is_let_in.store(refusal.is_none(), Ordering::Relaxed);
             async move {
-                let mut response = match refusal {
+                let response = match refusal {
                     Some(refusal) => refusal,
                     None => desk.answer(request.uri.path()).await,
                 };
                 let headers =
                     [(header::CACHE_CONTROL, "no-store"), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
-                response
-                    .headers_mut()
-                    .extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
-                Ok::<_, Infallible>(response)
+                Ok::<_, Infallible>((headers, response).into_response())
             }
         });
         let mut http = http1::Builder::new();

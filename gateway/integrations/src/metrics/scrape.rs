@@ -1,6 +1,6 @@
 //! One look at everything, and how often one is taken.
 
-use std::sync::Arc;
+use std::{fmt::Display, sync::Arc};
 
 use bytes::Bytes;
 use gateway_model::storage::StoreHealth;
@@ -104,41 +104,23 @@ fn collect(census: &Statistics, page: &mut Vec<Family>) {
     }
     let mut brokers = Family::new("vitalward_broker_connected", "1: messages pass.");
     for broker in &census.brokers {
-        brokers.add(
-            &Labels::new("broker", &broker.broker).and("topics", &broker.topics),
-            u8::from(broker.connected),
-        );
+        let labels = Labels::new("broker", &broker.broker).and("topics", &broker.topics);
+        brokers.add(&labels, u8::from(broker.connected));
     }
-    page.extend([
-        fault,
-        brokers,
-        Family::single(
-            "vitalward_alarms_unanswered",
-            "Alarms for which everybody was asked in vain.",
-            census.unanswered,
-        ),
-        Family::single("vitalward_samples_stored_total", "Samples of all devices.", census.samples_stored),
-        Family::single("vitalward_storage_bytes", "What the store takes on the disk.", census.store_bytes),
-    ]);
-    page.extend(census.second_is_in_step.map(|is_so| {
-        Family::single(
-            "vitalward_second_in_step",
-            "1: the second machine has all that was acknowledged.",
-            u8::from(is_so),
-        )
-    }));
+    page.extend([fault, brokers]);
+    let mut add = |name, help, value: &dyn Display| page.push(Family::single(name, help, value));
+    add("vitalward_alarms_unanswered", "Alarms for which everybody was asked in vain.", &census.unanswered);
+    add("vitalward_samples_stored_total", "Samples of all devices.", &census.samples_stored);
+    add("vitalward_storage_bytes", "What the store takes on the disk.", &census.store_bytes);
+    if let Some(in_sync) = census.second_is_in_step.map(u8::from) {
+        add("vitalward_second_in_step", "1: the second machine has all that was acknowledged.", &in_sync);
+    }
     // No fault: a clinic works without its centre.
-    page.extend(census.central.iter().flat_map(|central| {
-        [
-            Family::single("vitalward_central_connected", "1: records pass.", u8::from(central.connected)),
-            Family::single("vitalward_central_behind_samples", "What the centre lacks.", central.behind),
-        ]
-    }));
-    page.extend(census.days_left.map(|days| {
-        Family::single(
-            "vitalward_storage_left_seconds",
-            "Until the disk is full.",
-            days.saturating_mul(86_400),
-        )
-    }));
+    if let Some(central) = &census.central {
+        add("vitalward_central_connected", "1: records pass.", &u8::from(central.connected));
+        add("vitalward_central_behind_samples", "What the centre lacks.", &central.behind);
+    }
+    if let Some(days) = census.days_left {
+        add("vitalward_storage_left_seconds", "Until the disk is full.", &days.saturating_mul(86_400));
+    }
 }

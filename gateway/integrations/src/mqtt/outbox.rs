@@ -48,11 +48,8 @@ impl Page {
             };
             Ok((stored, source))
         };
-        Ok(Self {
-            samples: samples.into_iter().map(with_source).collect::<Result<_, StoreError>>()?,
-            end,
-            has_more,
-        })
+        let samples = samples.into_iter().map(with_source).collect::<Result<_, StoreError>>()?;
+        Ok(Self { samples, end, has_more })
     }
 }
 
@@ -78,10 +75,8 @@ impl Outbox {
         (self.end, self.has_more) = (end, has_more);
         self.waiting.extend(samples.into_iter().map(|(stored, source)| {
             let is_paced = source.is_some() && stored.cursor > self.started;
-            (
-                Monotonic(if is_paced { stored.sample.taken.since_boot_ms + DELAY_MS } else { 0 }),
-                (stored, source),
-            )
+            let due = Monotonic(if is_paced { stored.sample.taken.since_boot_ms + DELAY_MS } else { 0 });
+            (due, (stored, source))
         }));
     }
 

@@ -14,7 +14,10 @@ use host::{
     file,
 };
 use mqtt::Login;
-use protocol::cadence::{Cadence, Interval};
+use protocol::{
+    cadence::{Cadence, Interval},
+    id::WearableName,
+};
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 use zeroize::Zeroizing;
 
@@ -116,14 +119,12 @@ impl Brokers {
             if self.publishing.iter().any(|other| other.url == url && other.topics == topics) {
                 return twice();
             }
-            let (double_slash, addresses) =
-                (settings.double_slash.unwrap_or(false), settings.addresses.unwrap_or(true));
             self.publishing.push(Broker {
                 url: url.clone(),
                 login: settings.login(),
                 topics,
-                double_slash,
-                addresses,
+                double_slash: settings.double_slash.unwrap_or(false),
+                addresses: settings.addresses.unwrap_or(true),
             });
         }
         if let Some(filter) = settings.subscribe.clone() {
@@ -131,12 +132,8 @@ impl Brokers {
                 return twice();
             }
             let source = Source { url, cadence: settings.cadence()? };
-            self.subscriptions.push(Subscription {
-                source,
-                login: settings.login(),
-                filter,
-                keys: settings.keys.clone(),
-            });
+            let keys = settings.keys.clone();
+            self.subscriptions.push(Subscription { source, login: settings.login(), filter, keys });
         }
         Ok(())
     }
@@ -147,6 +144,8 @@ impl Brokers {
     /// If a key file cannot be imported.
     pub async fn import_keys(&self, ward: &Ward) -> Result<(), Stop> {
         let is_first = ward.mqtt().hospital().devices.is_empty();
+        let is_new = |name: &&WearableName| !ward.mqtt().hospital().devices.contains_key(*name);
+        let wrong = |why: String| Stop::new(Exit::Configuration, format!("[[mqtt]] keys: {why}"));
         let mut all = keyfile::Keys::new();
         for path in self.subscriptions.iter().flat_map(|subscription| &subscription.keys) {
             let keys = match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {
@@ -157,14 +156,8 @@ impl Brokers {
             };
             let path = path.display();
             if is_first {
-                all.extend(keys.map_err(|why| {
-                    Stop::new(Exit::Configuration, format!("[[mqtt]] keys: {path}: {why}"))
-                })?);
-            } else if let Some(name) = keys
-                .unwrap_or_default()
-                .keys()
-                .find(|name| !ward.mqtt().hospital().devices.contains_key(name))
-            {
+                all.extend(keys.map_err(|why| wrong(format!("{path}: {why}")))?);
+            } else if let Some(name) = keys.unwrap_or_default().keys().find(is_new) {
                 tracing::warn!(
                     "[[mqtt]] keys counts at the first start only, and has more now ({name}); to take them: gateway keys import {path}"
                 );
@@ -172,7 +165,7 @@ impl Brokers {
         }
         if !all.is_empty() {
             let imported = ward.mqtt().import_keys(all, &By::program("the settings file")).await;
-            imported.map_err(|why| Stop::new(Exit::Configuration, format!("[[mqtt]] keys: {why}")))?;
+            imported.map_err(|why| wrong(why.to_string()))?;
         }
         Ok(())
     }
@@ -181,15 +174,8 @@ impl Brokers {
 impl MqttSettings {
     /// The files that it names.
     pub fn files(&mut self) -> impl Iterator<Item = &mut PathBuf> {
-        [
-            &mut self.ca,
-            &mut self.password_file,
-            &mut self.certificate,
-            &mut self.certificate_key,
-            &mut self.keys,
-        ]
-        .into_iter()
-        .flatten()
+        let Self { ca, password_file, certificate, certificate_key, keys, .. } = self;
+        [ca, password_file, certificate, certificate_key, keys].into_iter().flatten()
     }
 
     /// What the profile `production` refuses of it.
@@ -238,32 +224,20 @@ impl MqttSettings {
             );
         }
         let access = self.login().read()?;
-        let mistakes = [
-            (
-                access.is_plain() && !self.allow_plain,
-                "over mqtt:// everybody on the way reads what the broker reads; write mqtts://, or set allow_plain = true",
-            ),
-            (
-                self.topics.is_none() && self.subscribe.is_none(),
-                "set topics to publish, subscribe to read, or both",
-            ),
-            (
-                self.topics != Some(Topics::Pico) && self.double_slash.or(self.addresses).is_some(),
-                "double_slash and addresses are for topics = \"pico\"; leave them out",
-            ),
-            (
-                self.subscribe.is_none() && (self.keys.is_some() || self.interval.is_some()),
-                "keys and interval are for subscribe; set that, or leave them out",
-            ),
-            (
-                !self.subscribe.as_deref().is_none_or(finds_devices),
-                &format!("subscribe is \"{ALL_TOPICS}\", or that with an id in the place of a +"),
-            ),
-        ];
-        mistakes
-            .into_iter()
-            .find(|(is_made, _)| *is_made)
-            .map_or(Ok(access.url), |(_, mend)| Err(mend.into()))
+        let mistake = if access.is_plain() && !self.allow_plain {
+            "over mqtt:// everybody on the way reads what the broker reads; write mqtts://, or set allow_plain = true"
+        } else if self.topics.is_none() && self.subscribe.is_none() {
+            "set topics to publish, subscribe to read, or both"
+        } else if self.topics != Some(Topics::Pico) && self.double_slash.or(self.addresses).is_some() {
+            "double_slash and addresses are for topics = \"pico\"; leave them out"
+        } else if self.subscribe.is_none() && (self.keys.is_some() || self.interval.is_some()) {
+            "keys and interval are for subscribe; set that, or leave them out"
+        } else if !self.subscribe.as_deref().is_none_or(finds_devices) {
+            &format!("subscribe is \"{ALL_TOPICS}\", or that with an id in the place of a +")
+        } else {
+            return Ok(access.url);
+        };
+        Err(mistake.into())
     }
 }
 

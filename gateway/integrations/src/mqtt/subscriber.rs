@@ -53,11 +53,8 @@ type Batch = Vec<(Publish, UnixMillis)>;
 
 impl Subscriber {
     /// The broker is not called yet. Who knows a client's id can throw its queue away, so ids are made of a `secret`.
-    pub fn new(
-        ward: &Arc<Ward>,
-        Subscription { login, filter, source, .. }: Subscription,
-        secret: &[u8],
-    ) -> Self {
+    pub fn new(ward: &Arc<Ward>, subscription: Subscription, secret: &[u8]) -> Self {
+        let Subscription { login, filter, source, .. } = subscription;
         ward.mqtt().open_hospital();
         let place = ward.report_health(|health| health.add_broker(&source.url, &filter));
         // Without the broker's address: what waits there is found under a corrected one.
