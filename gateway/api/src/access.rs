@@ -29,12 +29,12 @@ impl May {
     /// The matrix. `is_member`: it is a person with a PIN, whom the journal can name.
     const fn of(role: Role, is_member: bool, tie: Tie) -> Self {
         let is_theirs = matches!(tie, Tie::Ward | Tie::Given);
+        let has_tie = !matches!(tie, Tie::None);
+        let is_treating = is_theirs || matches!(tie, Tie::Emergency);
         let (bed, conversation, give) = match role {
             Role::Owner => return Self { bed: true, conversation: true, give: true },
-            Role::Doctor => {
-                (!matches!(tie, Tie::None), is_theirs || matches!(tie, Tie::Emergency), is_theirs)
-            }
-            Role::Nurse => (!matches!(tie, Tie::None), is_theirs || matches!(tie, Tie::Emergency), false),
+            Role::Doctor => (has_tie, is_treating, is_theirs),
+            Role::Nurse => (has_tie, is_treating, false),
             Role::Technician => (is_theirs, false, false),
             Role::Administrator => (is_theirs, false, true),
             Role::Scorer | Role::Stranger => (false, false, false),
@@ -154,27 +154,6 @@ impl Api {
     /// Whom to ask for a patient is no secret among the staff; what the patient is called is.
     pub(crate) fn told(&self, by: &By, access: AccessView) -> AccessView {
         AccessView { name: access.name.filter(|_| self.sees(by, &access.patient)), ..access }
-    }
-
-    /// Somebody is given a patient or has them no more; without anybody, the patient is the whole ward's.
-    pub(crate) async fn give(
-        &self,
-        patient: &str,
-        whom: Option<(&str, bool)>,
-        by: &By,
-    ) -> Result<AccessView, Stop> {
-        let patient = self.named(patient).await?;
-        let is_sharing = by.role() == Role::Doctor && self.ward.grants().tie(by, &patient) == Tie::Ward;
-        let access = match whom {
-            // A doctor who shares a patient of the ward does not lock themselves out by that.
-            Some((name, true)) if is_sharing => {
-                self.ward.grants().grant(name, &patient, true, by).await?;
-                self.ward.grants().grant(&by.to_string(), &patient, true, by).await
-            }
-            Some((name, is_given)) => self.ward.grants().grant(name, &patient, is_given, by).await,
-            None => self.ward.grants().open_access(&patient, by).await,
-        };
-        Ok(self.told(by, access?))
     }
 
     /// Journals that somebody asked in vain for a conversation or a record, or to give access.

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
     time::Duration,
 };
 
@@ -18,28 +18,27 @@ use gateway_model::{
     messages::Language,
     permission::Right,
     request::Request,
-    view::PagesView,
 };
 use gateway_reports::handover::Style;
 use gateway_store::staff::Member;
 use gateway_ward::handover;
 use hmac::{Hmac, KeyInit, Mac};
-use host::{command_line::parse_address, entropy::system_rng, exit::Stop};
+use host::{command_line::parse_address, exit::Stop};
 use protocol::{
     id::{DoctorId, GatewayId},
     time::{Monotonic, Now, UnixMillis},
 };
-use rand_core::Rng;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use sha2::Sha256;
-use tokio::{
-    sync::{broadcast, watch},
-    time::timeout,
-};
+use tokio::sync::{broadcast, watch};
 use zeroize::Zeroizing;
 
-use crate::{Api, login::Source};
+use crate::{
+    Api, lock,
+    login::{Source, token_actor},
+    random_bytes,
+};
 
 /// A page that is open comes back long before this; who closed it signs in again.
 const REMEMBERED: Duration = Duration::from_secs(12 * 3_600);
@@ -50,8 +49,6 @@ const LINK: Duration = Duration::from_secs(10 * 60);
 const LINKS: usize = 20;
 /// Sessions that somebody ended and whose texts would still be good.
 const ENDED: usize = 10_000;
-/// Longest wait for the network to be served.
-const OPENING: Duration = Duration::from_secs(5);
 
 /// How somebody shows who they are before a browser.
 #[derive(Deserialize)]
@@ -116,8 +113,7 @@ impl Served {
     /// Where browsers of this machine find the ward.
     pub fn url(&self) -> Option<String> {
         let listen = self.listen?;
-        let ip =
-            Some(listen.ip()).filter(|ip| !ip.is_unspecified()).unwrap_or_else(|| Ipv4Addr::LOCALHOST.into());
+        let ip = if listen.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { listen.ip() };
         Some(format!("https://{}", SocketAddr::new(ip, listen.port())))
     }
 }
@@ -136,10 +132,6 @@ impl fmt::Debug for Browsers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Browsers").finish_non_exhaustive()
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn link_hash(link: &str) -> [u8; 32] {
@@ -180,11 +172,9 @@ impl SessionKey {
 }
 
 impl Browsers {
-    fn make_link(&self, person: &str, now: Monotonic) -> String {
-        let mut secret = [0; 16];
-        system_rng().fill_bytes(&mut secret);
-        let link = hex::encode(secret);
-        let mut links = locked(&self.links);
+    pub(crate) fn make_link(&self, person: &str, now: Monotonic) -> String {
+        let link = hex::encode(random_bytes::<16>());
+        let mut links = lock(&self.links);
         links.retain(|_, (_, until)| *until > now);
         if links.len() >= LINKS {
             let first = links.iter().min_by_key(|(_, (_, until))| *until).map(|(hash, _)| *hash);
@@ -203,12 +193,10 @@ impl Api {
     pub async fn enter(&self, entry: &Entry, source: IpAddr) -> Result<Session, Stop> {
         let who = match entry {
             Entry::Link { link } => {
-                let found = locked(&self.browsers.links).remove(&link_hash(link));
+                let found = lock(&self.browsers.links).remove(&link_hash(link));
                 let owner = found.filter(|(_, until)| *until > self.ward.now().mono);
-                let (person, _) = owner.ok_or_else(|| {
-                    ErrorCode::LinkUsed
-                        .error("this link was used or is too old; for another one type: gateway web")
-                })?;
+                let message = "this link was used or is too old; for another one type: gateway web";
+                let (person, _) = owner.ok_or_else(|| ErrorCode::LinkUsed.error(message))?;
                 Who::Owner(person)
             }
             Entry::Pin { name, pin } => {
@@ -218,16 +206,8 @@ impl Api {
             }
             Entry::Token { token } => Who::Token(self.access(token)?.1),
         };
-        let (mut number, now) = ([0; 16], self.ward.now().wall.0);
-        system_rng().fill_bytes(&mut number);
-        Ok(Session {
-            number,
-            who,
-            seen: now,
-            acted: now,
-            is_program: false,
-            key: self.ward.keyring().alert_key().verifying_key().to_bytes(),
-        })
+        let (now, key) = (self.ward.now().wall.0, self.ward.keyring().alert_key().verifying_key().to_bytes());
+        Ok(Session { number: random_bytes(), who, seen: now, acted: now, is_program: false, key })
     }
 
     /// A program shows its token, for one request.
@@ -241,10 +221,8 @@ impl Api {
     /// Whose session a browser's text is, if it still is one.
     pub fn session(&self, signed: &str) -> Option<Session> {
         let keyring = self.ward.keyring();
-        let (read, key) = (
-            SessionKey::of(keyring.alert_key()).read(signed)?,
-            keyring.alert_key().verifying_key().to_bytes(),
-        );
+        let read = SessionKey::of(keyring.alert_key()).read(signed)?;
+        let key = keyring.alert_key().verifying_key().to_bytes();
         Some(Session { key, ..read }).filter(|session| self.is_good(session))
     }
 
@@ -252,7 +230,7 @@ impl Api {
         let is_recent = self.ward.now().wall.since(UnixMillis(session.seen)) < REMEMBERED;
         // A screen on a wall may have been off for a night.
         (is_recent || matches!(session.who, Who::Token(_)))
-            && !locked(&self.browsers.ended).contains_key(&session.number)
+            && !lock(&self.browsers.ended).contains_key(&session.number)
             && session.key == self.ward.keyring().alert_key().verifying_key().to_bytes()
     }
 
@@ -266,9 +244,7 @@ impl Api {
                 let member = self.ward.personnel().member(name).filter(|member| pin_hash(member) == *pin)?;
                 Some(By::authenticated(&member.name, member.role, via))
             }
-            Who::Token(hash) => self.ward.personnel().access(hash).map(|access| {
-                By::authenticated(&gateway_store::staff::token_name(&access), access.role, via)
-            }),
+            Who::Token(hash) => self.ward.personnel().access(hash).map(|access| token_actor(&access, via)),
         }
     }
 
@@ -284,7 +260,7 @@ impl Api {
     /// Ends a session.
     pub fn leave(&self, session: &Session) {
         let now = self.ward.now().wall;
-        let mut ended = locked(&self.browsers.ended);
+        let mut ended = lock(&self.browsers.ended);
         ended.retain(|_, since| now.since(*since) < REMEMBERED);
         if ended.len() < ENDED {
             ended.insert(session.number, now);
@@ -348,9 +324,8 @@ impl Api {
     ) -> Result<String, Stop> {
         let by = self.visitor(session, source);
         let by = by.ok_or_else(|| ErrorCode::SignedOut.error("you are not signed in any more"))?;
-        let since = UnixMillis(
-            self.ward.now().wall.0.saturating_sub(u64::try_from(time.as_millis()).unwrap_or_default()),
-        );
+        let span_ms = u64::try_from(time.as_millis()).unwrap_or_default();
+        let since = UnixMillis(self.ward.now().wall.0.saturating_sub(span_ms));
         self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
         let sees = |patient: &str| self.shows(patient, gateway_model::journal::Shown::Handover, &by);
         Ok(handover::page(&self.ward, sees, since, Language::german_if(german), Style::Linked).await?)
@@ -371,8 +346,7 @@ impl Api {
         let entries = self.ward.records().recent_events(count, |event| {
             self.sees_happening(by, event) && event.for_nurses(ToString::to_string).is_some()
         });
-        let entries = entries.await.ok()?;
-        serde_json::to_value(entries).ok()
+        serde_json::to_value(entries.await.ok()?).ok()
     }
 
     pub fn now(&self) -> Now {
@@ -399,45 +373,11 @@ impl Api {
     pub const fn served(&self) -> &watch::Sender<Served> {
         &self.browsers.served
     }
-
-    /// Says where browsers find the ward; makes a link, lets the network in or shuts it out.
-    pub(crate) async fn open_pages(
-        &self,
-        link: bool,
-        network: Option<bool>,
-        by: &By,
-    ) -> Result<PagesView, Stop> {
-        let off = || {
-            ErrorCode::WebOff.error("browsers are not served; start the gateway with --web 127.0.0.1:8443")
-        };
-        self.served().borrow().listen.ok_or_else(off)?;
-        if let Some(network) = network {
-            self.ward.admissions().let_network_in(network, by).await?;
-            let mut served = self.served().subscribe();
-            self.served().send_modify(|served| served.wants_network = network);
-            let is_done =
-                |served: &Served| served.listen.is_some_and(|listen| listen.ip().is_loopback() != network);
-            let waited = timeout(OPENING, served.wait_for(is_done)).await;
-            if waited.is_err() {
-                let said = "the address for browsers did not change; the gateway's messages say why";
-                return Err(ErrorCode::WebAddress.error(said));
-            }
-        }
-        let served = self.served().borrow().clone();
-        let url = served.url().ok_or_else(off)?;
-        let link = link.then(|| self.browsers.make_link(&by.to_string(), self.ward.now().mono));
-        let reached = served.listen.and_then(|listen| self.facts.reached_at(listen, false));
-        Ok(PagesView {
-            link: link.map(|link| format!("{url}/#{link}")),
-            network: reached.filter(|_| served.wants_network).map(|reached| format!("https://{reached}")),
-            authority: gateway_model::certificate::fingerprint(&served.authority),
-            url,
-        })
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::view::PagesView;
     use serde_json::json;
 
     use super::*;

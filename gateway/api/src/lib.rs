@@ -12,14 +12,16 @@ mod handlers;
 mod jwt;
 mod login;
 mod permissions;
-mod provisioning;
 mod record;
 pub mod scorers;
 mod snapshot;
 pub mod socket;
 mod viewer;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use crypto::identity::VerifyingKey;
 use gateway_ingest::station::Station;
@@ -32,15 +34,18 @@ use gateway_model::{
     request::Request,
     settings::Facts,
     text::replaced,
+    view::JobView,
 };
 use gateway_replication::backup::Backup;
 use gateway_store::StoreError;
 use gateway_ward::Ward;
 use host::{
     Boxed,
+    entropy::system_rng,
     exit::{Exit, Stop},
 };
 use protocol::id::{DeviceId, PatientId};
+use rand_core::Rng;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -63,6 +68,9 @@ const MAX_READER: usize = 64;
 /// The longest wait that a caller can request for new rows, a delivery or a backup.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
+/// Provisions a SIMULATED wearable on a temporary gateway.
+type Simulator = fn(&By) -> Boxed<'_, anyhow::Result<JobView>>;
+
 /// What is asked for is done here, whichever way it came.
 #[derive(Debug)]
 pub struct Api {
@@ -71,7 +79,7 @@ pub struct Api {
     limits: Limits,
     backup: Arc<Backup>,
     primary: Arc<gateway_replication::Primary>,
-    simulator: Option<provisioning::Simulator>,
+    simulator: Option<Simulator>,
     pictures: Pictures,
     tries: tokio::sync::Mutex<Tries>,
     proved: Proved,
@@ -92,25 +100,27 @@ impl Api {
         backup: Arc<Backup>,
         primary: Arc<gateway_replication::Primary>,
     ) -> Self {
-        let (pictures, tries) = (Pictures::new(), tokio::sync::Mutex::default());
-        let station = Station::new(Arc::clone(&ward), facts.clone());
         Self {
+            station: Station::new(Arc::clone(&ward), facts.clone()),
             old_peer: None,
             exports: record::Exports::default(),
             ward,
             facts,
-            station,
             limits,
             backup,
             primary,
             simulator: None,
-            pictures,
-            tries,
+            pictures: Pictures::new(),
+            tries: tokio::sync::Mutex::default(),
             proved: Proved::default(),
             browsers: Browsers::default(),
             chats: channels::Chats::default(),
             stopping: watch::Sender::new(None),
         }
+    }
+
+    pub fn with_simulator(self, simulator: Simulator) -> Self {
+        Self { simulator: Some(simulator), ..self }
     }
 
     /// Who asked the gateway to stop, when somebody does.
@@ -190,6 +200,16 @@ impl Api {
 
 fn value(from: &impl Serialize) -> Result<Value, Stop> {
     serde_json::to_value(from).map_err(|error| Stop::new(Exit::Failed, error.to_string()))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn random_bytes<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    system_rng().fill_bytes(&mut bytes);
+    bytes
 }
 
 fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {

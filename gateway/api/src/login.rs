@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     net::IpAddr,
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::Duration,
 };
 
@@ -15,13 +15,12 @@ use gateway_model::{
     journal::{Happening, StaffStep},
     pin,
 };
-use gateway_store::staff::{Access, Member, key};
-use host::{entropy::system_rng, exit::Stop};
+use gateway_store::staff::{Access, Member, key, token_name};
+use host::exit::Stop;
 use protocol::time::{Monotonic, Readable};
-use rand_core::Rng;
 use tokio::{net::unix::UCred, task::spawn_blocking};
 
-use crate::Api;
+use crate::{Api, lock, random_bytes};
 
 /// Wrong PINs after which an account is locked.
 const TRIES: u8 = 5;
@@ -99,14 +98,14 @@ pub(crate) struct Proved(Mutex<VecDeque<(Via, String)>>);
 
 impl Proved {
     fn keep(&self, via: Via, name: &str) {
-        let (mut all, new) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), (via, key(name)));
+        let (mut all, new) = (lock(&self.0), (via, key(name)));
         all.retain(|known| *known != new);
         all.push_front(new);
         all.truncate(MOST);
     }
 
     fn has(&self, via: Via, name: &str) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&(via, key(name)))
+        lock(&self.0).contains(&(via, key(name)))
     }
 }
 
@@ -114,10 +113,10 @@ impl Api {
     /// Who asks at a terminal that says who is signed in there. The name counts if that process has shown their PIN; else it is the owner.
     /// No PIN is looked at again, and nothing is refused: an emergency must not wait behind somebody's guessing, or fail with a lock.
     pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> By {
-        let member =
-            self.ward.personnel().member(name).filter(|member| self.proved.has(via(caller), &member.name));
-        member
-            .map_or_else(|| By::process(caller), |member| By::at_terminal(&member.name, member.role, caller))
+        match self.ward.personnel().member(name).filter(|member| self.proved.has(via(caller), &member.name)) {
+            Some(member) => By::at_terminal(&member.name, member.role, caller),
+            None => By::process(caller),
+        }
     }
 
     /// Who asks. Without a login it is the owner of the data folder: nobody else is let in at the socket.
@@ -127,9 +126,7 @@ impl Api {
     pub async fn who(&self, caller: &UCred, login: Option<&Login>) -> Result<By, Stop> {
         match login {
             None => Ok(By::process(caller)),
-            Some(Login::Token { token }) => self.access(token).map(|(access, _)| {
-                By::authenticated(&gateway_store::staff::token_name(&access), access.role, via(caller))
-            }),
+            Some(Login::Token { token }) => Ok(token_actor(&self.access(token)?.0, via(caller))),
             Some(Login::Pin { name, pin }) => {
                 let member = self.member(&By::process(caller), Source::User(caller.uid()), name, pin).await?;
                 self.proved.keep(via(caller), &member.name);
@@ -205,11 +202,13 @@ fn locked(name: &str, left: Duration) -> Stop {
 
 /// A new token, and what is kept of it.
 pub(crate) fn new_token() -> (String, [u8; 32]) {
-    let mut secret = [0; 32];
-    system_rng().fill_bytes(&mut secret);
-    let token = TOKEN.to_owned() + &hex::encode(secret);
+    let token = TOKEN.to_owned() + &hex::encode(random_bytes::<32>());
     let hash = token_hash(&token);
     (token, hash)
+}
+
+pub(crate) fn token_actor(access: &Access, via: Via) -> By {
+    By::authenticated(&token_name(access), access.role, via)
 }
 
 fn token_hash(token: &str) -> [u8; 32] {

@@ -1,10 +1,6 @@
 //! A patient's record: exports that are under way, and erasing it.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use gateway_model::{
     actor::By,
@@ -20,7 +16,7 @@ use gateway_ward::{
 use host::exit::Stop;
 use protocol::time::UnixMillis;
 
-use crate::Api;
+use crate::{Api, lock};
 
 /// Exports that are remembered; one that was given up goes when others come.
 const EXPORTS: usize = 32;
@@ -38,14 +34,10 @@ struct UnderWay {
 }
 
 impl Exports {
-    fn lock(&self) -> MutexGuard<'_, UnderWay> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Names in a part how the next is asked for.
     fn go_on(&self, export: Export, by: &By, mut part: Part) -> Part {
         if !export.is_over() {
-            let UnderWay { last, all } = &mut *self.lock();
+            let UnderWay { last, all } = &mut *lock(&self.0);
             *last += 1;
             all.insert(*last, (by.clone(), export));
             part.export = Some(*last);
@@ -93,7 +85,7 @@ impl Api {
         let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (By, Export)| {
             whose.is_person_of(by) && wanted.patient == patient && (may_read || !wanted.conversation)
         };
-        let found = self.exports.lock().all.extract_if(number..=number, is_theirs).next();
+        let found = lock(&self.exports.0).all.extract_if(number..=number, is_theirs).next();
         let Some((_, (_, mut export))) = found else {
             return Err(ErrorCode::Unknown.error("this export cannot go on; begin it again"));
         };

@@ -5,18 +5,17 @@ use std::{path::PathBuf, time::Duration};
 use crypto::sha256;
 use gateway_model::settings::{Unfit, is_default_secret};
 use host::{
-    entropy::system_rng,
     exit::{Exit, Stop},
     file,
 };
 use jsonwebtoken::DecodingKey;
-use rand_core::Rng;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::{
     Api,
     jwt::{Keys, OldPeer, Refused, Signer},
+    random_bytes,
 };
 
 /// Bytes of a secret: as many as its hash has (RFC 7518, section 3.2).
@@ -75,13 +74,9 @@ impl Api {
 
     /// A new token, and what is kept of it.
     pub(crate) fn new_scorer(&self, valid: Duration) -> Result<(String, [u8; 32]), Stop> {
-        let (mut id, now) = ([0; 16], self.now().wall.0 / 1_000);
-        system_rng().fill_bytes(&mut id);
-        let token = Keys::new(self.ward.keyring().alert_key(), None).issue(
-            &hex::encode(id),
-            now,
-            now.saturating_add(valid.as_secs()),
-        );
+        let (id, now) = (hex::encode(random_bytes::<16>()), self.now().wall.0 / 1_000);
+        let expires = now.saturating_add(valid.as_secs());
+        let token = Keys::new(self.ward.keyring().alert_key(), None).issue(&id, now, expires);
         let token = token.ok_or_else(|| Stop::new(Exit::Failed, "no token could be signed; try again"))?;
         let hash = hash(&token);
         Ok((token, hash))

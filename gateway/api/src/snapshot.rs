@@ -16,7 +16,7 @@ use serde::Serialize;
 use tokio::{
     sync::{Notify, broadcast, broadcast::error::RecvError},
     task::JoinSet,
-    time::{Instant, MissedTickBehavior},
+    time::{Instant, Interval, MissedTickBehavior},
 };
 
 use crate::Api;
@@ -63,12 +63,14 @@ impl Pictures {
     }
 }
 
-impl Api {
-    /// What happens from now on.
-    pub(crate) fn watch_events(&self) -> broadcast::Receiver<WardEvent> {
-        self.ward.subscribe()
-    }
+/// An interval that does not catch up on missed ticks.
+fn ticker(period: Duration) -> Interval {
+    let mut interval = tokio::time::interval(period);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    interval
+}
 
+impl Api {
     /// What happens from now on, and how everything stands.
     pub fn watch_picture(&self) -> broadcast::Receiver<WardEvent> {
         let events = self.pictures.to.subscribe();
@@ -84,18 +86,15 @@ impl Api {
     /// Keeps the screens up to date; never returns while the ward lives.
     pub async fn keep_pictures(&self) {
         let mut happenings = self.ward.happenings();
-        let mut tick = tokio::time::interval(SOON);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = ticker(SOON);
         // Who is paired is read beside: a list that takes long must not blank the screens.
         let (mut paired, mut reading) = (None::<Paired>, JoinSet::new());
         let (mut is_old, mut last) = (true, None::<Instant>);
         let mut has_alarms = false;
         // The beds that a picture has told, and those that it has yet to tell.
         let (mut told, mut rest) = (0, None::<VecDeque<PatientId>>);
-        let (mut next_part, mut sent) = (tokio::time::interval(NEXT_PART), Instant::now());
-        next_part.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut values = tokio::time::interval(AT_ONCE_EVERY);
-        values.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut next_part, mut sent) = (ticker(NEXT_PART), Instant::now());
+        let mut values = ticker(AT_ONCE_EVERY);
         // Only the newest is kept alive.
         let (mut parts, mut _newest, mut _values) = (Vec::new(), None::<Arc<Picture>>, None::<Arc<Values>>);
         loop {

@@ -68,7 +68,7 @@ impl Desk for Api {
     fn subscribe(&self, asked: &Asked) -> broadcast::Receiver<WardEvent> {
         match asked.request {
             Request::Watch { picture: true, .. } => self.watch_picture(),
-            _ => self.watch_events(),
+            _ => self.ward.subscribe(),
         }
     }
 

@@ -27,8 +27,7 @@ impl Handle<op::Alarms> for Api {
             Some(_) => self.ward.monitoring().past_alarms(patient, past).await,
             None => self.ward.records().visible_alarms(past, |patient| self.sees(by, patient.as_str())).await,
         };
-        let past = past?;
-        Ok(self.seen(by, past, |alarm| alarm.patient.as_deref()))
+        Ok(self.seen(by, past?, |alarm| alarm.patient.as_deref()))
     }
 }
 
@@ -62,10 +61,9 @@ impl Handle<op::Silence> for Api {
 
 impl Handle<op::Limits> for Api {
     async fn handle(&self, op: op::Limits, by: &By) -> Reply<view::LimitsView> {
-        let op::Limits { patient, profile, own } = op;
-        let patient = self.named(&patient).await?;
-        let own = own.unwrap_or_default();
-        Ok(view::LimitsView::new(&self.ward.monitoring().limit(&patient, profile, own, by).await?))
+        let patient = self.named(&op.patient).await?;
+        let own = op.own.unwrap_or_default();
+        Ok(view::LimitsView::new(&self.ward.monitoring().limit(&patient, op.profile, own, by).await?))
     }
 }
 
@@ -82,14 +80,14 @@ impl Handle<op::PreviewLimits> for Api {
 
 impl Handle<op::Rehearse> for Api {
     async fn handle(&self, op: op::Rehearse, by: &By) -> Reply<Vec<view::RehearsalView>> {
-        let op::Rehearse { patients, since_ms, profile, own } = op;
-        let mut whose = Vec::with_capacity(patients.len());
-        for patient in patients {
+        let mut whose = Vec::with_capacity(op.patients.len());
+        for patient in op.patients {
             let patient = self.named(&patient).await?;
             self.must_see(by, patient.as_str())?;
             whose.push(patient);
         }
-        let mut all = self.ward.monitoring().rehearse(whose, UnixMillis(since_ms), profile, &own).await?;
+        let mut all =
+            self.ward.monitoring().rehearse(whose, UnixMillis(op.since_ms), op.profile, &op.own).await?;
         all.retain(|one| self.shows(&one.patient, Shown::Vitals, by));
         Ok(all)
     }
@@ -111,8 +109,7 @@ impl Handle<op::AlarmTimes> for Api {
 
 impl Handle<op::AlarmReminders> for Api {
     async fn handle(&self, op: op::AlarmReminders, by: &By) -> Reply<Reminders> {
-        let op::AlarmReminders { reminders } = op;
-        let Some(reminders) = reminders else { return Ok(self.ward.monitoring().alarm_reminders()) };
+        let Some(reminders) = op.reminders else { return Ok(self.ward.monitoring().alarm_reminders()) };
         Ok(self.ward.monitoring().set_alarm_reminders(reminders, by).await?)
     }
 }

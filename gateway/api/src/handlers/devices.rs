@@ -127,10 +127,9 @@ impl Handle<op::Waveform> for Api {
 
 impl Handle<op::PublishFirmware> for Api {
     async fn handle(&self, op: op::PublishFirmware, by: &By) -> Reply<view::ImageView> {
-        let op::PublishFirmware { image, key, only } = op;
-        let file = hex::decode(image).map_err(usage)?;
-        let key = key.map(|key| maker_key(&key)).transpose()?;
-        Ok(self.ward.updates().publish_firmware(&file, key.as_ref(), &only, by).await?)
+        let file = hex::decode(op.image).map_err(usage)?;
+        let key = op.key.map(|key| maker_key(&key)).transpose()?;
+        Ok(self.ward.updates().publish_firmware(&file, key.as_ref(), &op.only, by).await?)
     }
 }
 
@@ -161,9 +160,8 @@ impl Handle<op::LegacyImport> for Api {
 
 impl Handle<op::LegacyAssign> for Api {
     async fn handle(&self, op: op::LegacyAssign, by: &By) -> Reply<view::LegacyDeviceView> {
-        let op::LegacyAssign { name, patient } = op;
-        let patient = self.named(&patient).await?;
-        Ok(self.ward.legacy().assign_legacy(&name, &patient, by).await?)
+        let patient = self.named(&op.patient).await?;
+        Ok(self.ward.legacy().assign_legacy(&op.name, &patient, by).await?)
     }
 }
 

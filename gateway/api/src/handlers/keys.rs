@@ -5,7 +5,8 @@ use std::time::Duration;
 use gateway_model::{
     actor::By,
     arguments::KeyName,
-    errors::ErrorCode,
+    certificate::fingerprint,
+    errors::{ErrorCode, usage},
     event::rfc3339,
     request::{Handle, operations as op},
     view,
@@ -63,9 +64,8 @@ impl Handle<op::KeysExport> for Api {
 
 impl Handle<op::KeysAssign> for Api {
     async fn handle(&self, op: op::KeysAssign, by: &By) -> Reply<Vec<view::KeyView>> {
-        let op::KeysAssign { device, patient } = op;
-        let patient = self.named(&patient).await?;
-        Ok(self.ward.mqtt().assign_device(&device, &patient, by).await?)
+        let patient = self.named(&op.patient).await?;
+        Ok(self.ward.mqtt().assign_device(&op.device, &patient, by).await?)
     }
 }
 
@@ -82,8 +82,7 @@ impl Handle<op::OwnKeys> for Api {
         };
         all.extend([
             OwnKeyView {
-                fingerprint: (!authority.is_empty())
-                    .then(|| gateway_model::certificate::fingerprint(&authority)),
+                fingerprint: (!authority.is_empty()).then(|| fingerprint(&authority)),
                 ..noted("web", "vouches for the pages; gateway web shows it")
             },
             noted("group", "seals broadcasts; also changes by itself"),
@@ -99,7 +98,7 @@ impl Handle<op::RotateOwnKeys> for Api {
     async fn handle(&self, op: op::RotateOwnKeys, by: &By) -> Reply<RotationView> {
         let (names, without_backup) = (&op.keys, op.without_backup);
         if names.is_empty() || names.contains(&KeyName::Database) {
-            return Err(gateway_model::errors::usage(
+            return Err(usage(
                 "name keys that change while the gateway runs; `gateway keys list` lists them",
             ));
         }

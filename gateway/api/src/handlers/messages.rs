@@ -62,11 +62,8 @@ impl Handle<op::Alert> for Api {
         let cancels = cancels.map_err(|_| usage("an alert's id looks like 0190a3c2-..."))?;
         let expires_in = Duration::from_millis(expires_ms);
         let kind = if message { view::AlertKind::Message } else { view::AlertKind::Emergency };
-        let id = self
-            .ward
-            .broadcasts()
-            .raise_alert(AlertRequest { text, kind, to, expires_in, cancels, by: by.clone() })
-            .await?;
+        let request = AlertRequest { text, kind, to, expires_in, cancels, by: by.clone() };
+        let id = self.ward.broadcasts().raise_alert(request).await?;
         let report = self.ward.broadcasts().await_receipts(id, Duration::from_millis(wait_ms)).await;
         report.map(|report| self.seen_report(by, report)).map_err(|error| {
             let said = format!("the alert was sent, but {error}; ask later with: gateway alerts");
@@ -108,11 +105,8 @@ impl Handle<op::Attach> for Api {
 
 impl Handle<op::Attachment> for Api {
     async fn handle(&self, op: op::Attachment, by: &By) -> Reply<view::PieceView> {
-        Ok(self
-            .ward
-            .messaging()
-            .attachment(&self.named(&op.patient).await?, op.message, op.offset, by)
-            .await?)
+        let patient = self.named(&op.patient).await?;
+        Ok(self.ward.messaging().attachment(&patient, op.message, op.offset, by).await?)
     }
 }
 

@@ -1,6 +1,7 @@
 //! One handler for each operation, by area. `Api::carry_out` has authorised the caller before a handler runs.
 
 mod alarms;
+mod channels;
 mod devices;
 mod keys;
 mod messages;

@@ -14,7 +14,6 @@ use gateway_model::{
 };
 use gateway_reports::handover::Style;
 use gateway_ward::handover;
-use host::exit::Stop;
 use protocol::time::UnixMillis;
 
 use super::Reply;
@@ -48,17 +47,15 @@ impl Handle<op::Admit> for Api {
 
 impl Handle<op::EditPatient> for Api {
     async fn handle(&self, op: op::EditPatient, by: &By) -> Reply<view::PersonView> {
-        let op::EditPatient { patient, person } = op;
-        let patient = self.named(&patient).await?;
-        Ok(self.ward.admissions().edit_person(&patient, person, by).await?)
+        let patient = self.named(&op.patient).await?;
+        Ok(self.ward.admissions().edit_person(&patient, op.person, by).await?)
     }
 }
 
 impl Handle<op::Standby> for Api {
     async fn handle(&self, op: op::Standby, by: &By) -> Reply<view::PersonView> {
-        let op::Standby { patient, until_ms } = op;
-        let patient = self.named(&patient).await?;
-        Ok(self.ward.admissions().standby(&patient, until_ms.map(UnixMillis), by).await?)
+        let patient = self.named(&op.patient).await?;
+        Ok(self.ward.admissions().standby(&patient, op.until_ms.map(UnixMillis), by).await?)
     }
 }
 
@@ -68,13 +65,8 @@ impl Handle<op::PreviewDischarge> for Api {
         let paired = overview.paired().await?;
         let alerts = self.ward.broadcasts().valid_alerts().await?;
         let bed = overview.beds_of(&paired, std::slice::from_ref(&patient), false).pop();
-        Ok(discharge::consequences(
-            patient.as_str(),
-            bed.as_ref(),
-            &overview.wearables_of(&paired),
-            &alerts,
-            self.ward.now().wall,
-        ))
+        let wearables = overview.wearables_of(&paired);
+        Ok(discharge::consequences(patient.as_str(), bed.as_ref(), &wearables, &alerts, self.ward.now().wall))
     }
 }
 
@@ -94,10 +86,9 @@ impl Handle<op::Discharge> for Api {
 
 impl Handle<op::Trend> for Api {
     async fn handle(&self, op: op::Trend, _: &By) -> Reply<view::TrendView> {
-        let op::Trend { patient, since_ms, until_ms, step_ms, .. } = op;
-        let patient = self.named(&patient).await?;
-        let (since, until) = (UnixMillis(since_ms), UnixMillis(until_ms));
-        let step = Duration::from_millis(step_ms);
+        let patient = self.named(&op.patient).await?;
+        let (since, until) = (UnixMillis(op.since_ms), UnixMillis(op.until_ms));
+        let step = Duration::from_millis(op.step_ms);
         Ok(self.ward.records().trend(&patient, since, until, step).await?)
     }
 }
@@ -107,7 +98,7 @@ impl Handle<op::Vitals> for Api {
         let op::Vitals { patient, last, before, since_ms, until_ms } = op;
         let patient = self.named(&patient).await?;
         if since_ms.is_none() && until_ms.is_none() {
-            return self.ward.records().vitals(&patient, before, last).await.map_err(Stop::from);
+            return Ok(self.ward.records().vitals(&patient, before, last).await?);
         }
         let since = UnixMillis(since_ms.unwrap_or_default());
         let until = (UnixMillis(until_ms.unwrap_or(u64::MAX)), before.unwrap_or_default());
@@ -128,17 +119,15 @@ impl Handle<op::News2> for Api {
 
 impl Handle<op::Observe> for Api {
     async fn handle(&self, op: op::Observe, by: &By) -> Reply<view::News2View> {
-        let op::Observe { patient, observation } = op;
-        let patient = self.named(&patient).await?;
-        Ok(self.ward.observations().observe(&patient, observation, by).await?)
+        let patient = self.named(&op.patient).await?;
+        Ok(self.ward.observations().observe(&patient, op.observation, by).await?)
     }
 }
 
 impl Handle<op::WithdrawObservation> for Api {
     async fn handle(&self, op: op::WithdrawObservation, by: &By) -> Reply<view::News2View> {
-        let op::WithdrawObservation { patient, number } = op;
-        let patient = self.named(&patient).await?;
-        Ok(self.ward.observations().withdraw_observation(&patient, number, by).await?)
+        let patient = self.named(&op.patient).await?;
+        Ok(self.ward.observations().withdraw_observation(&patient, op.number, by).await?)
     }
 }
 
@@ -156,13 +145,7 @@ impl Handle<op::OxygenScale> for Api {
 impl Handle<op::Handover> for Api {
     async fn handle(&self, op::Handover { since_ms, german }: op::Handover, by: &By) -> Reply<String> {
         let sees = |patient: &str| self.shows(patient, Shown::Handover, by);
-        let page = handover::page(
-            &self.ward,
-            sees,
-            UnixMillis(since_ms),
-            Language::german_if(german),
-            Style::Within,
-        );
-        Ok(page.await?)
+        let language = Language::german_if(german);
+        Ok(handover::page(&self.ward, sees, UnixMillis(since_ms), language, Style::Within).await?)
     }
 }

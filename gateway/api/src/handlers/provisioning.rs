@@ -1,15 +1,25 @@
 //! Provisioning and device certificates.
 
+use gateway_ingest::station::Target;
 use gateway_model::{
     actor::By,
     arguments::Assignment,
+    errors::{ErrorCode, no_code, usage},
     request::{Handle, operations as op},
+    settings::Profile,
     view,
 };
-use provision::token::Scan;
+use gateway_ward::provisioning::Plan;
+use host::exit::{Exit, Stop};
+use protocol::pairing::network::NetworkCredentials;
+use provision::{
+    manifest::Manifest,
+    station::Shown,
+    token::{BadScan, Scan},
+};
 
 use super::Reply;
-use crate::{Api, provisioning::typed};
+use crate::{Api, maker_key};
 
 impl Handle<op::Devices> for Api {
     async fn handle(&self, _: op::Devices, _: &By) -> Reply<Vec<view::DeviceView>> {
@@ -25,26 +35,26 @@ impl Handle<op::Provisioning> for Api {
 
 impl Handle<op::ProvisionStart> for Api {
     async fn handle(&self, op: op::ProvisionStart, by: &By) -> Reply<view::JobView> {
-        Ok(self.station.start(self.plan(op.assignment).await?, by).await?)
+        Ok(self.station.start(plan(self, op.assignment).await?, by).await?)
     }
 }
 
 impl Handle<op::ProvisionScan> for Api {
     async fn handle(&self, op: op::ProvisionScan, by: &By) -> Reply<view::JobView> {
-        self.provision(self.scanned(Scan::parse(&op.text), by)?, op.start, by).await
+        provision(self, scanned(self, Scan::parse(&op.text), by)?, op.start, by).await
     }
 }
 
 impl Handle<op::ProvisionPair> for Api {
     async fn handle(&self, op: op::ProvisionPair, by: &By) -> Reply<view::JobView> {
-        let target = self.scanned(Scan::of(&op.device_id, &op.pairing_code, &op.pairing_token), by)?;
-        self.provision(target, Some(Assignment::default()), by).await
+        let target = scanned(self, Scan::of(&op.device_id, &op.pairing_code, &op.pairing_token), by)?;
+        provision(self, target, Some(Assignment::default()), by).await
     }
 }
 
 impl Handle<op::ProvisionEnter> for Api {
     async fn handle(&self, op: op::ProvisionEnter, by: &By) -> Reply<view::JobView> {
-        self.provision(typed(&op.code, op.address.as_deref(), op.serial)?, op.start, by).await
+        provision(self, typed(&op.code, op.address.as_deref(), op.serial)?, op.start, by).await
     }
 }
 
@@ -62,13 +72,19 @@ impl Handle<op::ProvisionCancel> for Api {
 
 impl Handle<op::ProvisionSimulate> for Api {
     async fn handle(&self, _: op::ProvisionSimulate, by: &By) -> Reply<view::JobView> {
-        self.simulate(by).await
+        let Some(simulate) = self.simulator.filter(|_| self.facts.profile == Some(Profile::Development))
+        else {
+            let said =
+                "provisioning is simulated only by a gateway that was started with --profile development";
+            return Err(ErrorCode::NotDevelopment.error(said));
+        };
+        simulate(by).await.map_err(|error| Stop::new(Exit::Failed, format!("{error:#}")))
     }
 }
 
 impl Handle<op::Reprovision> for Api {
     async fn handle(&self, op: op::Reprovision, by: &By) -> Reply<view::JobView> {
-        let plan = self.plan(op.assignment).await?;
+        let plan = plan(self, op.assignment).await?;
         Ok(self.station.reprovision(&op.device, plan, op.confirmed, by).await?)
     }
 }
@@ -87,7 +103,13 @@ impl Handle<op::FactoryReset> for Api {
 
 impl Handle<op::ImportManifest> for Api {
     async fn handle(&self, op: op::ImportManifest, by: &By) -> Reply<view::ManifestView> {
-        self.import_manifest(&op.manifest, op.key, by).await
+        let file = op.manifest.as_bytes();
+        let refused = |why| usage(format!("the file {why}"));
+        let given = op.key.map(|key| maker_key(&key)).transpose()?;
+        let verified = given.is_some();
+        let maker = given.map_or_else(|| Manifest::claimed_maker(file), Ok).map_err(refused)?;
+        let manifest = Manifest::verify(file, &maker).map_err(refused)?;
+        Ok(self.ward.provisioning().import_manifest(manifest, verified, by).await?)
     }
 }
 
@@ -101,4 +123,39 @@ impl Handle<op::RotateCertificate> for Api {
     async fn handle(&self, op: op::RotateCertificate, by: &By) -> Reply<view::CertificateView> {
         Ok(self.ward.provisioning().rotate_certificate(&op.device, by).await?)
     }
+}
+
+async fn plan(api: &Api, Assignment { patient, network }: Assignment) -> Reply<Plan> {
+    let patient = match patient {
+        Some(typed) => Some(api.ward.provisioning().patient_to_provision(&typed).await?),
+        None => None,
+    };
+    let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
+    Ok(Plan { patient, network: network.transpose().map_err(usage)?, replaces: None })
+}
+
+async fn provision(api: &Api, target: Target, start: Option<Assignment>, by: &By) -> Reply<view::JobView> {
+    let plan = match start {
+        Some(assignment) => Some(plan(api, assignment).await?),
+        None => None,
+    };
+    Ok(api.station.provision(target, plan, by).await?)
+}
+
+fn scanned(api: &Api, scan: Result<Scan, BadScan>, by: &By) -> Reply<Target> {
+    match scan {
+        Ok(scan) => Ok(scan.into()),
+        Err(BadScan::Forged) => Err(api.station.forged(by).into()),
+        Err(other) => Err(usage(other)),
+    }
+}
+
+fn typed(code: &str, address: Option<&str>, serial: Option<String>) -> Reply<Target> {
+    if let Ok(Target { shown, address, .. }) = Scan::parse(code).map(Target::from) {
+        return Ok(Target { shown: Shown { is_fresh: false, ..shown }, address, serial });
+    }
+    let shown = Shown { code: code.parse().map_err(no_code)?, claims: None, is_fresh: false };
+    let address = address.map(str::parse).transpose();
+    let address = address.map_err(|_| usage("a device's address looks like 192.0.2.7:40123"))?;
+    Ok(Target { shown, address, serial })
 }

@@ -1,4 +1,4 @@
-//! Staff, duty, tokens, access to patients and notification channels.
+//! Staff, duty, tokens and access to patients.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use gateway_model::{
     view,
     view::{MemberView, TokenView},
 };
+use gateway_ward::Tie;
 use host::exit::{Exit, Stop};
 use tokio::task::spawn_blocking;
 
@@ -24,10 +25,9 @@ impl Handle<op::Staff> for Api {
 
 impl Handle<op::AddStaff> for Api {
     async fn handle(&self, op: op::AddStaff, by: &By) -> Reply<MemberView> {
-        let op::AddStaff { name, role, pin, again } = op;
-        let role = role.parse().map_err(usage)?;
-        let (hash, pin) = hashed(pin).await?;
-        let member = self.ward.personnel().add_member(&name, role, hash, again, by).await?;
+        let role = op.role.parse().map_err(usage)?;
+        let (hash, pin) = hashed(op.pin).await?;
+        let member = self.ward.personnel().add_member(&op.name, role, hash, op.again, by).await?;
         Ok(MemberView { pin, ..member })
     }
 }
@@ -54,48 +54,6 @@ impl Handle<op::Duty> for Api {
     }
 }
 
-impl Handle<op::Channels> for Api {
-    async fn handle(&self, _: op::Channels, by: &By) -> Reply<Vec<view::ChannelView>> {
-        Ok(self.channels(by))
-    }
-}
-
-impl Handle<op::AddChannel> for Api {
-    async fn handle(&self, op: op::AddChannel, by: &By) -> Reply<view::AddedChannel> {
-        self.add_channel(&op.name, (op.kind, op.address), op.names, by).await
-    }
-}
-
-impl Handle<op::RemoveChannel> for Api {
-    async fn handle(&self, op::RemoveChannel { name, kind }: op::RemoveChannel, by: &By) -> Reply<String> {
-        self.remove_channel(&name, kind, by).await
-    }
-}
-
-impl Handle<op::TestChannel> for Api {
-    async fn handle(&self, op: op::TestChannel, by: &By) -> Reply<Vec<view::ChannelTest>> {
-        self.test_channel(&op.name, by).await
-    }
-}
-
-impl Handle<op::Hours> for Api {
-    async fn handle(&self, op::Hours { kind }: op::Hours, _: &By) -> Reply<Vec<view::HoursView>> {
-        Ok(self.ward.personnel().timetables().into_iter().filter(|one| one.kind == kind).collect())
-    }
-}
-
-impl Handle<op::Rota> for Api {
-    async fn handle(&self, op::Rota { name, hours }: op::Rota, by: &By) -> Reply<Option<view::HoursView>> {
-        self.set_hours(&name, view::HoursKind::Rota, &hours, by).await
-    }
-}
-
-impl Handle<op::QuietHours> for Api {
-    async fn handle(&self, op: op::QuietHours, by: &By) -> Reply<Option<view::HoursView>> {
-        self.set_hours(&op.name, view::HoursKind::Quiet, &op.hours, by).await
-    }
-}
-
 impl Handle<op::Tokens> for Api {
     async fn handle(&self, _: op::Tokens, _: &By) -> Reply<Vec<TokenView>> {
         Ok(self.ward.personnel().tokens())
@@ -104,10 +62,9 @@ impl Handle<op::Tokens> for Api {
 
 impl Handle<op::CreateToken> for Api {
     async fn handle(&self, op: op::CreateToken, by: &By) -> Reply<TokenView> {
-        let op::CreateToken { role, valid_ms, label } = op;
-        let (role, valid) = (Role::of_token(&role).map_err(usage)?, Duration::from_millis(valid_ms));
+        let (role, valid) = (Role::of_token(&op.role).map_err(usage)?, Duration::from_millis(op.valid_ms));
         let (token, hash) = if role == Role::Scorer { self.new_scorer(valid)? } else { new_token() };
-        let view = self.ward.personnel().create_token(hash, role, valid, label, by).await?;
+        let view = self.ward.personnel().create_token(hash, role, valid, op.label, by).await?;
         Ok(TokenView { token: Some(token), ..view })
     }
 }
@@ -126,19 +83,28 @@ impl Handle<op::Access> for Api {
 
 impl Handle<op::GrantAccess> for Api {
     async fn handle(&self, op: op::GrantAccess, by: &By) -> Reply<view::AccessView> {
-        self.give(&op.patient, Some((&op.name, true)), by).await
+        let (patient, grants) = (self.named(&op.patient).await?, self.ward.grants());
+        let is_sharing = by.role() == Role::Doctor && grants.tie(by, &patient) == Tie::Ward;
+        let mut access = grants.grant(&op.name, &patient, true, by).await?;
+        // A doctor who shares a patient of the ward does not lock themselves out by that.
+        if is_sharing {
+            access = grants.grant(&by.to_string(), &patient, true, by).await?;
+        }
+        Ok(self.told(by, access))
     }
 }
 
 impl Handle<op::RevokeAccess> for Api {
     async fn handle(&self, op: op::RevokeAccess, by: &By) -> Reply<view::AccessView> {
-        self.give(&op.patient, Some((&op.name, false)), by).await
+        let patient = self.named(&op.patient).await?;
+        Ok(self.told(by, self.ward.grants().grant(&op.name, &patient, false, by).await?))
     }
 }
 
 impl Handle<op::OpenAccess> for Api {
     async fn handle(&self, op::OpenAccess { patient }: op::OpenAccess, by: &By) -> Reply<view::AccessView> {
-        self.give(&patient, None, by).await
+        let patient = self.named(&patient).await?;
+        Ok(self.told(by, self.ward.grants().open_access(&patient, by).await?))
     }
 }
 
@@ -150,12 +116,11 @@ impl Handle<op::EmergencyAccess> for Api {
 
 /// What is kept of a PIN, and the PIN itself if it was made up.
 async fn hashed(typed: Option<String>) -> Result<(Hash, Option<String>), Stop> {
-    let chosen = typed.map(|typed| typed.parse::<Pin>()).transpose().map_err(usage)?;
-    let made_up = chosen.is_none().then(Pin::made_up);
-    let told = made_up.as_ref().map(|pin| pin.expose().to_owned());
-    let hash = spawn_blocking(move || chosen.or(made_up).map(|pin| pin.hash())).await;
-    match hash {
-        Ok(Some(hash)) => Ok((hash, told)),
-        _ => Err(Stop::new(Exit::Failed, "no PIN could be made; try again")),
-    }
+    let pin = match &typed {
+        Some(typed) => typed.parse().map_err(usage)?,
+        None => Pin::made_up(),
+    };
+    let generated = typed.is_none().then(|| pin.expose().to_owned());
+    let hash = spawn_blocking(move || pin.hash()).await;
+    Ok((hash.map_err(|_| Stop::new(Exit::Failed, "no PIN could be made; try again"))?, generated))
 }

@@ -9,10 +9,13 @@ use gateway_model::{
     request::{Handle, operations as op},
     view,
 };
-use host::exit::Stop;
+use tokio::time::timeout;
 
 use super::Reply;
-use crate::{Api, LONGEST_WAIT};
+use crate::{Api, LONGEST_WAIT, Served};
+
+/// Longest wait for the network to be served.
+const OPENING: Duration = Duration::from_secs(5);
 
 impl Handle<op::Status> for Api {
     async fn handle(&self, _: op::Status, _: &By) -> Reply<view::Status> {
@@ -55,7 +58,7 @@ impl Handle<op::Backup> for Api {
 
 impl Handle<op::BackUp> for Api {
     async fn handle(&self, op::BackUp { folder }: op::BackUp, by: &By) -> Reply<u64> {
-        let Some(folder) = folder else { return self.backup.ask().map_err(Stop::from) };
+        let Some(folder) = folder else { return Ok(self.backup.ask()?) };
         Ok(self.backup.set_up(folder.into(), by).await?)
     }
 }
@@ -98,7 +101,31 @@ impl Handle<op::ForgetRecoveryKey> for Api {
 
 impl Handle<op::Web> for Api {
     async fn handle(&self, op::Web { link, network }: op::Web, by: &By) -> Reply<view::PagesView> {
-        self.open_pages(link, network, by).await
+        let off = || {
+            ErrorCode::WebOff.error("browsers are not served; start the gateway with --web 127.0.0.1:8443")
+        };
+        self.served().borrow().listen.ok_or_else(off)?;
+        if let Some(network) = network {
+            self.ward.admissions().let_network_in(network, by).await?;
+            let mut served = self.served().subscribe();
+            self.served().send_modify(|served| served.wants_network = network);
+            let is_done =
+                |served: &Served| served.listen.is_some_and(|listen| listen.ip().is_loopback() != network);
+            if timeout(OPENING, served.wait_for(is_done)).await.is_err() {
+                let said = "the address for browsers did not change; the gateway's messages say why";
+                return Err(ErrorCode::WebAddress.error(said));
+            }
+        }
+        let served = self.served().borrow().clone();
+        let url = served.url().ok_or_else(off)?;
+        let link = link.then(|| self.browsers.make_link(&by.to_string(), self.ward.now().mono));
+        let reached = served.listen.and_then(|listen| self.facts.reached_at(listen, false));
+        Ok(view::PagesView {
+            link: link.map(|link| format!("{url}/#{link}")),
+            network: reached.filter(|_| served.wants_network).map(|reached| format!("https://{reached}")),
+            authority: gateway_model::certificate::fingerprint(&served.authority),
+            url,
+        })
     }
 }
 

@@ -1,0 +1,195 @@
+//! Notification channels, rotas and quiet hours.
+
+use gateway_model::{
+    actor::By,
+    errors::{ErrorCode, usage},
+    event::rfc3339,
+    hours::Hours,
+    journal::{ChannelStep, Happening},
+    permission::{Right, Whose},
+    request::{Handle, operations as op},
+    view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
+};
+use gateway_store::staff::{Member, key};
+use gateway_ward::{called, staff::StaffError};
+use host::exit::Stop;
+use tokio::sync::oneshot;
+
+use super::Reply;
+use crate::{
+    Api,
+    channels::{CODE_LIFE, drawn},
+};
+
+impl Handle<op::Channels> for Api {
+    async fn handle(&self, _: op::Channels, by: &By) -> Reply<Vec<ChannelView>> {
+        Ok(channels(self, by))
+    }
+}
+
+impl Handle<op::AddChannel> for Api {
+    async fn handle(&self, op: op::AddChannel, by: &By) -> Reply<AddedChannel> {
+        let op::AddChannel { name, kind, address, names } = op;
+        let member = editable_member(self, &name, by)?;
+        let who = &member.name;
+        let mut added =
+            AddedChannel { who: who.clone(), address: None, code: None, expires: None, link: None };
+        added.address = match (kind, address) {
+            (ChannelKind::Telegram, None) => None,
+            (ChannelKind::Telegram, _) => {
+                return Err(usage("a chat signs in with a code; leave the address out"));
+            }
+            (ChannelKind::Ntfy, None) => Some(format!("vitalward-{}", drawn::<24>().to_lowercase())),
+            (ChannelKind::Ntfy, Some(topic)) if is_topic(&topic) => Some(topic),
+            (ChannelKind::Ntfy, _) => {
+                return Err(usage(
+                    "a topic has up to 64 letters, digits, - and _; leave it out, and one is made up",
+                ));
+            }
+            (ChannelKind::Mail, Some(mailbox)) if is_mailbox(&mailbox) => Some(mailbox),
+            (ChannelKind::Mail, _) => return Err(usage("say one mailbox, such as ann@clinic.example")),
+            (ChannelKind::Webhook, _) => {
+                return Err(usage("a webhook is a [[webhook]] in the settings file"));
+            }
+        };
+        let Some(server) = channels(self, by).into_iter().find(|one| one.kind == kind && one.who.is_none())
+        else {
+            let said = format!(
+                "the settings file has no [{kind}]; add it as docs/phones.md shows, and start the gateway again"
+            );
+            return Err(ErrorCode::NotSetUp.error(said));
+        };
+        if let Some(address) = &added.address {
+            added.link =
+                server.address.filter(|_| kind == ChannelKind::Ntfy).map(|at| format!("{at}/{address}"));
+            self.ward.notifications().add_contact(who, (kind, address.clone()), names, by).await?;
+            return Ok(added);
+        }
+        if let Some(trouble) = server.trouble {
+            return Err(
+                ErrorCode::Down.error(format!("no code was made, as the bot would not hear it: {trouble}"))
+            );
+        }
+        let now = self.ward.now();
+        let offered =
+            Happening::Channel { channel: called(who, kind), step: ChannelStep::Offered { by: by.clone() } };
+        self.ward.note_now(offered).await?;
+        let code = self.chats.issue_code(&member, names, now.mono);
+        added.link = self.chats.bot_name.get().map(|bot| format!("https://t.me/{bot}?start={code}"));
+        Ok(AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CODE_LIFE)), ..added })
+    }
+}
+
+impl Handle<op::RemoveChannel> for Api {
+    async fn handle(&self, op::RemoveChannel { name, kind }: op::RemoveChannel, by: &By) -> Reply<String> {
+        let who = editable_member(self, &name, by)?.name;
+        let had_code = kind == ChannelKind::Telegram && self.chats.revoke_code(&who);
+        if self.ward.notifications().remove_contact(&who, kind, by).await? || had_code {
+            return Ok(called(&who, kind));
+        }
+        Err(ErrorCode::Unknown.error(format!("{who} has no {kind}; gateway channel list says what there is")))
+    }
+}
+
+impl Handle<op::TestChannel> for Api {
+    async fn handle(&self, op::TestChannel { name }: op::TestChannel, by: &By) -> Reply<Vec<ChannelTest>> {
+        let is_it = |view: &ChannelView| {
+            let names = [view.who.as_deref(), Some(&view.channel), view.channel.strip_prefix("webhook ")];
+            names.into_iter().flatten().any(|known| key(known) == key(name.trim()))
+        };
+        let views: Vec<ChannelView> = channels(self, by).into_iter().filter(is_it).collect();
+        if views.is_empty() {
+            let said = format!(
+                "there is no channel of {name}; a chat counts once it has sent its code. gateway channel lists all"
+            );
+            return Err(ErrorCode::Unknown.error(said));
+        }
+        let mut tests = Vec::new();
+        for view in views {
+            match &view.who {
+                Some(who) if !is_for(by, who) => return Err(not_theirs(who)),
+                None if !by.role().may(Right::Maintain, Whose::Other) => {
+                    return Err(ErrorCode::NotAllowed
+                        .error("not done: a server is tested by a doctor, technician or administrator"));
+                }
+                _ => {}
+            }
+            let (began, (answer, answered)) = (self.ward.now().mono, oneshot::channel());
+            if let Some(trials) = self.chats.trials.get() {
+                trials.try_send((view.clone(), answer)).ok();
+            } else {
+                drop(answer);
+            }
+            let busy = || view.trouble.unwrap_or_else(|| "too many tests at once; try again".into());
+            let answered = answered.await.unwrap_or_else(|_| Err(busy()));
+            let (confirmed, channel) = (answered.is_ok(), view.channel);
+            let step = ChannelStep::Tested { confirmed, by: by.clone() };
+            self.ward.happened(Happening::Channel { channel: channel.clone(), step });
+            let after_ms = gateway_ward::elapsed_ms(self.ward.now().mono, began);
+            let answer = answered.unwrap_or_else(|why| why);
+            tests.push(ChannelTest { channel, confirmed, answer, after_ms });
+        }
+        Ok(tests)
+    }
+}
+
+impl Handle<op::Hours> for Api {
+    async fn handle(&self, op::Hours { kind }: op::Hours, _: &By) -> Reply<Vec<HoursView>> {
+        Ok(self.ward.personnel().timetables().into_iter().filter(|one| one.kind == kind).collect())
+    }
+}
+
+impl Handle<op::Rota> for Api {
+    async fn handle(&self, op::Rota { name, hours }: op::Rota, by: &By) -> Reply<Option<HoursView>> {
+        set_hours(self, &name, HoursKind::Rota, &hours, by).await
+    }
+}
+
+impl Handle<op::QuietHours> for Api {
+    async fn handle(&self, op: op::QuietHours, by: &By) -> Reply<Option<HoursView>> {
+        editable_member(self, &op.name, by)?;
+        set_hours(self, &op.name, HoursKind::Quiet, &op.hours, by).await
+    }
+}
+
+fn channels(api: &Api, by: &By) -> Vec<ChannelView> {
+    api.ward.notifications().channels(|name| is_for(by, name))
+}
+
+/// The named member, if the caller may change their channels and quiet hours.
+fn editable_member(api: &Api, name: &str, by: &By) -> Reply<Member> {
+    let member = api.ward.personnel().member(name).ok_or_else(|| StaffError::Unknown(name.into()))?;
+    if is_for(by, &member.name) { Ok(member) } else { Err(not_theirs(&member.name)) }
+}
+
+async fn set_hours(api: &Api, name: &str, kind: HoursKind, typed: &str, by: &By) -> Reply<Option<HoursView>> {
+    let hours = (!typed.trim().eq_ignore_ascii_case("off")).then(|| typed.parse::<Hours>());
+    api.ward.personnel().set_hours(name, kind, hours.transpose().map_err(usage)?, by).await?;
+    let timetables = api.ward.personnel().timetables();
+    Ok(timetables.into_iter().find(|one| one.kind == kind && key(&one.who) == key(name.trim())))
+}
+
+/// A phone answers in its member's name, so it is a matter for them and for who gives out PINs.
+fn is_for(by: &By, name: &str) -> bool {
+    by.is_member() && by.to_string() == name || by.role().may(Right::Staff, Whose::Other)
+}
+
+fn not_theirs(name: &str) -> Stop {
+    ErrorCode::NotAllowed
+        .error(format!("not done: this may only be done by {name} (--as {name:?}) or an administrator"))
+}
+
+fn is_topic(typed: &str) -> bool {
+    (1..=64).contains(&typed.len()) && typed.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+}
+
+/// Fewer than the standard allows: nothing that means something in a header.
+fn is_mailbox(typed: &str) -> bool {
+    let is_plain = |part: &str, more: &str| {
+        part.split('.').all(|word| {
+            !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
+        })
+    };
+    let parts = typed.split_once('@').filter(|(user, _)| user.len() <= 64 && typed.len() <= 254);
+    parts.is_some_and(|(user, domain)| is_plain(user, "-_+'") && is_plain(domain, "-"))
+}
