@@ -56,15 +56,7 @@ impl Role {
 
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Owner => "owner",
-            Self::Doctor => "doctor",
-            Self::Nurse => "nurse",
-            Self::Technician => "technician",
-            Self::Administrator => "administrator",
-            Self::Scorer => "scorer",
-            Self::Stranger => "stranger",
-        })
+        self.serialize(f)
     }
 }
 

@@ -130,6 +130,8 @@ impl Number {
         let pulse = pulse.filter(|pulse| !is_vf && stands_in(pulse, found));
         let shown = pulse.or(found);
         let measured = shown.and_then(QuantityView::measured);
+        let source =
+            if is_vf { Some(KnownQuantity::RHYTHM.name) } else { shown.map(|shown| shown.name.as_str()) };
         Self {
             value: measured.map(|measured| sign.said(measured.value)),
             is_pulse: pulse.is_some(),
@@ -137,11 +139,7 @@ impl Number {
             is_plausible: measured.is_none_or(|measured| measured.plausible),
             is_insecure: shown.is_some_and(QuantityView::is_insecure),
             is_beyond: false,
-            source: if is_vf {
-                Some(KnownQuantity::RHYTHM.name.into())
-            } else {
-                shown.map(|shown| shown.name.clone())
-            },
+            source: source.map(str::to_owned),
             why_not: if is_vf { Some(VF) } else { shown.and_then(QuantityView::why_not) }.map(str::to_owned),
         }
     }
@@ -278,6 +276,10 @@ impl<'a> Bed<'a> {
         Self { patient, later }
     }
 
+    fn ongoing_alarms(&self) -> impl Iterator<Item = &'a AlarmView> {
+        self.patient.needs.iter().filter(|need| need.is_ongoing())
+    }
+
     /// What may be shown as what is so now.
     pub fn current(&self) -> impl Iterator<Item = &'a view::Reading> {
         let later = self.later;
@@ -319,18 +321,13 @@ impl<'a> Bed<'a> {
 
     /// How urgent the alarm is that a number is in now, taken or not.
     pub fn alarm_of(&self, sign: Sign) -> Option<Priority> {
-        let arrest = self
-            .patient
-            .needs
-            .iter()
-            .find(|need| sign == Sign::Heart && need.condition.is_arrest() && need.is_ongoing());
+        let arrest = self.ongoing_alarms().find(|need| sign == Sign::Heart && need.condition.is_arrest());
         self.limit_alarm(|found| found == sign.judged()).max(arrest.map(|need| need.priority))
     }
 
     /// The highest priority among the ongoing limit alarms of some signs.
     pub(crate) fn limit_alarm(&self, is_meant: impl Fn(alarms::Sign) -> bool) -> Option<Priority> {
-        let needs = self.patient.needs.iter().filter(|need| need.is_ongoing());
-        needs.filter(|need| matches!(need.condition, Condition::TooLow(sign) | Condition::TooHigh(sign) if is_meant(sign))).map(|need| need.priority).max()
+        self.ongoing_alarms().filter(|need| matches!(need.condition, Condition::TooLow(sign) | Condition::TooHigh(sign) if is_meant(sign))).map(|need| need.priority).max()
     }
 
     /// What needs somebody, the most urgent first, or why there are no numbers.

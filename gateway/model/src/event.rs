@@ -251,15 +251,37 @@ pub struct SampleView {
 }
 
 impl SampleView {
+    /// The view of a sample; `dated`: when it was taken as the gateway reckons, if the device had no time.
+    #[must_use]
+    pub fn new(device: &str, received: UnixMillis, sample: &Sample, dated: Option<UnixMillis>) -> Self {
+        Self {
+            time: sample.taken.wall.map(rfc3339),
+            time_by_gateway: dated.map(rfc3339),
+            received: rfc3339(received),
+            device: device.to_owned(),
+            seq: sample.seq.0,
+            simulated: sample.simulated,
+            origin: sample.insecure_origin().map(|origin| origin.to_string()),
+            quantities: sample.quantities.iter().map(QuantityView::new).collect(),
+            cursor: None,
+        }
+    }
+
+    /// When it was taken, as far as anybody knows.
+    #[must_use]
+    pub fn taken(&self) -> Option<&str> {
+        self.time.as_deref().or(self.time_by_gateway.as_deref())
+    }
+
     /// When it was taken, as far as that is known, in milliseconds since 1970.
     #[must_use]
     pub fn taken_ms(&self) -> Option<u64> {
-        let taken = self.time.as_ref().or(self.time_by_gateway.as_ref()).unwrap_or(&self.received);
+        let taken = self.taken().unwrap_or(&self.received);
         // What no calendar has, as `rfc3339` says it.
         if let Some(wild) = taken.strip_suffix(" ms") {
             return wild.parse().ok();
         }
-        u64::try_from(taken.parse::<Timestamp>().ok()?.as_millisecond()).ok()
+        crate::time::parsed(taken).map(|time| time.0)
     }
 }
 
@@ -352,32 +374,6 @@ pub struct MeasurementView {
     pub calibration: u16,
 }
 
-impl SampleView {
-    /// The view of a sample; `dated`: when it was taken as the gateway reckons, if the device had no time.
-    #[must_use]
-    pub fn new(device: &str, received: UnixMillis, sample: &Sample, dated: Option<UnixMillis>) -> Self {
-        Self {
-            time: sample.taken.wall.map(rfc3339),
-            time_by_gateway: dated.map(rfc3339),
-            received: rfc3339(received),
-            device: device.to_owned(),
-            seq: sample.seq.0,
-            simulated: sample.simulated,
-            origin: sample.insecure_origin().map(|origin| origin.to_string()),
-            quantities: sample.quantities.iter().map(QuantityView::new).collect(),
-            cursor: None,
-        }
-    }
-}
-
-impl SampleView {
-    /// When it was taken, as far as anybody knows.
-    #[must_use]
-    pub fn taken(&self) -> Option<&str> {
-        self.time.as_deref().or(self.time_by_gateway.as_deref())
-    }
-}
-
 impl QuantityView {
     pub fn new(quantity: &Quantity) -> Self {
         let code = quantity.code.to_string();
@@ -448,8 +444,8 @@ impl QuantityView {
             (Reason::MOTION, "moving"),
             (Reason::SATURATED, "sensor at its end"),
         ];
-        let ReadingView::NoReading { reason } = &self.reading else { return None };
-        Some(PLAINLY.iter().find(|(known, _)| known.to_string() == *reason).map_or(reason, |(_, said)| said))
+        let reason = self.reason()?;
+        Some(PLAINLY.iter().find(|(known, _)| known.to_string() == reason).map_or(reason, |(_, said)| said))
     }
 
     /// `SpO2 97.6 %` or `SpO2 -- finger off`.

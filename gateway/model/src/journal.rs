@@ -517,7 +517,7 @@ pub enum Happening {
         #[serde(with = "text::option")]
         cancels: Option<AlertId>,
         /// Whether it is on the disk; if not, it will be when that is possible.
-        #[serde(default = "yes")]
+        #[serde(default = "crate::view::yes")]
         recorded: bool,
         /// Emergency or message; absent in older rows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -700,11 +700,6 @@ impl From<Client> for ClientFields {
     fn from(Client { id, patient }: Client) -> Self {
         Self { kind: id.kind(), client: id, patient }
     }
-}
-
-/// What releases before a field said by leaving it out.
-const fn yes() -> bool {
-    true
 }
 
 /// A row of the journal.

@@ -76,30 +76,6 @@ pub struct Limits {
     codes: Arc<DefaultKeyedRateLimiter<IpAddr>>,
 }
 
-impl Limits {
-    /// Limits of a process that may have so many files and sockets open.
-    #[must_use]
-    pub fn new(descriptors: usize) -> Self {
-        let reserved = RESERVED_DESCRIPTORS + browsers(descriptors);
-        let max_connections = descriptors.saturating_sub(reserved).clamp(1, MAX_CONNECTIONS);
-        // One core stays free for those who are in session.
-        let login_cores = available_parallelism().map_or(1, |cores| cores.get().saturating_sub(1).max(1));
-        Self {
-            max_connections,
-            connections: Arc::new(Semaphore::new(max_connections)),
-            strange_patients: Arc::new(Semaphore::new(MAX_STRANGERS)),
-            strange_wearables: Arc::new(Semaphore::new(MAX_STRANGERS)),
-            sources: Arc::default(),
-            full_logins: Arc::new(Semaphore::new(login_cores)),
-            attempts: Arc::default(),
-            logins: Arc::new(RateLimiter::keyed(Quota::per_minute(LOGINS_PER_MINUTE))),
-            codes: Arc::new(RateLimiter::keyed(
-                Quota::per_minute(CODES_PER_MINUTE).allow_burst(CODES_AT_ONCE),
-            )),
-        }
-    }
-}
-
 /// A place for one connection; given back when dropped.
 #[derive(Debug)]
 pub struct Place {
@@ -130,6 +106,28 @@ impl Drop for SourceShare {
 }
 
 impl Limits {
+    /// Limits of a process that may have so many files and sockets open.
+    #[must_use]
+    pub fn new(descriptors: usize) -> Self {
+        let reserved = RESERVED_DESCRIPTORS + browsers(descriptors);
+        let max_connections = descriptors.saturating_sub(reserved).clamp(1, MAX_CONNECTIONS);
+        // One core stays free for those who are in session.
+        let login_cores = available_parallelism().map_or(1, |cores| cores.get().saturating_sub(1).max(1));
+        Self {
+            max_connections,
+            connections: Arc::new(Semaphore::new(max_connections)),
+            strange_patients: Arc::new(Semaphore::new(MAX_STRANGERS)),
+            strange_wearables: Arc::new(Semaphore::new(MAX_STRANGERS)),
+            sources: Arc::default(),
+            full_logins: Arc::new(Semaphore::new(login_cores)),
+            attempts: Arc::default(),
+            logins: Arc::new(RateLimiter::keyed(Quota::per_minute(LOGINS_PER_MINUTE))),
+            codes: Arc::new(RateLimiter::keyed(
+                Quota::per_minute(CODES_PER_MINUTE).allow_burst(CODES_AT_ONCE),
+            )),
+        }
+    }
+
     /// Places that are free, besides one that each port holds for the next who comes.
     #[must_use]
     pub fn free_connections(&self) -> usize {

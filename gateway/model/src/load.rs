@@ -5,7 +5,10 @@ use std::{fs, time::Duration};
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{Limits, descriptor_limit};
+use crate::{
+    limits::{Limits, descriptor_limit},
+    time::millis,
+};
 
 /// A commit that takes longer makes people wait.
 const SLOW: Duration = Duration::from_secs(1);
@@ -42,7 +45,7 @@ impl Load {
     #[must_use]
     pub fn on_disk(longest_commit: Duration) -> Self {
         Self {
-            longest_commit_ms: u64::try_from(longest_commit.as_millis()).unwrap_or(u64::MAX),
+            longest_commit_ms: millis(longest_commit),
             storage_slow: longest_commit >= SLOW,
             ..Self::default()
         }
@@ -51,10 +54,7 @@ impl Load {
     /// Fills in what this process uses now.
     pub fn count(&mut self, limits: &Limits) {
         let process = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let number = |field: &str| {
-            let line = process.lines().find_map(|line| line.strip_prefix(field));
-            line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or_default()
-        };
+        let number = |field| proc_field(&process, field).unwrap_or_default();
         self.connections_free = limits.free_connections();
         self.connections_max = limits.max_connections;
         self.descriptors = fs::read_dir("/proc/self/fd").map_or(0, Iterator::count);
@@ -95,9 +95,7 @@ impl Load {
 
 /// What the machine has left, or the service, if that has a limit of its own.
 fn free_memory() -> Option<u64> {
-    let machine = fs::read_to_string("/proc/meminfo").ok()?;
-    let machine = machine.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
-    let machine = machine?.split_whitespace().next()?.parse::<u64>().ok()? * 1_024;
+    let machine = proc_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")? * 1_024;
     let group = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let group = group.lines().find_map(|line| line.strip_prefix("0::"));
     let of_group = |name: &str| -> Option<u64> {
@@ -107,6 +105,11 @@ fn free_memory() -> Option<u64> {
     let left =
         of_group("memory.max").zip(of_group("memory.current")).map(|(max, used)| max.saturating_sub(used));
     Some(left.map_or(machine, |left| left.min(machine)))
+}
+
+/// The number after a field name in a file of `/proc`.
+fn proc_field(text: &str, field: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?.parse().ok()
 }
 
 #[cfg(test)]

@@ -120,14 +120,10 @@ impl FromStr for Consciousness {
     type Err = NotAcvpu;
     fn from_str(typed: &str) -> Result<Self, NotAcvpu> {
         let typed = typed.trim();
-        let is_it = |letter: char, word: &str| {
+        let found = Self::ALL.into_iter().find(|(_, letter, word)| {
             typed.eq_ignore_ascii_case(word) || typed.eq_ignore_ascii_case(letter.encode_utf8(&mut [0; 4]))
-        };
-        Self::ALL
-            .iter()
-            .find(|(_, letter, word)| is_it(*letter, word))
-            .map(|(known, ..)| *known)
-            .ok_or(NotAcvpu)
+        });
+        found.map(|(known, ..)| known).ok_or(NotAcvpu)
     }
 }
 
@@ -422,13 +418,7 @@ impl Risk {
 
 impl fmt::Display for Risk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Low => "low",
-            Self::Incomplete => "incomplete",
-            Self::LowMedium => "low_medium",
-            Self::Medium => "medium",
-            Self::High => "high",
-        })
+        self.serialize(f)
     }
 }
 

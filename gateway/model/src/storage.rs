@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::text::several;
+
 /// What the disk did with the last write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -18,11 +20,7 @@ pub enum StoreHealth {
 
 impl fmt::Display for StoreHealth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Ok => "ok",
-            Self::Full => "full",
-            Self::Failing => "failing",
-        })
+        self.serialize(f)
     }
 }
 
@@ -53,12 +51,9 @@ impl Unrecorded {
 
 impl fmt::Display for Unrecorded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counted =
-            [(self.alerts, "alert"), (self.receipts, "receipt"), (self.events, "event")].into_iter();
-        let counted = counted.filter(|(count, _)| *count > 0);
-        let counted =
-            counted.map(|(count, name)| format!("{count} {name}{}", if count == 1 { "" } else { "s" }));
-        let all = counted.collect::<Vec<_>>().join(" and ");
+        let counts = [(self.alerts, "alert"), (self.receipts, "receipt"), (self.events, "event")];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        let all = counts.map(|(count, name)| several(count, name)).collect::<Vec<_>>().join(" and ");
         write!(f, "{all} NOT RECORDED before the gateway last ended")?;
         if self.alerts > 0 {
             f.write_str(

@@ -3,7 +3,7 @@
 mod alarm;
 mod journal;
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use host::text::harmless;
 use protocol::{alert::MAX_ALERT_TEXT, time::Readable};
@@ -175,6 +175,11 @@ pub fn replaced(since: &str) -> String {
     format!(
         "this gateway is an OLD COPY: another machine has been the gateway since {since}, and patients and wearables follow that. Switch this one off; if it is the right one: gateway take-over"
     )
+}
+
+/// The value after a prefix, or an empty string if there is no value.
+pub(crate) fn prefixed(prefix: &str, value: Option<impl Display>) -> String {
+    value.map_or_else(String::new, |value| format!("{prefix}{value}"))
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Times for people: local, to the second, with the day only when it is another one. Every time that a gateway sends is
 //! RFC 3339 in UTC.
 
+use std::time::Duration;
+
 use host::plain::local;
 use jiff::{
     Timestamp, Zoned,
@@ -147,6 +149,11 @@ pub fn until(text: &str, now: UnixMillis) -> Option<UnixMillis> {
     let count =
         count.parse::<u64>().ok()?.checked_mul(minutes).filter(|count| (1..=7 * 24 * 60).contains(count))?;
     Some(UnixMillis(now.0 + count * 60_000))
+}
+
+/// Whole milliseconds, saturating.
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ impl Bed<'_> {
     /// The rhythm for an overview, unless an alarm already names it.
     pub fn rhythm_note(&self) -> Option<String> {
         let rhythm = self.rhythm().filter(RhythmView::is_notable)?;
-        let is_named = self.patient.needs.iter().filter(|need| need.is_ongoing()).any(|need| {
+        let is_named = self.ongoing_alarms().any(|need| {
             matches!(
                 (need.condition, rhythm.status),
                 (Condition::Rhythm(_), RhythmStatus::Analysed)

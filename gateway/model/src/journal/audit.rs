@@ -3,7 +3,7 @@
 use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 
-use crate::{actor::By, text::Tone};
+use crate::actor::By;
 
 /// What somebody was shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -27,24 +27,6 @@ pub enum Shown {
     Ward,
     /// Of no one patient: the stream of all samples.
     Samples,
-}
-
-impl Shown {
-    pub(crate) fn sentence(self, patient: Option<&PatientId>, by: &By) -> (Tone, String) {
-        let what = match self {
-            Self::Details => "details",
-            Self::Vitals => "vitals",
-            Self::Alarms => "alarms",
-            Self::Alerts => "alerts",
-            Self::Score => "score",
-            Self::Limits => "limits",
-            Self::Handover => "handover",
-            Self::Ward => "overview of the ward",
-            Self::Samples => "stream of all samples",
-        };
-        let whose = patient.map_or_else(String::new, |patient| format!(" of {patient}"));
-        (Tone::Plain, format!("{by} read the {what}{whose}"))
-    }
 }
 
 /// What becomes of the journal itself.
@@ -71,25 +53,4 @@ pub enum AuditStep {
         /// Whether the gateway was restored since.
         restored: bool,
     },
-}
-
-impl AuditStep {
-    pub(crate) fn sentence(&self) -> (Tone, String) {
-        match self {
-            Self::Archived { first, last, by } => (
-                Tone::Plain,
-                format!("rows {first} to {last} of the journal left the disk for a file, by {by}"),
-            ),
-            Self::Disputed { patient, rows, restored: true, .. } => (
-                Tone::Plain,
-                format!("{patient}'s computer knew the journal up to row {rows}; the backup lacked its end"),
-            ),
-            Self::Disputed { patient, rows, signed, .. } => (
-                Tone::Severe,
-                format!(
-                    "THE JOURNAL WAS REWRITTEN: {patient}'s computer proves that its first {rows} rows were others at {signed}"
-                ),
-            ),
-        }
-    }
 }

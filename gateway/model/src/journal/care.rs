@@ -4,7 +4,7 @@ use protocol::id::DeviceId;
 
 use super::{ConsultationStep, Happening};
 use crate::{
-    text::{patients, quoted},
+    text::{patients, prefixed, quoted},
     view::AlertKind,
 };
 
@@ -34,7 +34,7 @@ impl Happening {
         };
         let whom = if *recipients == 0 { "nobody's computer".into() } else { patients(*recipients) };
         let at_once = at_once.map_or_else(String::new, |count| format!(", {count} reached at once"));
-        let by = by.as_ref().map_or_else(String::new, |by| format!(", by {by}"));
+        let by = prefixed(", by ", by.as_ref());
         format!("{what} {whom}{at_once}{by}: {}", quoted(text))
     }
 }

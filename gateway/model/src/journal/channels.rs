@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{actor::By, text::Tone, view::HoursKind};
+use crate::actor::By;
 
 /// What became of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,33 +39,4 @@ pub enum ChannelStep {
     },
     /// It does again.
     Works {},
-}
-
-impl ChannelStep {
-    pub(crate) fn sentence(&self, channel: &str) -> (Tone, String) {
-        match self {
-            Self::Offered { by } => (Tone::Plain, format!("a code for {channel} is open, by {by}")),
-            Self::Added { names, by } => {
-                let names = if *names { ", with the names of patients" } else { "" };
-                (Tone::Good, format!("{channel} was added{names}, by {by}"))
-            }
-            Self::Removed { by } => (Tone::Plain, format!("{channel} was removed, by {by}")),
-            Self::Tested { confirmed: true, by } => {
-                (Tone::Plain, format!("{channel} confirmed a test, by {by}"))
-            }
-            Self::Tested { by, .. } => (Tone::Warning, format!("{channel} did NOT confirm a test, by {by}")),
-            Self::Down { trouble } => (Tone::Warning, format!("{channel} is DOWN: {trouble}")),
-            Self::Works {} => (Tone::Good, format!("{channel} works again")),
-        }
-    }
-}
-
-impl HoursKind {
-    pub(crate) fn sentence(self, who: &str, hours: Option<&str>, by: &By) -> (Tone, String) {
-        let what = if self == Self::Rota { "rota" } else { "quiet hours" };
-        match hours {
-            Some(hours) => (Tone::Plain, format!("{who} has the {what} {hours}, by {by}")),
-            None => (Tone::Plain, format!("{who} has no {what} any more, by {by}")),
-        }
-    }
 }

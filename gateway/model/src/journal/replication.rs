@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{actor::By, text::Tone};
+use crate::actor::By;
 
 /// What became of the second machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,17 +27,4 @@ pub enum SecondStep {
     },
     /// It has all that was acknowledged.
     InStep {},
-}
-
-impl SecondStep {
-    pub(crate) fn sentence(&self) -> (Tone, String) {
-        match self {
-            Self::Added { address, by } => {
-                (Tone::Good, format!("{address} is the second machine now, by {by}"))
-            }
-            Self::Removed { by } => (Tone::Warning, format!("the second machine was removed, by {by}")),
-            Self::Behind { reason } => (Tone::Warning, format!("the second machine is BEHIND: {reason}")),
-            Self::InStep {} => (Tone::Good, "the second machine is in step".into()),
-        }
-    }
 }

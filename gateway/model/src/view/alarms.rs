@@ -20,6 +20,7 @@ use crate::{
     messages::Language,
     news2::{Risk, Total},
     person::{Details, Person},
+    text::prefixed,
     time,
 };
 
@@ -155,6 +156,8 @@ impl AlarmCourse {
     fn new(alarm: &Alarm) -> Self {
         let is_late_episode =
             matches!(alarm.latch, Some(Latch::Late | Latch::Undated)) && alarm.recurrences == 0;
+        let has_figures =
+            matches!(alarm.condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score);
         let lasted = alarm.gone.map(|gone| gone.wall.0.saturating_sub(alarm.began.wall.0));
         Self {
             count: (alarm.recurrences > 0).then(|| alarm.recurrences.saturating_add(1)),
@@ -163,11 +166,7 @@ impl AlarmCourse {
             latch: alarm.latch,
             latched_by: alarm.interrupted_by().map(str::to_owned),
             lasted_ms: lasted.filter(|lasted| is_late_episode && *lasted >= 1_000),
-            figures: matches!(
-                alarm.condition,
-                Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score
-            )
-            .then(|| what(alarm, None, None)),
+            figures: has_figures.then(|| what(alarm, None, None)),
             advice: None,
             missing_sign: match alarm.condition {
                 _ if alarm.gone.is_some() => None,
@@ -205,14 +204,11 @@ pub struct EpisodeView {
 impl EpisodeView {
     /// Who had it, one after the other, and how soon the first took it.
     pub fn takers(&self) -> Option<(Vec<&str>, Duration)> {
-        let mut taken = self
-            .history
-            .iter()
-            .filter_map(|step| match &step.step {
-                Step::Call { standing: Standing::Taken { by } } => Some((by.as_str(), &step.time)),
-                _ => None,
-            })
-            .peekable();
+        let taken = self.history.iter().filter_map(|step| match &step.step {
+            Step::Call { standing: Standing::Taken { by } } => Some((by.as_str(), &step.time)),
+            _ => None,
+        });
+        let mut taken = taken.peekable();
         let after = time::parsed(taken.peek()?.1)?.since(time::parsed(&self.history.first()?.time)?);
         let mut names: Vec<&str> = taken.map(|(name, _)| name).collect();
         names.dedup();
@@ -289,39 +285,30 @@ pub struct RuleView {
     pub risk: Option<LimitRisk>,
 }
 
+impl RuleView {
+    fn new(limits: &Limits, sign: Sign) -> Option<Self> {
+        let (own, risk) = (limits.own.contains_key(&sign), limits.risk(sign));
+        // An empty range switches the alarm off.
+        if let Some(&range) = limits.own.get(&sign).filter(|range| **range == Range::default()) {
+            return Some(Self { range, own, held_ms: 0, held_barely_ms: 0, far: None, held_far_ms: 0, risk });
+        }
+        let rule = limits.rule(sign)?;
+        Some(Self {
+            range: rule.range,
+            own,
+            held_ms: time::millis(rule.held),
+            held_barely_ms: time::millis(rule.held_barely),
+            far: Some(rule.far()).filter(|far| *far != Range::default()),
+            held_far_ms: time::millis(rule.held_far),
+            risk,
+        })
+    }
+}
+
 impl LimitsView {
     pub fn new(limits: &Limits) -> Self {
-        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let rule = |sign: Sign| {
-            let off = limits.own.get(&sign).filter(|range| **range == Range::default());
-            if let Some(range) = off {
-                return Some((
-                    sign,
-                    RuleView {
-                        range: *range,
-                        own: true,
-                        held_ms: 0,
-                        held_barely_ms: 0,
-                        far: None,
-                        held_far_ms: 0,
-                        risk: limits.risk(sign),
-                    },
-                ));
-            }
-            let rule = limits.rule(sign)?;
-            let far = rule.far();
-            let view = RuleView {
-                range: rule.range,
-                own: limits.own.contains_key(&sign),
-                held_ms: ms(rule.held),
-                held_barely_ms: ms(rule.held_barely),
-                far: (far != Range::default()).then_some(far),
-                held_far_ms: ms(rule.held_far),
-                risk: limits.risk(sign),
-            };
-            Some((sign, view))
-        };
-        Self { profile: limits.profile, limits: Sign::ALL.into_iter().filter_map(rule).collect() }
+        let rules = Sign::ALL.into_iter().filter_map(|sign| Some((sign, RuleView::new(limits, sign)?)));
+        Self { profile: limits.profile, limits: rules.collect() }
     }
 }
 
@@ -374,7 +361,7 @@ impl AlarmView {
             priority: alarm.urgency(),
             state: alarm.state(),
             since: rfc3339(alarm.began.wall),
-            for_ms: u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX),
+            for_ms: time::millis(lasts),
             owner: alarm.call.owner().map(str::to_owned),
             call,
             text,
@@ -416,12 +403,10 @@ impl AlarmView {
     /// Sort key within a bed: cardiac arrests and unaccepted medium or high alarms come first, by priority.
     pub fn place_at_bed(&self) -> impl Ord + use<> {
         let waits = self.owner.is_none() && self.priority > Priority::Low;
-        let (is_arrest, is_rhythm) =
-            (self.condition.is_arrest(), matches!(self.condition, Condition::Rhythm(_)));
-        (
-            Reverse((waits || is_arrest, self.priority, self.is_ongoing(), is_arrest, is_rhythm)),
-            self.condition,
-        )
+        let is_arrest = self.condition.is_arrest();
+        let is_rhythm = matches!(self.condition, Condition::Rhythm(_));
+        let urgency = (waits || is_arrest, self.priority, self.is_ongoing(), is_arrest, is_rhythm);
+        (Reverse(urgency), self.condition)
     }
 
     /// Whether its condition is present now.
@@ -458,7 +443,7 @@ impl AlarmView {
     /// `, telephone 030 1234`, or nothing.
     #[must_use]
     pub fn telephone(&self) -> String {
-        self.phone.as_ref().map_or_else(String::new, |phone| format!(", telephone {phone}"))
+        prefixed(", telephone ", self.phone.as_ref())
     }
 
     /// For how long it has been so, where that matters: how a device's battery came to be empty tells nobody anything.
@@ -548,12 +533,9 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
 /// A score changes at once, and with it what it calls for. Its alarm's mark rises only when that lasts or somebody has observed it, and
 /// never falls: the words say why the two differ.
 fn score(alarm: &Alarm, value: &str) -> String {
+    let worst = said(alarm.worst, alarm);
     if let Some((_, now)) = alarm.better {
-        return format!(
-            "NEWS2 {}, was {}: over if this lasts a minute",
-            said(Some(now), alarm),
-            said(alarm.worst, alarm)
-        );
+        return format!("NEWS2 {}, was {worst}: over if this lasts a minute", said(Some(now), alarm));
     }
     let risk = Total::of_alarm(alarm.value).risk();
     let marked = match alarm.priority {
@@ -563,7 +545,7 @@ fn score(alarm: &Alarm, value: &str) -> String {
     };
     match risk.cmp(&marked) {
         Ordering::Equal => format!("NEWS2 {value}: {}", risk.short()),
-        Ordering::Less => format!("NEWS2 {value}, was {}: {}", said(alarm.worst, alarm), risk.short()),
+        Ordering::Less => format!("NEWS2 {value}, was {worst}: {}", risk.short()),
         Ordering::Greater => format!("NEWS2 {value}, rising: {}", risk.short()),
     }
 }

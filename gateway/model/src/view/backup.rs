@@ -77,13 +77,7 @@ impl BackupView {
         let erased = Some(self.erased_patients.join(", ")).filter(|ids| !ids.is_empty());
         let erased =
             erased.map(|ids| format!("the backup STILL HAS what was erased of {ids}, until its next copy"));
-        old.into_iter()
-            .chain(self.trouble.clone())
-            .chain(erased)
-            .chain(same)
-            .chain(found)
-            .chain(key)
-            .collect()
+        [old, self.trouble.clone(), erased, same, found, key].into_iter().flatten().collect()
     }
 
     /// The same in a few letters, and whether it is bad: there is none, it is old, or it would be lost with what it is for.

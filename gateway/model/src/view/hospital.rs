@@ -50,11 +50,8 @@ impl HospitalStatus {
     /// In a line.
     pub fn said(&self) -> String {
         let dropped = several(self.dropped.iter().map(|dropped| dropped.count).sum::<u64>(), "message");
-        format!(
-            "{} of {} sending, {dropped} dropped since start",
-            self.sending,
-            several(self.keys as u64, "device")
-        )
+        let devices = several(self.keys, "device");
+        format!("{} of {devices} sending, {dropped} dropped since start", self.sending)
     }
 
     /// What a person should know: a sentence for each.

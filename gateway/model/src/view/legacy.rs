@@ -25,14 +25,15 @@ pub struct LegacyStatus {
     pub refused: Vec<RefusalView>,
 }
 
-fn more(count: usize) -> String {
-    if count > 1 { format!(" (and {} more)", count - 1) } else { String::new() }
+/// The first name, and a suffix that counts the others.
+fn first_and_more(names: &[String]) -> Option<(&String, String)> {
+    let (first, others) = names.split_first()?;
+    Some((first, if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) }))
 }
 
 impl LegacyStatus {
     pub(super) fn unassigned(&self) -> Option<String> {
-        self.waiting.first().map(|name| {
-            let more = more(self.waiting.len());
+        first_and_more(&self.waiting).map(|(name, more)| {
             format!("{name}{more} sends and is no patient's, so nothing of it is kept: gateway legacy assign {name} PATIENT")
         })
     }
@@ -47,26 +48,20 @@ impl LegacyStatus {
             ];
         }
 
-        let waiting = self.unassigned();
-        let unheard = self.unheard.first().map(|name| {
-            format!(
-                "{name}{} is a patient's and has not sent yet: is it switched on?",
-                more(self.unheard.len())
-            )
+        let unheard = first_and_more(&self.unheard).map(|(name, more)| {
+            format!("{name}{more} is a patient's and has not sent yet: is it switched on?")
         });
         let refused = self.refused.first().map(|RefusalView { source, reason, .. }| {
             let others = if self.refused.len() > 1 { ". Others: gateway legacy list" } else { "" };
             format!("an old device at {source} was refused: {reason}{others}")
         });
-        let sample = self.sample_keys.first().map(|name| {
-            let more = more(self.sample_keys.len());
+        let sample = first_and_more(&self.sample_keys).map(|(name, more)| {
             format!("{name}{more} has a sample key and is not let in: {SAMPLE_KEY_ADVICE}")
         });
-        let unreadable = self.unreadable.first().map(|name| {
-            let more = more(self.unreadable.len());
+        let unreadable = first_and_more(&self.unreadable).map(|(name, more)| {
             format!("no record of {name}{more} can be read: is a sensor broken, or its iv mistyped? See: gateway legacy list")
         });
-        [waiting, sample, unreadable, refused, unheard].into_iter().flatten().collect()
+        [self.unassigned(), sample, unreadable, refused, unheard].into_iter().flatten().collect()
     }
 }
 

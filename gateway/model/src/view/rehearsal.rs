@@ -11,6 +11,7 @@ use crate::{
     backtest::{Rehearsed, Spell},
     event::rfc3339,
     person::Person,
+    time::millis,
 };
 
 /// Most alarms that are listed one by one; all are counted.
@@ -70,10 +71,6 @@ pub struct SpellView {
     pub worst: Option<f64>,
     /// How much later, in milliseconds; null: never.
     pub later_ms: Option<u64>,
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl SpellView {

@@ -78,12 +78,8 @@ impl fmt::Display for RhythmView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.status {
             RhythmStatus::Analysed => {
-                return write!(
-                    f,
-                    "rhythm: {}{}",
-                    self.finding.as_deref().unwrap_or_default(),
-                    per_minute(self.rate)
-                );
+                let finding = self.finding.as_deref().unwrap_or_default();
+                return write!(f, "rhythm: {finding}{}", per_minute(self.rate));
             }
             RhythmStatus::NoAnalysis => "no rhythm analysis",
             RhythmStatus::EcgOff => "ECG OFF: no rhythm analysis",
