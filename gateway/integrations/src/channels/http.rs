@@ -4,13 +4,13 @@ use std::{error::Error, path::Path, sync::Arc, time::Duration};
 
 use jiff::fmt::rfc2822::DateTimeParser;
 use reqwest::{
-    Client, Method, Proxy, Response, StatusCode,
+    Client, ClientBuilder, Method, Proxy, Response, StatusCode,
     header::{CONTENT_TYPE, DATE, HeaderMap, RETRY_AFTER},
     redirect::Policy,
 };
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 
-use super::wire::{Place, Trouble, authorities, quote};
+use super::wire::{PATIENCE, Place, Trouble, authorities, quote};
 use crate::channel_settings::Url;
 
 /// Longest answer, in bytes: many times a page of Telegram's longest updates.
@@ -53,6 +53,20 @@ fn retry_after(headers: &HeaderMap) -> Option<u64> {
     text(RETRY_AFTER)?.parse().ok().or_else(|| (second(RETRY_AFTER)? - second(DATE)?).try_into().ok())
 }
 
+/// A server's addresses share `connect_timeout`, so one that drops packets leaves time for the others.
+fn client_builder(roots: RootCertStore, connect_timeout: Duration) -> Result<ClientBuilder, String> {
+    let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+    let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+    Ok(Client::builder()
+        .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
+        .user_agent("vitalward")
+        .redirect(Policy::none())
+        .connect_timeout(connect_timeout)
+        // A firewall can drop an idle connection silently, which would delay the next alarm.
+        .pool_max_idle_per_host(0)
+        .no_proxy())
+}
+
 impl Server {
     pub(super) fn of(
         setting: &str,
@@ -67,15 +81,8 @@ impl Server {
         if scheme == "https" {
             roots.add_parsable_certificates(authorities(ca)?);
         }
-        let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
-        let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
-        let mut client = Client::builder()
-            .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
-            .user_agent("vitalward")
-            .redirect(Policy::none())
-            // A firewall can drop an idle connection silently, which would delay the next alarm.
-            .pool_max_idle_per_host(0)
-            .no_proxy();
+
+        let mut client = client_builder(roots, PATIENCE)?;
         if let Some(Url(proxy)) = proxy {
             let proxy =
                 Proxy::https(proxy).ok().filter(|_| proxy.starts_with("http://") && scheme == "https");
@@ -146,11 +153,11 @@ impl Server {
 mod tests {
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
-        net::TcpListener,
+        net::{TcpListener, TcpSocket, TcpStream},
         task::JoinHandle,
     };
 
-    use super::{super::wire::PATIENCE, *};
+    use super::*;
 
     /// A server that sends this once and closes. Returns its URL and the head of the request.
     async fn serve(response: &'static str) -> (String, JoinHandle<String>) {
@@ -178,6 +185,19 @@ mod tests {
         assert!(server(cut).await.ask("", &[], None, PATIENCE).await.is_err());
         let complete = server("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{}").await;
         assert_eq!(complete.ask("", &[], None, PATIENCE).await.unwrap().body, b"{}");
+    }
+
+    #[tokio::test]
+    async fn second_address_is_tried_when_the_first_drops_packets() {
+        // Linux drops connection attempts while a listener's queue is full.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (silent, _listener) = (socket.local_addr().unwrap(), socket.listen(0).unwrap());
+        let _queued = TcpStream::connect(silent).await.unwrap();
+        let working = serve("HTTP/1.1 200 OK\r\n\r\n").await.0.replace("http://", "").parse().unwrap();
+        let builder = client_builder(RootCertStore::empty(), PATIENCE / 2).unwrap();
+        let client = builder.resolve_to_addrs("localhost", &[silent, working]).build().unwrap();
+        assert_eq!(client.get("http://localhost").timeout(PATIENCE).send().await.unwrap().status(), 200);
     }
 
     #[tokio::test]
