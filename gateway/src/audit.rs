@@ -3,7 +3,8 @@
 pub mod check;
 pub mod source;
 
-pub use gateway_reports::audit::{Found, HeadView, PAGE, Page, answer};
+pub use gateway_model::view::{AuditMatches as Found, AuditPage as Page, HeadView};
+pub use gateway_reports::audit::{PAGE, answer};
 pub mod file {
     pub use gateway_reports::audit::file::{Export, Unfit, begin, end, row};
 }

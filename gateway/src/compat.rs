@@ -158,11 +158,11 @@ pub mod store {
     pub mod attachments {}
 
     pub mod audit {
-        pub use gateway_model::arguments::Filter;
-        pub use gateway_store::{
-            audit::{Dispute, Place},
-            compat::{AuditEntry, AuditEvent},
+        pub use gateway_model::{
+            arguments::Filter,
+            view::{AuditSlot as Place, Dispute},
         };
+        pub use gateway_store::compat::{AuditEntry, AuditEvent};
     }
 
     pub mod certificates {
@@ -187,7 +187,8 @@ pub mod store {
     }
 
     pub mod erasure {
-        pub use gateway_store::erasure::{Amounts, Erasure};
+        pub use gateway_model::view::Amounts;
+        pub use gateway_store::erasure::Erasure;
     }
 
     pub mod grants {}
@@ -286,7 +287,8 @@ pub mod ward {
     }
 
     pub mod erasure {
-        pub use gateway_ward::erasure::{EraseError, ErasureView};
+        pub use gateway_model::view::ErasureView;
+        pub use gateway_ward::erasure::EraseError;
     }
 
     pub mod event {

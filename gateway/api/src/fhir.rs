@@ -1,11 +1,8 @@
 //! A FHIR search. The request names its patient, so rights and the matrix have been looked at when it comes here.
 
-use gateway_model::{actor::By, arguments::Kind, errors::usage, journal::Shown};
+use gateway_model::{actor::By, arguments::Kind, errors::usage, journal::Shown, view::FhirPage};
 use gateway_reports::{
-    fhir::{
-        id::Place,
-        query::{Found, Query},
-    },
+    fhir::{id::Place, query::Query},
     search,
 };
 use gateway_store::StoreError;
@@ -22,7 +19,7 @@ pub(crate) async fn search(
     patient: Option<String>,
     parameters: &[(String, String)],
     by: &By,
-) -> Result<Found, Stop> {
+) -> Result<FhirPage, Stop> {
     let query = Query::read(kind, parameters).map_err(usage)?;
     let is_page = |page: &str| match kind {
         Kind::Observation | Kind::Communication => Place::read(page).is_some(),
@@ -44,7 +41,7 @@ pub(crate) async fn search(
         known.await.map_err(failed)?.ok_or_else(|| Stop::from(PeopleError::NoPatient(patient)))?;
     }
     if query.span.is_empty() || query.count == 0 {
-        return Ok(Found::default());
+        return Ok(FhirPage::default());
     }
     let (asked, doctor) = (query.clone(), api.doctor().to_string());
     let found = match (kind, patient) {

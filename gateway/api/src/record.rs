@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 use gateway_model::{
     actor::By,
     errors::{ErrorCode, usage},
+    view::ErasureView,
 };
 use gateway_reports::record::Part;
 use gateway_store::StoreError;
 use gateway_ward::{
-    erasure::ErasureView,
     export::{Export, Wanted},
     pairing::PeopleError,
 };

@@ -17,7 +17,8 @@ macro_rules! operations {
         }
 
         /// The schema of each operation's response, in the order of [`Request`].
-        #[derive(Debug, utoipa::ToSchema)]
+        #[derive(utoipa::ToSchema)]
+        #[expect(missing_debug_implementations, reason = "responses can be secret")]
         pub enum Responses {
             $($name($response),)*
         }

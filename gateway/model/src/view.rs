@@ -15,6 +15,7 @@ mod pages;
 mod patients;
 mod provisioning;
 pub mod reach;
+mod records;
 mod rehearsal;
 mod replication;
 mod rhythm;
@@ -38,7 +39,7 @@ pub use self::{
         AccessView, AttachmentView, Computer, ConversationView, GrantView, MessageKind, MessageState,
         MessageView, PieceView,
     },
-    hospital::{DroppedView, HospitalStatus, KeyImportView, KeyView},
+    hospital::{DroppedView, HospitalStatus, KeyFile, KeyImportView, KeyView},
     keys::{Holder, KeyState, OwnKeyView, RotationView},
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, SAMPLE_KEY_ADVICE},
     mqtt::MqttStatus,
@@ -50,6 +51,9 @@ pub use self::{
     },
     provisioning::{CertificateView, DeviceView, JobView, ManifestView, Offered, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
+    records::{
+        Amounts, AuditMatches, AuditPage, AuditSlot, Dispute, ErasureView, ExportPart, FhirPage, HeadView,
+    },
     rehearsal::{CountView, RehearsalView, SpellView},
     replication::{SecondProgress, SecondState, SecondView},
     rhythm::{RhythmStatus, RhythmView, VF, per_minute},

@@ -7,7 +7,7 @@ use gateway_model::{
     arguments::Filter,
     event::rfc3339,
     person::Person,
-    view::{AlertKind, PersonView},
+    view::{AlertKind, FhirPage, PersonView},
 };
 use gateway_store::{StoreError, View, clients::Standing, record::Sent};
 use protocol::{
@@ -19,13 +19,7 @@ use serde_json::Value;
 
 use crate::{
     ecg,
-    fhir::{
-        LAST, id,
-        id::Place,
-        observation,
-        query::{Found, Query},
-        resources,
-    },
+    fhir::{LAST, id, id::Place, observation, query::Query, resources},
     record::Entry,
 };
 
@@ -86,11 +80,11 @@ impl<'a> Merged<'a> {
         Ok(())
     }
 
-    fn page(mut self) -> Found {
+    fn page(mut self) -> FhirPage {
         self.all.retain(|(place, _)| Some(*place) >= self.known);
         self.all.sort_unstable_by_key(|(place, _)| Reverse(*place));
         let all = self.all.into_iter().map(|(place, one)| (place.to_string(), one));
-        Found::of(all, self.query, self.known.map(|place| place.to_string()))
+        self.query.paginate(all, self.known.map(|place| place.to_string()))
     }
 }
 
@@ -101,7 +95,7 @@ fn enough(query: &Query) -> u32 {
 
 /// # Errors
 /// If the store fails.
-pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<Found, StoreError> {
+pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
     let (mut merged, whose) = (Merged::new(query), patient.as_str());
     let only = query.id.as_deref().and_then(Place::of_id).map(|(_, place)| place.source);
     let (is_asked, since) = (|source| only.is_none_or(|only| only == source), merged.since);
@@ -144,7 +138,7 @@ pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Resu
 
 /// # Errors
 /// If the store fails.
-pub fn communications(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<Found, StoreError> {
+pub fn communications(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
     let mut merged = Merged::new(query);
     let ids = view.alerts_up_to(merged.since, merged.up_to(id::ALERT).0.min(UnixMillis(LAST)), ALERTS)?;
     // Of the last millisecond there may be more: the next page has all of it.
@@ -165,7 +159,7 @@ pub fn audit_events(
     patient: Option<&PatientId>,
     query: &Query,
     doctor: &str,
-) -> Result<Found, StoreError> {
+) -> Result<FhirPage, StoreError> {
     let number = |text: &Option<String>| text.as_deref().and_then(|text| text.parse::<u64>().ok());
     let last = number(&query.id).or_else(|| number(&query.page)).unwrap_or(u64::MAX);
     let filter = Filter {
@@ -180,7 +174,7 @@ pub fn audit_events(
     let end = before.map(|before| before.saturating_sub(1).to_string());
     let all =
         rows.iter().map(|row| (row.n.saturating_sub(1).to_string(), resources::audit_event(row, doctor)));
-    Ok(Found::of(all, query, end))
+    Ok(query.paginate(all, end))
 }
 
 /// One patient, or a page of all by their ids, each with the id that says who may see them.
@@ -229,13 +223,13 @@ pub struct Listed {
 
 impl Listed {
     /// Whom they do not see is left out; a device stays, and does not say who wears it.
-    pub fn seen(self, query: &Query, sees: impl Fn(&PatientId) -> bool) -> Found {
+    pub fn seen(self, query: &Query, sees: impl Fn(&PatientId) -> bool) -> FhirPage {
         let all = self.all.into_iter().filter_map(|(after, whose, mut one)| {
             let is_shown =
                 whose.is_none_or(|whose| sees(&whose)) || one.as_object_mut()?.remove("patient").is_some();
             is_shown.then_some((after, one))
         });
-        Found::of(all, query, self.end)
+        query.paginate(all, self.end)
     }
 }
 

@@ -11,17 +11,20 @@ use std::{
 
 use audit::{Head, tree::Frontier};
 use gateway_model::{
-    arguments::Filter, event::rfc3339, journal::Happening, request::Request, view::EntryView,
+    arguments::Filter,
+    event::rfc3339,
+    journal::Happening,
+    request::Request,
+    view::{AuditMatches, AuditPage, AuditSlot, EntryView, HeadView},
 };
 use gateway_reports::{
     audit::{
-        Found, HeadView, PAGE, Page,
+        PAGE,
         file::{self, Export},
         verify::{Judge, Verdict, Was},
     },
     proof::Fingerprint,
 };
-use gateway_store::audit::Place;
 use host::exit::{Exit, Stop};
 use protocol::time::UnixMillis;
 
@@ -104,7 +107,7 @@ pub fn other_key(earlier: &Export<BufReader<File>>, later: &Export<BufReader<Fil
 ///
 /// # Errors
 /// A [`Stop`] that names it.
-pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<Found, Stop> {
+pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatches, Stop> {
     let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
     while let Some((n, row)) = export.find(|row| filter.fits(row)).map_err(|error| failed(path, error))? {
         // One of a later release, or one that was made unreadable, is shown as it is.
@@ -119,7 +122,7 @@ pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<Found, Sto
         rows.truncate(last as usize);
     }
     let before = rows.back().filter(|_| is_cut).map(|row| row.n);
-    Ok(Found { rows: rows.into(), before })
+    Ok(AuditMatches { rows: rows.into(), before })
 }
 
 fn failed(path: &Path, error: impl Display) -> Stop {
@@ -163,7 +166,7 @@ impl<'a> Along<'a> {
 fn judge_up_to(
     judge: &mut Judge,
     files: &mut [Along<'_>],
-    place: Option<&Place>,
+    place: Option<&AuditSlot>,
     archived: u64,
 ) -> Result<(), Stop> {
     loop {
@@ -180,7 +183,7 @@ fn judge_up_to(
             judge.take(place, archived, &kept);
             return Ok(());
         }
-        judge.take(&Place { n, ..Place::default() }, archived, &kept);
+        judge.take(&AuditSlot { n, ..AuditSlot::default() }, archived, &kept);
     }
 }
 
@@ -214,7 +217,7 @@ impl Source {
         let archived = own.restores.into_iter().filter(|(n, _)| *n <= own.archived).collect();
         let (mut judge, mut after) = (Judge::new(Frontier::default(), &own.head, heads).after(archived), 0);
         loop {
-            let Page { places, archived } = self.ask(Request::AuditRows { after }).await?;
+            let AuditPage { places, archived } = self.ask(Request::AuditRows { after }).await?;
             for place in &places {
                 judge_up_to(&mut judge, &mut files, Some(place), archived)?;
                 after = place.n;
@@ -262,11 +265,11 @@ impl Source {
         let mut last = if is_bare { head.size } else { archived };
         let before: HeadView = self.ask(Request::AuditHead { size: Some(last) }).await?;
         file::begin(&mut to, last, before.frontier).map_err(disk)?;
-        let is_in = |place: &Place| {
+        let is_in = |place: &AuditSlot| {
             place.n <= head.size && until.zip(place.row.as_ref()).is_none_or(|(until, row)| row.time < until)
         };
         loop {
-            let Page { places, .. } = self.ask(Request::AuditRows { after: last }).await?;
+            let AuditPage { places, .. } = self.ask(Request::AuditRows { after: last }).await?;
             let mut count = 0;
             for place in places.into_iter().take_while(is_in) {
                 (last, count) = (place.n, count + 1);

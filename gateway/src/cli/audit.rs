@@ -8,14 +8,16 @@ use std::{
 use audit::Head;
 use clap::Subcommand;
 use gateway_model::{
-    arguments::Filter, event::rfc3339, journal::Happening, request::Request, text::several, time,
-    view::EntryView,
+    arguments::Filter,
+    event::rfc3339,
+    journal::Happening,
+    request::Request,
+    text::several,
+    time,
+    view::{AuditMatches, EntryView, HeadView},
 };
 use gateway_reports::{
-    audit::{
-        Found, HeadView,
-        verify::{Finding, Verdict, What},
-    },
+    audit::verify::{Finding, Verdict, What},
     proof::Fingerprint,
 };
 use host::{
@@ -179,7 +181,8 @@ async fn source(Which { common, secret_file }: &Which) -> Result<Source, Stop> {
 async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
     let (mut source, mut rows, mut before) = (source(gateway).await?, Vec::<EntryView>::new(), None);
     while let Some(last) = u32::try_from(rows.len()).ok().map(|had| last - had).filter(|left| *left > 0) {
-        let found: Found = source.ask(Request::AuditList { filter: filter.clone(), before, last }).await?;
+        let found: AuditMatches =
+            source.ask(Request::AuditList { filter: filter.clone(), before, last }).await?;
         rows.extend(found.rows);
         before = found.before;
         if before.is_none() {
@@ -195,7 +198,7 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         .then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
 
     let devices = source.ask(Request::DeviceNames {}).await.unwrap_or_default();
-    print_rows(&Found { rows, before }, &filter, devices, restored(&restores).chain(archived))
+    print_rows(&AuditMatches { rows, before }, &filter, devices, restored(&restores).chain(archived))
 }
 
 /// The rows of a file that was changed are shown, too, but nobody shall take them for the journal's.
@@ -224,7 +227,7 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
 
 /// `searched`: what is to be said of where they were looked for.
 fn print_rows(
-    Found { rows, before }: &Found,
+    AuditMatches { rows, before }: &AuditMatches,
     filter: &Filter,
     devices: BTreeMap<String, String>,
     searched: impl Iterator<Item = String>,

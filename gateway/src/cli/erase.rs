@@ -7,9 +7,8 @@ use gateway_model::{
     request::Request,
     text::several,
     time,
-    view::{BackupView, SecondState, SecondView},
+    view::{BackupView, ErasureView, SecondState, SecondView},
 };
-use gateway_ward::erasure::ErasureView;
 use host::{
     exit::{Exit, Stop},
     text::harmless,

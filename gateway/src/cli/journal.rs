@@ -12,7 +12,6 @@ use gateway_model::{
     text, time,
     view::{EntryView, JournalProof, Row},
 };
-use gateway_reports::audit::HeadView;
 use host::exit::{Exit, Stop, written};
 use protocol::id::DeviceId;
 use rustix::fs::FileType;
@@ -54,7 +53,7 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
 /// Follows the chain of hashes.
 pub(super) async fn verify(common: &Common) -> Result<Exit, Stop> {
     // A released gateway knows no head.
-    let head = common.ask::<HeadView>(&Request::AuditHead { size: None }).await.ok();
+    let head = common.call(op::AuditHead { size: None }).await.ok();
     let restored = head.iter().flat_map(|head| super::audit::restored(&head.restores));
     let restored: String = restored.map(|line| line + "\n").collect();
     let said = |proof: &JournalProof| match proof.broken_at {

@@ -3,15 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use audit::{Head, bytes};
 use crypto::identity::VerifyingKey;
 use gateway_model::{
     arguments::{Filter, Stream},
     journal::{Entry, Happening},
+    view::{AuditSlot, Dispute},
 };
-use protocol::{id::PatientId, time::UnixMillis};
+use protocol::time::UnixMillis;
 use rusqlite::params;
-use serde::{Deserialize, Serialize};
 
 use crate::{
     Ledger, Result, StoreError, View,
@@ -23,36 +22,6 @@ use crate::{
 const SEARCHED: u64 = 20_000;
 /// Rows of a segment that are deleted in one transaction.
 const DELETED: u32 = 1_000;
-
-/// What journal and tree have under a number.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
-    /// The number.
-    pub n: u64,
-    /// The tree's hashes, the leaf first; empty: it has none.
-    #[serde(with = "bytes")]
-    pub hashes: Vec<u8>,
-    /// The tree's mark of the row.
-    #[serde(with = "bytes")]
-    pub mark: [u8; 8],
-    /// The journal's row.
-    pub row: Option<audit::Row>,
-    /// Whether the row does not fit the hash beside it.
-    pub is_altered: bool,
-    /// Whether it does not go on from the row before it.
-    pub is_unlinked: bool,
-}
-
-/// A head that this gateway has signed, and that is not in its history.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Dispute {
-    /// Whose computer has shown it.
-    pub patient: PatientId,
-    /// The head.
-    pub head: Head,
-    /// When.
-    pub shown: UnixMillis,
-}
 
 impl View<'_> {
     /// The last row that has left the disk.
@@ -70,15 +39,15 @@ impl View<'_> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn places_after(&self, after: u64, limit: u32) -> Result<Vec<Place>> {
+    pub fn places_after(&self, after: u64, limit: u32) -> Result<Vec<AuditSlot>> {
         let sql = "SELECT n, hashes, mark FROM tree WHERE n > ?1 ORDER BY n LIMIT ?2";
         let planted = self.all(sql, params![integer(after), limit], |row| {
             let (n, mark) = (unsigned(row, "n")?, row.get(2).unwrap_or_default());
-            Ok((n, Place { n, hashes: row.get(1).unwrap_or_default(), mark, ..Place::default() }))
+            Ok((n, AuditSlot { n, hashes: row.get(1).unwrap_or_default(), mark, ..AuditSlot::default() }))
         })?;
         let mut places = BTreeMap::from_iter(planted);
         for Kept { n, row, is_altered, is_unlinked, .. } in self.kept_after(after, limit)? {
-            let place = places.entry(n).or_insert_with(|| Place { n, ..Place::default() });
+            let place = places.entry(n).or_insert_with(|| AuditSlot { n, ..AuditSlot::default() });
             (place.row, place.is_altered, place.is_unlinked) = (Some(row), is_altered, is_unlinked);
         }
         Ok(places.into_values().take(limit as usize).collect())

@@ -1,13 +1,13 @@
 //! Erases a patient in one transaction: the key of their samples, and their rows. The backup does the same to its own database.
 //! What deleting leaves behind in the files is `wipe`'s.
 
+use gateway_model::view::Amounts;
 use protocol::{
     alert::Audience,
     id::{AlertId, DeviceId, PatientId},
     time::UnixMillis,
 };
 use rusqlite::{Connection, Row, params};
-use serde::{Deserialize, Serialize};
 
 use crate::{
     Ledger, Result, StoreError, View,
@@ -53,18 +53,6 @@ pub struct Erasure {
     pub is_wiped: bool,
     /// Whether the backup may still have the record.
     pub is_in_backup: bool,
-}
-
-/// How much there is of a patient.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Amounts {
-    pub samples: u64,
-    pub observations: u64,
-    pub alarms: u64,
-    /// Of the conversation.
-    pub messages: u64,
-    /// Of these messages.
-    pub files: u64,
 }
 
 impl View<'_> {

@@ -15,10 +15,10 @@ use gateway_model::{
     arguments::Stream,
     event::rfc3339,
     journal::{AuditStep, Happening, Shown},
-    view::{EntryView, JournalProof, Row},
+    view::{Dispute, EntryView, JournalProof, Row},
 };
 use gateway_reports::audit::signer;
-use gateway_store::{Ledger, StoreError, audit::Dispute, journal::Chain};
+use gateway_store::{Ledger, StoreError, journal::Chain};
 use protocol::{
     consult::Private,
     error::Fault,

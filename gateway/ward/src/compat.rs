@@ -12,14 +12,15 @@ use gateway_model::{
     person::Details,
     pin::Hash,
     view::{
-        AccessView, AlarmView, AlertReport, ClinicView, ClockSet, Compacted, ConversationView, DrillView,
-        DutyView, EntryView, EpisodeView, HoldView, ImageView, JournalProof, MemberView, MessageView,
-        News2View, ObservedView, OfferView, PatientView, PersonView, PieceView, RefusalView, RehearsalView,
-        Row, SettingsView, ShiftsView, Status, TokenView, TrendView, WaveformAsked, WearableView,
+        AccessView, AlarmView, AlertReport, Amounts, ClinicView, ClockSet, Compacted, ConversationView,
+        DrillView, DutyView, EntryView, EpisodeView, ErasureView, HoldView, ImageView, JournalProof,
+        MemberView, MessageView, News2View, ObservedView, OfferView, PatientView, PersonView, PieceView,
+        RefusalView, RehearsalView, Row, SettingsView, ShiftsView, Status, TokenView, TrendView,
+        WaveformAsked, WearableView,
     },
 };
 use gateway_reports::record::Part;
-use gateway_store::{StoreError, erasure::Amounts};
+use gateway_store::StoreError;
 use protocol::{
     cadence::Settings,
     credential::ClientKind,
@@ -34,7 +35,7 @@ use crate::{
     alerts::{AlertError, AlertRequest},
     answering::AlarmError,
     consultation::ConsultError,
-    erasure::{EraseError, ErasureView},
+    erasure::EraseError,
     export::{Export, Wanted},
     pairing::{Invitation, PeopleError},
     staff::StaffError,

@@ -1,9 +1,14 @@
 //! Erases the record of a patient who has left: who may be erased, and what the ward forgets with the store.
 
-use gateway_model::{actor::By, event::rfc3339, journal::Happening, person::Person};
-use gateway_store::{StoreError, View, erasure::Amounts};
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    journal::Happening,
+    person::Person,
+    view::{Amounts, ErasureView},
+};
+use gateway_store::{StoreError, View};
 use protocol::id::PatientId;
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::{pairing::PeopleError, services::RecordService};
@@ -31,23 +36,6 @@ impl From<StoreError> for EraseError {
     fn from(error: StoreError) -> Self {
         Self::People(error.into())
     }
-}
-
-/// What an erasure would take, or how it stands.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct ErasureView {
-    pub patient: String,
-    /// What people call them, as long as they are not erased.
-    pub name: Option<String>,
-    /// What goes, or went just now.
-    #[serde(flatten)]
-    pub amounts: Amounts,
-    /// When they were erased, RFC 3339; null: they are not.
-    pub erased: Option<String>,
-    /// Whether the database's files have no leftovers of it. If not, the gateway goes on trying.
-    pub wiped: bool,
-    /// Whether the backup still has the record.
-    pub in_backup: bool,
 }
 
 /// Who may be erased.

@@ -15,9 +15,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use gateway_api::Api;
-use gateway_model::{arguments::Kind, request::Request};
+use gateway_model::{arguments::Kind, request::Request, view::FhirPage};
 use gateway_reports::fhir::{
-    query::{Found, Query, capabilities},
+    query::{Query, capabilities},
     resources::outcome,
 };
 use serde_json::{Value, json};
@@ -129,20 +129,20 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     }
     let found = match search(visitor, kind, &query).await {
         // Of a patient who never was here, nothing is found.
-        Err(Failure(StatusCode::NOT_FOUND, ..)) => Found::default(),
+        Err(Failure(StatusCode::NOT_FOUND, ..)) => FhirPage::default(),
         found => found?,
     };
     Ok(bundle(&format!("{base}/{kind:?}"), &query, found))
 }
 
-async fn search(mut visitor: Visitor, kind: Kind, query: &Query) -> Result<Found, Failure> {
+async fn search(mut visitor: Visitor, kind: Kind, query: &Query) -> Result<FhirPage, Failure> {
     let request = Request::Fhir { kind, patient: query.patient.clone(), parameters: query.used.clone() };
     let found = visitor.execute(request).await.map_err(Refusal)?;
     serde_json::from_value(found).map_err(usage)
 }
 
 /// Its link to itself has the parameters that counted: by that FHIR tells which were ignored.
-fn bundle(url: &str, query: &Query, Found { resources, next }: Found) -> Value {
+fn bundle(url: &str, query: &Query, FhirPage { resources, next }: FhirPage) -> Value {
     let link = |relation, page: Option<&String>| {
         let kept = query.used.iter().filter(|(name, _)| name != "_page");
         let all = kept.map(|(name, value)| (name.as_str(), value)).chain(page.map(|page| ("_page", page)));

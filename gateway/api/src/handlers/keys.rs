@@ -10,12 +10,10 @@ use gateway_model::{
     event::rfc3339,
     request::{Handle, operations as op},
     view,
-    view::{OwnKeyView, RotationView},
+    view::{KeyFile, OwnKeyView, RotationView},
 };
 use gateway_ward::hospital::{GRACE, KeyChange, KeyError};
 use hospital::{keyfile, keyfile::Keys};
-use host::exit::Stop;
-use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::Reply;
@@ -28,13 +26,13 @@ impl Handle<op::Keys> for Api {
 }
 
 impl Handle<op::KeysProvision> for Api {
-    async fn handle(&self, op::KeysProvision { devices }: op::KeysProvision, by: &By) -> Reply<Value> {
+    async fn handle(&self, op::KeysProvision { devices }: op::KeysProvision, by: &By) -> Reply<KeyFile> {
         file(self.ward.mqtt().change_keys(&devices, KeyChange::Provision, by).await)
     }
 }
 
 impl Handle<op::KeysRotate> for Api {
-    async fn handle(&self, op::KeysRotate { devices, grace_ms }: op::KeysRotate, by: &By) -> Reply<Value> {
+    async fn handle(&self, op::KeysRotate { devices, grace_ms }: op::KeysRotate, by: &By) -> Reply<KeyFile> {
         let grace = grace_ms.map_or(GRACE, Duration::from_millis);
         file(self.ward.mqtt().change_keys(&devices, KeyChange::Rotate { grace }, by).await)
     }
@@ -57,7 +55,7 @@ impl Handle<op::KeysImport> for Api {
 }
 
 impl Handle<op::KeysExport> for Api {
-    async fn handle(&self, op::KeysExport { devices }: op::KeysExport, by: &By) -> Reply<Value> {
+    async fn handle(&self, op::KeysExport { devices }: op::KeysExport, by: &By) -> Reply<KeyFile> {
         file(self.ward.mqtt().export_keys(&devices, by).await)
     }
 }
@@ -127,7 +125,7 @@ impl Handle<op::RotateOwnKeys> for Api {
 }
 
 /// Secrets are answered as a `device_keys.json`.
-fn file(done: Result<Keys, KeyError>) -> Result<Value, Stop> {
+fn file(done: Result<Keys, KeyError>) -> Reply<KeyFile> {
     Ok(serde_json::from_str(&keyfile::write(&done?)).unwrap_or_default())
 }
 

@@ -9,35 +9,36 @@ use gateway_model::{
     journal::Happening,
     request::{Handle, Request, operations as op},
     view,
+    view::{AuditMatches, AuditPage, ErasureView, ExportPart, FhirPage, HeadView},
 };
 use gateway_ward::audit::ArchiveError;
 use host::exit::Stop;
-use serde_json::Value;
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::Reply;
 use crate::{Api, LONGEST_WAIT, MAX_READER, MOST_ROWS, value};
 
 impl Handle<op::Export> for Api {
-    async fn handle(&self, op: op::Export, by: &By) -> Reply<Value> {
-        value(&self.export(&op.patient, [op.since_ms, op.until_ms], op.files, by).await?)
+    async fn handle(&self, op: op::Export, by: &By) -> Reply<ExportPart> {
+        convert(&self.export(&op.patient, [op.since_ms, op.until_ms], op.files, by).await?)
     }
 }
 
 impl Handle<op::ExportMore> for Api {
-    async fn handle(&self, op::ExportMore { patient, export }: op::ExportMore, by: &By) -> Reply<Value> {
-        value(&self.export_more(&patient, export, by).await?)
+    async fn handle(&self, op::ExportMore { patient, export }: op::ExportMore, by: &By) -> Reply<ExportPart> {
+        convert(&self.export_more(&patient, export, by).await?)
     }
 }
 
 impl Handle<op::Fhir> for Api {
-    async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &By) -> Reply<Value> {
-        value(&crate::fhir::search(self, kind, patient, &parameters, by).await?)
+    async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &By) -> Reply<FhirPage> {
+        crate::fhir::search(self, kind, patient, &parameters, by).await
     }
 }
 
 impl Handle<op::Erase> for Api {
-    async fn handle(&self, op::Erase { patient, confirmed }: op::Erase, by: &By) -> Reply<Value> {
-        value(&self.erase(&patient, confirmed, by).await?)
+    async fn handle(&self, op::Erase { patient, confirmed }: op::Erase, by: &By) -> Reply<ErasureView> {
+        self.erase(&patient, confirmed, by).await
     }
 }
 
@@ -83,20 +84,24 @@ impl Handle<op::VerifyJournal> for Api {
 }
 
 impl Handle<op::AuditList> for Api {
-    async fn handle(&self, op::AuditList { filter, before, last }: op::AuditList, _: &By) -> Reply<Value> {
-        self.read_audit(Request::AuditList { filter, before, last }).await
+    async fn handle(
+        &self,
+        op::AuditList { filter, before, last }: op::AuditList,
+        _: &By,
+    ) -> Reply<AuditMatches> {
+        convert(&self.read_audit(Request::AuditList { filter, before, last }).await?)
     }
 }
 
 impl Handle<op::AuditRows> for Api {
-    async fn handle(&self, op::AuditRows { after }: op::AuditRows, _: &By) -> Reply<Value> {
-        self.read_audit(Request::AuditRows { after }).await
+    async fn handle(&self, op::AuditRows { after }: op::AuditRows, _: &By) -> Reply<AuditPage> {
+        convert(&self.read_audit(Request::AuditRows { after }).await?)
     }
 }
 
 impl Handle<op::AuditHead> for Api {
-    async fn handle(&self, op::AuditHead { size }: op::AuditHead, _: &By) -> Reply<Value> {
-        self.read_audit(Request::AuditHead { size }).await
+    async fn handle(&self, op::AuditHead { size }: op::AuditHead, _: &By) -> Reply<HeadView> {
+        convert(&self.read_audit(Request::AuditHead { size }).await?)
     }
 }
 
@@ -126,4 +131,9 @@ impl Handle<op::Follow> for Api {
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
         Ok(self.ward.audit().follow(reader, stream, done, limit, wait).await?)
     }
+}
+
+/// Converts a result of the released `reports` interface to its declared response, which has the same JSON.
+fn convert<T: DeserializeOwned>(result: &impl Serialize) -> Reply<T> {
+    serde_json::from_value(value(result)?).map_err(|error| ErrorCode::Internal.error(error.to_string()))
 }

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use alarms::{Profile, Range, Reminders, Sign, Times};
-use serde_json::Value;
 
 use super::{
     Audit::{self, Handler, Read},
@@ -568,12 +567,12 @@ operations! {
         permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Creates keys for devices that have none. Returns a `device_keys.json`.
-    KeysProvision { devices: Vec<String> } -> Value {
+    KeysProvision { devices: Vec<String> } -> view::KeyFile {
         permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser,
         example: { "devices": ["h_p"] },
     }
     /// Rotates keys and returns a `device_keys.json`. Old keys work for `grace_ms`, by default ten minutes.
-    KeysRotate { devices: Vec<String>, grace_ms: Option<u64> } -> Value {
+    KeysRotate { devices: Vec<String>, grace_ms: Option<u64> } -> view::KeyFile {
         permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser,
         example: { "devices": ["h_p"] },
     }
@@ -587,7 +586,7 @@ operations! {
         permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser, example: { "keys": "" },
     }
     /// Returns a `device_keys.json` for these devices, or for all if the list is empty.
-    KeysExport { devices: Vec<String> } -> Value {
+    KeysExport { devices: Vec<String> } -> view::KeyFile {
         permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser,
         example: { "devices": ["h_p"] },
     }
@@ -826,12 +825,12 @@ operations! {
         example: { "patient": "P001", "last": 1 },
     }
     /// Starts to export a patient's record and returns the first part. `files` includes attachments.
-    Export { patient: String, since_ms: Option<u64>, until_ms: Option<u64>, files: bool } -> Value {
+    Export { patient: String, since_ms: Option<u64>, until_ms: Option<u64>, files: bool } -> view::ExportPart {
         permission: Right::Record, scope: Patient(patient), audit: Handler, exposure: Local,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "files": true },
     }
     /// Returns the next part of an export.
-    ExportMore { patient: String, export: u64 } -> Value {
+    ExportMore { patient: String, export: u64 } -> view::ExportPart {
         permission: Right::Record, scope: Patient(patient), audit: Handler, exposure: Local,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "export": 1 },
     }
@@ -843,13 +842,13 @@ operations! {
         /// Names and values, as in an address.
         #[serde(default)]
         parameters: Vec<(String, String)>,
-    } -> Value {
+    } -> view::FhirPage {
         permission: if *kind != Kind::AuditEvent { Right::See } else { Right::Export },
         scope: Scope::of(patient.as_deref()), audit: Audit::of_fhir(*kind, patient.is_some()),
         exposure: Browser, example: { "kind": "Patient" },
     }
     /// Reports what an erasure would delete. With `confirmed`, deletes it permanently.
-    Erase { patient: String, confirmed: bool } -> Value {
+    Erase { patient: String, confirmed: bool } -> view::ErasureView {
         permission: Right::Forget, scope: Patient(patient), audit: Handler, exposure: Local,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "confirmed": false },
     }
@@ -916,21 +915,21 @@ operations! {
         before: Option<u64>,
         /// How many at most.
         last: u32,
-    } -> Value {
+    } -> view::AuditMatches {
         permission: Right::Export, scope: Ward, audit: Handler, exposure: Browser, example: { "last": 1 },
     }
     /// Returns a page of the stored journal and its Merkle tree.
     AuditRows {
         /// After this number.
         after: u64,
-    } -> Value {
+    } -> view::AuditPage {
         permission: Right::Export, scope: Ward, audit: Handler, exposure: Local, example: { "after": 0 },
     }
     /// Returns a signed head of the Merkle tree.
     AuditHead {
         /// Of so many rows; absent: of all.
         size: Option<u64>,
-    } -> Value {
+    } -> view::HeadView {
         permission: Right::Export, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
     /// Deletes journal rows that are in a verified archive.

@@ -163,3 +163,8 @@ pub struct KeyImportView {
     #[schema(value_type = Vec<String>)]
     pub sample_keys: Vec<WearableName>,
 }
+
+/// A `device_keys.json`. Each device has `key` and `status`, and may have `created_at`, `rotated_at` and `revoked_at`.
+#[derive(Default, Serialize, Deserialize, utoipa::ToSchema)]
+#[expect(missing_debug_implementations, reason = "keys must not reach a log")]
+pub struct KeyFile(BTreeMap<String, BTreeMap<String, String>>);

@@ -11,7 +11,7 @@ use audit::{
     tree::{Frontier, Hash},
 };
 use crypto::identity::VerifyingKey;
-use gateway_store::audit::Place;
+use gateway_model::view::AuditSlot;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -88,7 +88,7 @@ pub fn begin(to: &mut impl Write, after: u64, frontier: Vec<u8>) -> io::Result<(
 ///
 /// # Errors
 /// The disk's.
-pub fn row(to: &mut impl Write, Place { n, hashes, row, .. }: Place) -> io::Result<()> {
+pub fn row(to: &mut impl Write, AuditSlot { n, hashes, row, .. }: AuditSlot) -> io::Result<()> {
     write_line(to, &Line { n, leaf: hashes.first_chunk().copied().unwrap_or_default(), row })
 }
 
@@ -166,10 +166,10 @@ impl<R: BufRead + Seek> Export<R> {
     ///
     /// # Errors
     /// If the file is unreadable or malformed.
-    pub fn next_place(&mut self) -> Result<Option<Place>, Unfit> {
+    pub fn next_place(&mut self) -> Result<Option<AuditSlot>, Unfit> {
         Ok(self.line()?.map(|Line { n, leaf, row }| {
             let mark = row.as_ref().map(Row::mark).unwrap_or_default();
-            Place { n, hashes: leaf.to_vec(), mark, row, ..Place::default() }
+            AuditSlot { n, hashes: leaf.to_vec(), mark, row, ..AuditSlot::default() }
         }))
     }
 

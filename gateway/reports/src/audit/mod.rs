@@ -4,15 +4,14 @@
 pub mod file;
 pub mod verify;
 
-use audit::{Head, bytes, tree::Subtrees};
+use audit::{Head, tree::Subtrees};
 use crypto::identity::{SigningKey, VerifyingKey};
-use gateway_model::{request::Request, view::EntryView};
-use gateway_store::{
-    Store, StoreError,
-    audit::{Dispute, Place},
+use gateway_model::{
+    request::Request,
+    view::{AuditMatches, AuditPage, EntryView, HeadView},
 };
+use gateway_store::{self, Store, StoreError};
 use protocol::{id::GatewayId, time::UnixMillis};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Places in a page; fewer: it is the last one.
@@ -21,45 +20,6 @@ pub const PAGE: u32 = 1_000;
 /// The one of its alert keys with which a gateway has signed a head, if it has.
 pub fn signer<'a>(head: &Head, gateway: GatewayId, keys: &'a [VerifyingKey]) -> Option<&'a VerifyingKey> {
     keys.iter().find(|key| head.gateway == *gateway.as_bytes() && head.is_signed_by(key))
-}
-
-/// A head, and what else is needed to begin to check or to export.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct HeadView {
-    /// Signed now.
-    pub head: Head,
-    /// The public key that has signed it.
-    #[serde(with = "bytes")]
-    pub key: [u8; 32],
-    /// All public keys under which a head is this gateway's, in hexadecimal.
-    pub keys: Vec<String>,
-    /// The largest complete subtrees under it.
-    #[serde(with = "bytes")]
-    pub frontier: Vec<u8>,
-    /// Rows up to this one have left the disk.
-    pub archived: u64,
-    /// What patients hold against the journal.
-    pub disputes: Vec<Dispute>,
-    /// Number and time of the rows that told of a restore, archived or not.
-    pub restores: Vec<(u64, UnixMillis)>,
-}
-
-/// What lies on the disk, in the order of its numbers.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Page {
-    /// Up to [`PAGE`].
-    pub places: Vec<Place>,
-    /// Rows up to this one have left the disk.
-    pub archived: u64,
-}
-
-/// Rows that somebody looked for.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Found {
-    /// The newest first.
-    pub rows: Vec<EntryView>,
-    /// There may be more before this number.
-    pub before: Option<u64>,
 }
 
 /// Answers a request of `gateway audit` that only reads; any other with null.
@@ -77,11 +37,14 @@ pub async fn answer(
             let found =
                 store.list(move |view| view.search(&filter, before.unwrap_or(u64::MAX), last.clamp(1, PAGE)));
             let (rows, before) = found.await?;
-            serde_json::to_value(Found { rows: rows.into_iter().map(EntryView::new).collect(), before })
+            serde_json::to_value(AuditMatches {
+                rows: rows.into_iter().map(EntryView::new).collect(),
+                before,
+            })
         }
         Request::AuditRows { after } => {
             let page = store.list(move |view| {
-                Ok(Page { places: view.places_after(after, PAGE)?, archived: view.archived()?.n })
+                Ok(AuditPage { places: view.places_after(after, PAGE)?, archived: view.archived()?.n })
             });
             serde_json::to_value(page.await?)
         }

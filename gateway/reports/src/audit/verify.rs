@@ -7,8 +7,10 @@ use audit::{
     Head,
     tree::{Frontier, Hash},
 };
-use gateway_model::journal::{AuditStep, Happening};
-use gateway_store::audit::Place;
+use gateway_model::{
+    journal::{AuditStep, Happening},
+    view::AuditSlot,
+};
 use protocol::time::UnixMillis;
 use serde::Serialize;
 
@@ -133,8 +135,8 @@ impl Judge {
     }
 
     /// Takes the next number, which is higher than the last. `kept`: what files say of it, each with the life that it is of.
-    pub fn take(&mut self, place: &Place, archived: u64, kept: &[(UnixMillis, Was)]) {
-        let Place { n, row, .. } = place;
+    pub fn take(&mut self, place: &AuditSlot, archived: u64, kept: &[(UnixMillis, Was)]) {
+        let AuditSlot { n, row, .. } = place;
         let n = *n;
         if n > self.at + 1 {
             self.find(What::Removed, self.at + 1, n - 1, None);
@@ -218,7 +220,7 @@ impl Judge {
         passed.find(|(_, time)| life < self.life && *time > life).map(|(n, _)| *n)
     }
 
-    fn grow(&mut self, place: &Place, leaf: Option<Was>) {
+    fn grow(&mut self, place: &AuditSlot, leaf: Option<Was>) {
         if let (Some(frontier), Some(Was { leaf, .. })) = (&mut self.frontier, leaf) {
             let is_wrong = frontier.push(leaf).as_flattened() != place.hashes;
             let is_checked = place.n <= self.size;

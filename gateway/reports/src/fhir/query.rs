@@ -2,10 +2,9 @@
 
 use std::ops::Range;
 
-use gateway_model::arguments::Kind;
+use gateway_model::{arguments::Kind, view::FhirPage};
 use jiff::{Span, Timestamp, civil::DateTime, tz::TimeZone};
 use protocol::id::PatientId;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{id, id::Place, observation::OF_NO_SAMPLE, resources::PATIENTS};
@@ -238,23 +237,14 @@ pub fn capabilities(base: &str) -> Value {
     })
 }
 
-/// A page.
-#[derive(Default, Serialize, Deserialize)]
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
-pub struct Found {
-    pub resources: Vec<Value>,
-    /// The `_page` of the next one.
-    pub next: Option<String>,
-}
-
-impl Found {
+impl Query {
     /// The first of these, each of which has the `_page` that goes on after it; `end`: the one that goes on after all.
-    pub fn of(all: impl Iterator<Item = (String, Value)>, query: &Query, end: Option<String>) -> Self {
-        let mut page: Vec<_> = all.filter(|(_, one)| query.fits(one)).take(query.count + 1).collect();
-        let has_more = page.len() > query.count;
-        page.truncate(query.count);
+    pub fn paginate(&self, all: impl Iterator<Item = (String, Value)>, end: Option<String>) -> FhirPage {
+        let mut page: Vec<_> = all.filter(|(_, one)| self.fits(one)).take(self.count + 1).collect();
+        let has_more = page.len() > self.count;
+        page.truncate(self.count);
         let next = if has_more { page.last().map(|(after, _)| after.clone()) } else { end };
         let resources = page.into_iter().map(|(_, one)| one).collect();
-        Self { resources, next: next.filter(|_| query.id.is_none()) }
+        FhirPage { resources, next: next.filter(|_| self.id.is_none()) }
     }
 }
