@@ -53,13 +53,13 @@ mod whom;
 
 use std::{
     fmt::Display,
-    io::{self, IsTerminal, Write},
+    io,
+    io::{IsTerminal, Write},
     path::PathBuf,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
-    time::Duration,
 };
 
 use clap::{Args, Parser};
@@ -221,10 +221,6 @@ impl Common {
 
 fn now() -> UnixMillis {
     Clock::start().now().wall
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Prints a line on standard error. A failed write does not fail the command.

@@ -6,7 +6,11 @@ use anyhow::Context;
 use gateway_ingest::station::Station;
 use gateway_model::{actor::By, settings::WebListen, view::JobView};
 use gateway_ward::provisioning::Plan;
-use host::{Clock, drive::ClientLink, entropy::system_rng};
+use host::{
+    Clock,
+    drive::ClientLink,
+    entropy::{random_bytes, system_rng},
+};
 use protocol::{
     credential::ClientKind,
     endpoint::client::{ClientEndpoint, Event},
@@ -20,7 +24,6 @@ use provision::{
     message::Identity,
     token::Scan,
 };
-use rand_core::Rng;
 use tempfile::TempDir;
 use tokio::{net::TcpStream, sync::mpsc};
 
@@ -51,8 +54,7 @@ pub(crate) fn mock_config(folder: &TempDir) -> anyhow::Result<Config> {
 
 /// A new one that keeps nothing.
 pub(crate) fn wearable(serial: &str, clock: Clock) -> anyhow::Result<(Provisioner, mpsc::Receiver<Push>)> {
-    let mut random = [0; 16];
-    system_rng().fill_bytes(&mut random);
+    let random = random_bytes::<16>();
     let id = Some(ClientId::Wearable(DeviceId::from_random(random)));
     let identity = Identity { id, serial: serial.parse()?, firmware: env!("CARGO_PKG_VERSION").into() };
     let flags = Flags { provision_listen: Some((Ipv4Addr::LOCALHOST, 0).into()), ..Flags::default() };

@@ -23,7 +23,7 @@ use gateway_reports::handover::Style;
 use gateway_store::staff::Member;
 use gateway_ward::handover;
 use hmac::{Hmac, KeyInit, Mac};
-use host::{command_line::parse_address, exit::Stop};
+use host::{command_line::parse_address, entropy::random_bytes, exit::Stop, lock};
 use protocol::{
     id::{DoctorId, GatewayId},
     time::{Monotonic, Now, UnixMillis},
@@ -35,9 +35,8 @@ use tokio::sync::{broadcast, watch};
 use zeroize::Zeroizing;
 
 use crate::{
-    Api, lock,
+    Api,
     login::{Source, token_actor},
-    random_bytes,
 };
 
 /// A page that is open comes back long before this; who closed it signs in again.

@@ -12,11 +12,11 @@ use gateway_model::{
     view::{ChannelKind, ChannelView},
 };
 use gateway_store::staff::Member;
-use host::exit::Stop;
+use host::{entropy::random_bytes, exit::Stop, lock};
 use protocol::time::{Monotonic, UnixMillis};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{Api, lock, random_bytes};
+use crate::Api;
 
 /// For how long a code signs a chat in.
 pub(crate) const CODE_LIFE: Duration = Duration::from_secs(600);

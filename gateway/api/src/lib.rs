@@ -18,10 +18,7 @@ mod snapshot;
 pub mod socket;
 mod viewer;
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
 use gateway_ingest::station::Station;
@@ -41,11 +38,9 @@ use gateway_store::StoreError;
 use gateway_ward::Ward;
 use host::{
     Boxed,
-    entropy::system_rng,
     exit::{Exit, Stop},
 };
 use protocol::id::{DeviceId, PatientId};
-use rand_core::Rng;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -200,16 +195,6 @@ impl Api {
 
 fn value(from: &impl Serialize) -> Result<Value, Stop> {
     serde_json::to_value(from).map_err(|error| Stop::new(Exit::Failed, error.to_string()))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn random_bytes<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    system_rng().fill_bytes(&mut bytes);
-    bytes
 }
 
 fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {

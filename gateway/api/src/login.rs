@@ -16,11 +16,11 @@ use gateway_model::{
     pin,
 };
 use gateway_store::staff::{Access, Member, key, token_name};
-use host::exit::Stop;
+use host::{entropy::random_bytes, exit::Stop, lock};
 use protocol::time::{Monotonic, Readable};
 use tokio::{net::unix::UCred, task::spawn_blocking};
 
-use crate::{Api, lock, random_bytes};
+use crate::Api;
 
 /// Wrong PINs after which an account is locked.
 const TRIES: u8 = 5;

@@ -13,10 +13,10 @@ use gateway_ward::{
     export::{Export, Wanted},
     pairing::PeopleError,
 };
-use host::exit::Stop;
+use host::{exit::Stop, lock};
 use protocol::time::UnixMillis;
 
-use crate::{Api, lock};
+use crate::Api;
 
 /// Exports that are remembered; one that was given up goes when others come.
 const EXPORTS: usize = 32;

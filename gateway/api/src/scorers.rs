@@ -5,6 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use crypto::sha256;
 use gateway_model::settings::{Unfit, is_default_secret};
 use host::{
+    entropy::random_bytes,
     exit::{Exit, Stop},
     file,
 };
@@ -15,7 +16,6 @@ use zeroize::Zeroizing;
 use crate::{
     Api,
     jwt::{Keys, OldPeer, Refused, Signer},
-    random_bytes,
 };
 
 /// Bytes of a secret: as many as its hash has (RFC 7518, section 3.2).

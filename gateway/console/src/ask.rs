@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use gateway_model::{
     request::{Operation, Request, operations as op},
+    time::millis,
     view::{
         AlarmView, AlertReport, EntryView, LegacyDeviceView, News2View, ObservedView, OfferView, PersonView,
         RefusalView, ShiftsView, TrendView,
@@ -285,9 +286,4 @@ async fn execute(client: &mut Client, request: &Request) -> Result<Answer, Stop>
         Request::Silence { .. } => Answer::Silent(Duration::from_millis(client.request(request).await?)),
         _ => client.request::<Value>(request).await.map(|_| Answer::Done)?,
     })
-}
-
-/// A duration as the API counts it.
-pub(crate) fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

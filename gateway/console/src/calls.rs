@@ -5,16 +5,13 @@ use std::{collections::HashMap, time::Duration};
 use alarms::{Priority, Standing};
 use gateway_model::{
     request::Request,
+    time::millis,
     view::{AlarmList, AlarmView},
 };
 use host::text::harmless;
 use protocol::time::{Monotonic, Now};
 
-use crate::{
-    ask::{Ask, millis},
-    names,
-    state::State,
-};
+use crate::{ask::Ask, names, state::State};
 
 /// A key that comes so soon after another alarm has come into the line was meant for the one before.
 const UNREAD: Duration = Duration::from_millis(1_500);

@@ -12,21 +12,19 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{arguments::PIECE, request::Request, view::PieceView};
 use host::{
-    entropy::system_rng,
+    entropy::random_bytes,
     exit::{Exit, Stop},
 };
 use protocol::{
     consult::{Attachment, BadFile, MAX_FILE},
     id::MessageId,
 };
-use rand_core::Rng;
 
 use crate::client::Client;
 
 /// The id of a message that is yet to be sent.
 pub fn message_id() -> String {
-    let mut bytes = [0; 16];
-    system_rng().fill_bytes(&mut bytes);
+    let bytes = random_bytes::<16>();
     MessageId::from_bytes(bytes).to_string()
 }
 

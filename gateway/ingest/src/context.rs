@@ -1,12 +1,13 @@
 //! What all connections of a gateway share.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use gateway_model::limits::Limits;
 use gateway_ward::Ward;
+use host::lock;
 use protocol::{
     credential::{ClientKind, Suite},
     replay::ReplayCache,
@@ -34,6 +35,6 @@ impl Context {
     }
 
     pub(crate) fn replays(&self) -> MutexGuard<'_, ReplayCache> {
-        self.replays.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.replays)
     }
 }

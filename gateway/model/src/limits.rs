@@ -6,12 +6,13 @@ use std::{
     collections::HashMap,
     net::{IpAddr, Ipv6Addr},
     num::NonZeroU32,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     thread::available_parallelism,
     time::Duration,
 };
 
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use host::lock;
 use protocol::{credential::ClientKind, id::ClientId};
 use rustix::process::Resource;
 use tokio::{
@@ -95,7 +96,7 @@ struct SourceShare {
 
 impl Drop for SourceShare {
     fn drop(&mut self) {
-        let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sources = lock(&self.sources);
         if let Some(count) = sources.get_mut(&self.source) {
             *count -= 1;
             if *count == 0 {
@@ -148,7 +149,7 @@ impl Limits {
     /// Takes one of the places of a source; false if it has its share of them already.
     pub fn take_share(&self, place: &mut Place, source: IpAddr) -> bool {
         let source = network_of(source);
-        let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sources = lock(&self.sources);
         let count = sources.entry(source).or_default();
         if *count >= MAX_STRANGERS_PER_SOURCE {
             return false;
@@ -161,7 +162,7 @@ impl Limits {
     /// Waits until this source may try once more.
     pub async fn attempt(&self, place: &mut Place, source: IpAddr) {
         let attempts = {
-            let mut all = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = lock(&self.attempts);
             Arc::clone(all.entry(network_of(source)).or_insert_with(|| Arc::new(Semaphore::new(ATTEMPTS))))
         };
         let attempt = attempts.acquire_owned().await;
@@ -205,7 +206,7 @@ impl Limits {
 
     /// Forgets sources that were quiet.
     pub fn forget_quiet_sources(&self) {
-        let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut attempts = lock(&self.attempts);
         // An attempt that is out, or waited for, holds its semaphore.
         attempts.retain(|_, attempts| Arc::strong_count(attempts) > 1);
         self.logins.retain_recent();

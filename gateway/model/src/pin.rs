@@ -6,7 +6,7 @@ use argon2::{
     Argon2,
     password_hash::{PasswordHasher, PasswordVerifier},
 };
-use host::entropy::system_rng;
+use host::entropy::{random_bytes, system_rng};
 use rand_core::Rng;
 use thiserror::Error;
 use zeroize::Zeroizing;
@@ -109,8 +109,7 @@ impl fmt::Debug for Hash {
 }
 
 fn hash(typed: &[u8]) -> Hash {
-    let mut salt = [0; 16];
-    system_rng().fill_bytes(&mut salt);
+    let salt = random_bytes::<16>();
     // Without a hash nobody logs in with it.
     let made = Argon2::default().hash_password_with_salt(typed, &salt);
     Hash(made.map(|made| made.to_string()).unwrap_or_default())

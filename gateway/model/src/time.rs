@@ -152,7 +152,7 @@ pub fn until(text: &str, now: UnixMillis) -> Option<UnixMillis> {
 }
 
 /// Whole milliseconds, saturating.
-pub(crate) fn millis(time: Duration) -> u64 {
+pub fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 

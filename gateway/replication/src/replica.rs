@@ -27,6 +27,7 @@ use host::{
     entropy::system_rng,
     events::EventLines,
     exit::{Exit, Stop},
+    lock,
     signals::Signals,
 };
 use protocol::{
@@ -239,7 +240,7 @@ impl ReplicaServer {
 
 impl Follower {
     pub(crate) fn holding(&self) -> MutexGuard<'_, Holding> {
-        self.holding.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.holding)
     }
 
     /// The same when no take-over is under way.
@@ -250,7 +251,7 @@ impl Follower {
     }
 
     pub(crate) fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.seen)
     }
 
     pub(crate) fn replica(&self) -> Result<Replica, StoreError> {

@@ -13,6 +13,7 @@ use gateway_model::{
     request::{Request, operations as op},
     text::{alarm_step, several},
     time,
+    time::millis,
     view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView},
 };
 use host::{command_line::parse_duration, exit::Stop};
@@ -23,7 +24,7 @@ use super::{
     Common,
     added::{self, Added},
     ask::{agreed, can_ask, confirm, warn},
-    json, line, millis,
+    json, line,
     print::{behind, duration, name_and_id, or_dash, or_empty},
 };
 use crate::error;

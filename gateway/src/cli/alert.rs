@@ -5,6 +5,7 @@ use std::time::Duration;
 use gateway_model::{
     request::operations as op,
     text::{called_off, is_longer_than_a_screen, patients, quoted},
+    time::millis,
     view::{AlertReport, PersonView},
 };
 use gateway_ward::alerts::LONGEST_LIFE;
@@ -14,7 +15,7 @@ use protocol::time::Readable;
 use super::{
     Common,
     ask::{Called, agreed, can_ask, last_alerts, people},
-    line, millis, notice,
+    line, notice,
     print::receipts,
 };
 use crate::error;

@@ -11,13 +11,14 @@ use gateway_model::{
     request::Request,
     text::bytes,
     time,
+    time::millis,
     view::{BackupView, RecoveryKeyView, Status},
 };
 use host::exit::{Exit, Stop};
 use provision::qr;
 
 use super::{
-    Common, millis,
+    Common,
     print::{duration, or_empty},
     progress,
     run::Settings,

@@ -11,6 +11,7 @@ use std::{
 use gateway_model::{
     request::Request,
     time,
+    time::millis,
     view::{OfferView, Status},
 };
 use gateway_reports::{handover::Style, invitation};
@@ -18,7 +19,7 @@ use host::exit::Stop;
 use protocol::id::PatientId;
 use serde::Serialize;
 
-use super::{Common, ask::Called, json, line, millis, print::or_empty};
+use super::{Common, ask::Called, json, line, print::or_empty};
 use crate::error;
 
 /// What is said of an invitation.

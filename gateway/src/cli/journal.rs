@@ -10,13 +10,14 @@ use gateway_model::{
     arguments::Stream,
     request::{Request, operations as op},
     text, time,
+    time::millis,
     view::{EntryView, JournalProof, Row},
 };
 use host::exit::{Exit, Stop, written};
 use protocol::id::DeviceId;
 use rustix::fs::FileType;
 
-use super::{Common, ask::Called, json, millis, notice, now, print::behind};
+use super::{Common, ask::Called, json, notice, now, print::behind};
 
 /// Rows that are asked for at once.
 const PAGE: u32 = 500;

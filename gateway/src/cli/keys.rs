@@ -13,6 +13,7 @@ use gateway_model::{
     request::{Operation, Request, operations as op},
     text::several,
     time,
+    time::millis,
     view::{KeyImportView, KeyView},
 };
 use gateway_ward::hospital::GRACE;
@@ -31,7 +32,7 @@ use super::{
     ask::{Called, not_declined, warn_of_wearers},
     json,
     legacy::LegacyVerb,
-    millis, own_keys,
+    own_keys,
 };
 use crate::error;
 

@@ -10,6 +10,7 @@ use gateway_console::{
 use gateway_model::{
     arguments::MESSAGE_LIFE,
     request::Request,
+    time::millis,
     view::{Computer, ConversationView, MessageState, MessageView},
 };
 use gateway_ward::alerts::MESSAGE_LIFE_TYPED;
@@ -23,7 +24,7 @@ use super::{
     Common,
     alert::{Asked, alert},
     ask::{Called, agreed, can_ask},
-    json, line, millis,
+    json, line,
     print::name_and_id,
     progress,
 };

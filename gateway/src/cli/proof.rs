@@ -11,6 +11,7 @@ use gateway_model::{
     request::operations as op,
     text::short,
     time,
+    time::millis,
     view::{AlertKind, DrillView, Missing},
 };
 use gateway_reports::proof::{Fingerprint, MAX_FILE, Received, Verdict, Wrong, verify};
@@ -19,7 +20,7 @@ use host::{
     file,
 };
 
-use super::{Common, ask::Called, line, millis, now};
+use super::{Common, ask::Called, line, now};
 use crate::error;
 
 /// What can be done about alerts besides listing them.

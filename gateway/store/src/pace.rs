@@ -2,13 +2,13 @@
 
 use std::{
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Mutex, MutexGuard,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use host::Clock;
+use host::{Clock, lock};
 use protocol::time::Monotonic;
 
 /// How long a commit is remembered.
@@ -55,7 +55,7 @@ impl Pace {
     }
 
     fn commits(&self) -> MutexGuard<'_, Commits> {
-        self.commits.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.commits)
     }
 }
 

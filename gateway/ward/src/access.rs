@@ -15,6 +15,7 @@ use gateway_store::{
     grants::{Grant, NOBODY},
     staff::{key, token_name},
 };
+use host::entropy::random_bytes;
 use protocol::{
     consult::Body,
     id::{ClientId, DeviceId, MessageId, PatientId},
@@ -22,7 +23,6 @@ use protocol::{
 
 use crate::{
     consultation::ConsultError,
-    inputs::random,
     pairing::PeopleError,
     services::AccessService,
     staff::{StaffError, known},
@@ -132,7 +132,7 @@ impl AccessService<'_> {
             return Err(ConsultError::HasAccess(by.to_string(), patient.clone()));
         }
         let notice = Body::EmergencyAccess(reason.clone());
-        let entry = self.ward.messaging().sign(patient, MessageId::from_bytes(random()), notice, by)?;
+        let entry = self.ward.messaging().sign(patient, MessageId::from_bytes(random_bytes()), notice, by)?;
         let since = self.ward.now().wall;
         let until = since + EMERGENCY;
         let grant = Grant {

@@ -13,6 +13,7 @@ use gateway_store::{
     tokens::TokenRecord,
     wearers::Wearers,
 };
+use host::entropy::random_bytes;
 use protocol::{
     alert::Priority,
     cadence::{Cadence, Settings},
@@ -37,9 +38,7 @@ use tokio::{
 };
 
 use crate::{
-    Ward,
-    inputs::random,
-    local, provisioning,
+    Ward, local, provisioning,
     services::SessionService,
     state::sessions::{
         LeavingSession, SessionEnd,
@@ -255,7 +254,7 @@ impl SessionService<'_> {
             return Err(Fault::DeniedUnknown);
         }
         let now = self.ward.now();
-        let token = random();
+        let token = random_bytes();
         let token_expires = now.wall + TOKEN_LIFETIME;
         let record = TokenRecord {
             client: client.clone(),

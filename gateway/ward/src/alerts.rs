@@ -7,8 +7,9 @@ mod report;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
-use gateway_model::{actor::By, errors::ErrorCode, journal::Happening, view::AlertKind};
+use gateway_model::{actor::By, errors::ErrorCode, journal::Happening, time::millis, view::AlertKind};
 use gateway_store::{Ledger, StoreError, alerts::ReceiptOutcome};
+use host::entropy::random_bytes;
 use protocol::{
     alert::{Alert, Audience, Draft, NoReceipt, Priority, UnverifiedReceipt},
     error::Fault,
@@ -17,9 +18,8 @@ use protocol::{
 use thiserror::Error;
 
 use crate::{
-    inputs::random,
     journal::{DISK_LIMIT, while_committing},
-    local, millis,
+    local,
     services::BroadcastService,
     state::{
         State,
@@ -118,7 +118,7 @@ impl BroadcastService<'_> {
             return Err(AlertError::Text);
         }
         let now = self.ward.now();
-        let id = AlertId::new(now.wall, random());
+        let id = AlertId::new(now.wall, random_bytes());
         let Addressed { audience, recipients, without, sequence } = self.address(to, cancels).await?;
         let sequence = self.ward.state().broadcasts.next_sequence(sequence);
         let draft = Draft {

@@ -8,6 +8,7 @@ use gateway_model::{
     errors::ErrorCode,
     event::rfc3339,
     journal::Happening,
+    time::millis,
     view::{AlarmList, AlarmView, EpisodeView, StepView},
 };
 use gateway_reports::ecg;
@@ -15,7 +16,7 @@ use gateway_store::{StoreError, View, alarms::Episode, staff::key};
 use protocol::id::PatientId;
 use thiserror::Error;
 
-use crate::{millis, pairing::PeopleError, services::MonitoringService};
+use crate::{pairing::PeopleError, services::MonitoringService};
 
 /// Why an alarm was not answered, or limits were not changed.
 #[derive(Debug, Error)]

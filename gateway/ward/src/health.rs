@@ -7,9 +7,10 @@ use gateway_model::{
     view::{SecondProgress, SecondState, SecondView},
 };
 use gateway_store::mirror::Step;
+use host::lock;
 use protocol::time::UnixMillis;
 
-use crate::{Ward, lock, state::health::Health};
+use crate::{Ward, state::health::Health};
 
 #[derive(Debug, Default)]
 pub struct ReplicaStatus {

@@ -12,7 +12,7 @@ use std::{
 
 use gateway_model::journal::{Client, Happening};
 use gateway_store::{Ledger, StoreError};
-use host::entropy::system_rng;
+use host::{entropy::random_bytes, lock};
 use protocol::{
     cadence::Cadence,
     error::Fault,
@@ -21,7 +21,6 @@ use protocol::{
     time::UnixMillis,
     vitals::{MAX_SAMPLES, Quantity, Sample, SampleTime, VitalsBatch},
 };
-use rand_core::Rng;
 use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
@@ -121,7 +120,7 @@ impl Feed {
 
     /// The ward's next request to the source. Call it regularly: a full queue ends the session.
     pub fn next_request(&self) -> Option<Outbound> {
-        crate::lock(&self.inbox).try_recv().ok().map(|request| *request)
+        lock(&self.inbox).try_recv().ok().map(|request| *request)
     }
 
     /// Why the ward has ended the session, if it has.
@@ -167,7 +166,7 @@ impl InputService<'_> {
                 (_, Some(wearer)) if wearer == to => Ok(None),
                 (_, Some(wearer)) => Err(PeopleError::Worn(called, wearer)),
                 (_, None) => {
-                    ledger.bind_sender(device, &called, KeyId::from_bytes(random()), &to, now)?;
+                    ledger.bind_sender(device, &called, KeyId::from_bytes(random_bytes()), &to, now)?;
                     ledger.note(&event, now)?;
                     own_rows(ledger)?;
                     Ok(Some(event))
@@ -205,7 +204,7 @@ impl InputService<'_> {
         });
         let Some(enrolled) = enrolled else { return Ok(None) };
         let ((queue, inbox), end) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
-        let session = SessionId::from_bytes(random());
+        let session = SessionId::from_bytes(random_bytes());
         let handle = SessionHandle {
             session,
             since: now.wall,
@@ -239,13 +238,7 @@ impl InputService<'_> {
             post_quantum: false,
             source: source.into(),
         });
-        let (boot, inbox) = (BootId(u64::from_le_bytes(random())), Arc::new(inbox.into()));
+        let (boot, inbox) = (BootId(u64::from_le_bytes(random_bytes())), Arc::new(inbox.into()));
         Ok(Some(Feed { seat, device, boot, assigned: enrolled.paired_at, next, inbox, end }))
     }
-}
-
-pub(crate) fn random<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    system_rng().fill_bytes(&mut bytes);
-    bytes
 }

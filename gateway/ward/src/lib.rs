@@ -64,9 +64,10 @@ use gateway_model::{
     journal::Happening,
     settings::Profile,
     storage::{StoreHealth, Unrecorded},
+    time::millis,
 };
 use gateway_store::{Integrity, Store, StoreError, unrecorded::Left};
-use host::{Clock, entropy::system_rng};
+use host::{Clock, entropy::system_rng, lock};
 use protocol::{
     credential::GatewayIdentity,
     error::Fault,
@@ -290,10 +291,6 @@ impl Ward {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// What a peer's conversation makes of a failure of the store.
 fn local(error: &StoreError) -> Fault {
     match error {
@@ -318,10 +315,6 @@ fn local(error: &StoreError) -> Fault {
 /// Milliseconds between two monotonic times.
 pub fn elapsed_ms(now: Monotonic, since: Monotonic) -> u64 {
     millis(now.since(since))
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

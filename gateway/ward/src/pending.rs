@@ -11,11 +11,11 @@ use std::{
 use crypto::{AeadKey, Prk, purpose::StorageKey};
 use gateway_model::actor::By;
 use gateway_store::{StoreError, alarms::Episode, unrecorded::reserved::Reserved};
-use host::datadir::DataDir;
+use host::{datadir::DataDir, lock};
 use protocol::{alert::UnverifiedAlert, id::PatientId, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 
-use crate::{Ward, journal::DISK_LIMIT, lock, state::broadcasts::pending::Raised};
+use crate::{Ward, journal::DISK_LIMIT, state::broadcasts::pending::Raised};
 
 /// Pause between two updates of the copy.
 const INTERVAL: Duration = Duration::from_millis(100);

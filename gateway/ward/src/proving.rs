@@ -18,6 +18,7 @@ use gateway_reports::{
     proof::{Entry, Proved},
 };
 use gateway_store::{clients::Computer, drills::DrillRecord};
+use host::entropy::random_bytes;
 use protocol::{
     alert::{Alert, Audience, Draft, Priority, UnverifiedReceipt},
     id::{AlertId, PatientId},
@@ -27,7 +28,6 @@ use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     alerts::{Addressed, AlertError},
-    inputs::random,
     services::BroadcastService,
     state::{
         State,
@@ -197,7 +197,7 @@ impl BroadcastService<'_> {
 
     fn sign_probe(self, priority: Priority, now: Now) -> Option<Alert> {
         let draft = Draft {
-            id: AlertId::new(now.wall, random()),
+            id: AlertId::new(now.wall, random_bytes()),
             sequence: 0,
             created: now.wall,
             expires: now.wall + PROVED_FOR,

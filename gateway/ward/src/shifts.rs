@@ -5,13 +5,14 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use alarms::{Alarm, Condition, Priority, Standing, Step};
 use gateway_model::{
     event::rfc3339,
+    time::millis,
     view::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
 };
 use gateway_store::StoreError;
 use host::plain::local;
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{millis, past::PAGE, services::RecordService};
+use crate::{past::PAGE, services::RecordService};
 
 /// When shifts begin, by the clock on the wall.
 const BEGIN: [i8; 3] = [22, 14, 6];

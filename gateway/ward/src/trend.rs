@@ -3,16 +3,20 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use gateway_model::view::{SignTrend, TrendView};
+use gateway_model::{
+    time::millis,
+    view::{SignTrend, TrendView},
+};
 use gateway_reports::signs::{SIGNS, value};
 use gateway_store::{StoreError, drawn::Undrawn, vitals::StoredSample};
+use host::lock;
 use protocol::{
     id::PatientId,
     reading::{Measurement, Method},
     time::UnixMillis,
 };
 
-use crate::{lock, millis, pairing::PeopleError, services::RecordService};
+use crate::{pairing::PeopleError, services::RecordService};
 
 /// Most points that are drawn.
 pub(crate) const MOST: u64 = 2_000;

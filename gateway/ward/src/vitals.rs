@@ -13,7 +13,7 @@ use gateway_model::{
     view::RefusalView,
 };
 use gateway_store::{Ledger, StoreError, alarms::Episode, vitals::Appended};
-use host::Clock;
+use host::{Clock, lock};
 use protocol::{
     error::Fault,
     id::{ClientId, DeviceId, PatientId, Seq},
@@ -22,7 +22,7 @@ use protocol::{
 };
 
 use crate::{
-    Ward, local, lock,
+    Ward, local,
     state::{State, monitor::Incoming},
 };
 

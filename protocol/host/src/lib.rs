@@ -27,6 +27,8 @@ pub mod text;
 
 use std::pin::Pin;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 pub use clock::Clock;
 pub use entropy::SystemRng;
 pub use protocol::backoff::Backoff;
@@ -37,3 +39,8 @@ pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A [`Boxed`] that stays on its thread.
 pub type BoxedHere<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// Locks a mutex, even if a thread panicked while holding it.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

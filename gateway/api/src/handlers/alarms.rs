@@ -7,6 +7,7 @@ use gateway_model::{
     actor::By,
     journal::Shown,
     request::{Handle, operations as op},
+    time::millis,
     view,
 };
 use gateway_ward::answering::AlarmError;
@@ -55,7 +56,7 @@ impl Handle<op::PassAlarm> for Api {
 impl Handle<op::Silence> for Api {
     async fn handle(&self, op::Silence { time_ms }: op::Silence, by: &By) -> Reply<u64> {
         let time = self.ward.monitoring().silence(Duration::from_millis(time_ms), by);
-        Ok(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+        Ok(millis(time))
     }
 }
 

@@ -6,15 +6,12 @@ use gateway_model::{
     request::{Request, operations as op},
     text,
     text::Tone,
+    time::millis,
 };
 use protocol::time::Now;
 
 use super::{Act, PAGE, asked, hint, is_letter, moved, show, warn};
-use crate::{
-    ask::{Ask, millis},
-    screen::Screen,
-    state::State,
-};
+use crate::{ask::Ask, screen::Screen, state::State};
 
 /// Keys about the alarm in the line at the top: `a` takes it, `r` passes it on, `s` silences all.
 pub(super) fn answer(state: &mut State, letter: char, now: Now) -> Act {

@@ -22,6 +22,7 @@ use gateway_model::{
     request::{Request, operations as op},
     text::Tone,
     time,
+    time::millis,
     view::{AlertKind, AlertReport, EntryView, PatientView, PersonView, WearableView, Without},
 };
 use protocol::{
@@ -33,7 +34,7 @@ use protocol::{
 };
 
 use super::{
-    ask::{Answer, Ask, Lists, millis},
+    ask::{Answer, Ask, Lists},
     fixtures::{hear, key, keys, lists, sent, state, ward},
     input,
     input::Act,

@@ -5,6 +5,7 @@ use gateway_model::{
     event::rfc3339,
     news2::Part,
     text, time,
+    time::millis,
     view::{News2View, PatientView, WearableView},
 };
 use host::text::columns;
@@ -32,7 +33,7 @@ use super::{
     palette::{Palette, strong},
     ward::fitting,
 };
-use crate::{ask::millis, screen, state::State};
+use crate::{screen, state::State};
 
 /// Lines of what needs somebody and of the large numbers.
 pub(super) const NUMBERS: u16 = 5;

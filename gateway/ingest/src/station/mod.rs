@@ -6,7 +6,7 @@ mod job;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -21,7 +21,7 @@ use gateway_ward::{
     devices::{described, name_of},
     provisioning::{Plan, ProvisionError},
 };
-use host::entropy::system_rng;
+use host::{entropy::system_rng, lock};
 use protocol::{id::ClientId, pairing::code::PairingCode, time::Monotonic};
 use provision::{
     failure::Failure,
@@ -91,7 +91,7 @@ impl Station {
     /// Without what is over.
     fn desk(&self) -> MutexGuard<'_, Desk> {
         let now = self.ward.now().mono;
-        let mut desk = self.desk.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut desk = lock(&self.desk);
         desk.used.retain(|(_, since)| now.since(*since) < self.facts.code_lifetime);
         desk.wrong.retain(|(_, at)| now.since(*at) < MINUTE);
         let Desk { jobs, lapsed, .. } = &mut *desk;

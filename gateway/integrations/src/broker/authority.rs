@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use host::entropy::random_bytes;
 use protocol::time::UnixMillis;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType,
@@ -16,10 +17,7 @@ use rustls::{
 };
 use zeroize::Zeroizing;
 
-use super::{
-    folder::{Folder, Reader},
-    random,
-};
+use super::folder::{Folder, Reader};
 
 const CERTIFICATE: &str = "certs/ca.crt";
 const KEY: &str = "certs/ca.key";
@@ -113,7 +111,7 @@ impl Authority {
     /// A certificate in PEM, its number, and its end.
     pub(super) fn issue(&self, subject: &Subject, key: &KeyPair) -> anyhow::Result<(String, Serial, i64)> {
         use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-        let (serial, now) = (Serial::from_be_bytes(random()), date_time_ymd(1970, 1, 1) + self.now);
+        let (serial, now) = (Serial::from_be_bytes(random_bytes()), date_time_ymd(1970, 1, 1) + self.now);
         let mut params = named(&subject.name, &subject.hosts)?;
         params.serial_number = Some(serial.into());
         params.is_ca = IsCa::ExplicitNoCa;

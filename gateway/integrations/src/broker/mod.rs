@@ -13,10 +13,9 @@ use std::{
 
 use anyhow::{Context, bail, ensure};
 use hospital::Bed;
-use host::entropy::system_rng;
+use host::entropy::random_bytes;
 use jiff::Timestamp;
 use protocol::{id::WearableName, time::UnixMillis};
-use rand_core::Rng;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -261,17 +260,11 @@ impl Setup {
         for user in ["gateway", "simulator"] {
             let file = format!("{user}.password");
             let password = self.folder.read(&file)?.filter(|password| !password.trim().is_empty());
-            let password = password.unwrap_or_else(|| Zeroizing::new(hex::encode(random::<24>())));
+            let password = password.unwrap_or_else(|| Zeroizing::new(hex::encode(random_bytes::<24>())));
             self.folder.write(&file, &password, Reader::Owner)?;
             lines.retain(|line| line.split(':').next() != Some(user));
-            lines.push(texts::password_line(user, password.trim_end_matches('\n'), random()));
+            lines.push(texts::password_line(user, password.trim_end_matches('\n'), random_bytes()));
         }
         self.folder.write("passwords", &(lines.join("\n") + "\n"), Reader::Broker)
     }
-}
-
-fn random<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    system_rng().fill_bytes(&mut bytes);
-    bytes
 }

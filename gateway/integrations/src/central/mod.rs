@@ -8,7 +8,7 @@ mod place;
 
 use std::{
     convert::Infallible,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -17,7 +17,7 @@ use futures_util::StreamExt;
 use gateway_model::{arguments::Stream, view::CentralStatus};
 use gateway_store::StoreError;
 use gateway_ward::Ward;
-use host::{exit::Stop, text::harmless};
+use host::{exit::Stop, lock, text::harmless};
 use protocol::time::Monotonic;
 use region::{Answer, Batch, Both, Login, Name};
 use serde_json::Value;
@@ -73,7 +73,7 @@ struct Bridge {
 
 impl Bridge {
     fn books(&self) -> MutexGuard<'_, Books> {
-        self.books.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.books)
     }
 
     async fn keep_calling(&self) {

@@ -18,7 +18,7 @@ mod wire;
 mod words;
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -26,7 +26,10 @@ use gateway_api::{Api, channels::Trial};
 use gateway_model::{journal::Happening, view::ChannelKind};
 use gateway_store::StoreError;
 use gateway_ward::{Calling, Ward};
-use host::exit::{Exit, Stop};
+use host::{
+    exit::{Exit, Stop},
+    lock,
+};
 use tokio::{
     sync::{mpsc, watch},
     task::{AbortHandle, JoinSet},
@@ -117,7 +120,7 @@ struct Pagers(Mutex<Vec<(Arc<Pager>, AbortHandle)>>);
 
 impl Pagers {
     fn all(&self) -> MutexGuard<'_, Vec<(Arc<Pager>, AbortHandle)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

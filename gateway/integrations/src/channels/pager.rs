@@ -2,12 +2,13 @@
 //! it has told beside: no disk holds an alarm up.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use gateway_store::channels::Contact;
 use gateway_ward::{Calling, Ward, called};
+use host::lock;
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -46,7 +47,7 @@ impl Pager {
     }
 
     pub(super) fn told(&self) -> MutexGuard<'_, Told> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.told)
     }
 
     /// Never returns.

@@ -13,7 +13,7 @@ mod tests;
 use std::{
     path::{Path, PathBuf},
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering},
+    sync::{Arc, Mutex, MutexGuard, atomic::Ordering},
     thread,
     time::Duration,
 };
@@ -31,7 +31,7 @@ use gateway_store::{
     recovery::RecoveryKey,
 };
 use gateway_ward::{Ward, elapsed_ms};
-use host::{entropy::system_rng, exit::Stop};
+use host::{entropy::system_rng, exit::Stop, lock};
 use protocol::time::{Monotonic, UnixMillis};
 use thiserror::Error;
 use tokio::{
@@ -189,7 +189,7 @@ impl Backup {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Does what is due, whenever it is; never returns.

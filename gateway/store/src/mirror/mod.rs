@@ -14,13 +14,13 @@ use std::{
     io,
     os::unix::fs::FileExt,
     sync::{
-        Condvar, Mutex, MutexGuard, PoisonError,
+        Condvar, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use host::Boxed;
+use host::{Boxed, lock};
 use rusqlite::{Connection, hooks::Wal};
 use serde::{Deserialize, Serialize};
 use tokio::{sync::watch, time::timeout};
@@ -145,7 +145,7 @@ thread_local! {
 
 impl Mirror {
     fn changed(&self) -> MutexGuard<'_, Option<Changed>> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.changed)
     }
 
     /// Commits the writer's transaction, and notes what it has changed.

@@ -11,8 +11,7 @@ use std::{
 };
 
 use crypto::AeadKey;
-use host::{datadir::DataDir, entropy::system_rng};
-use rand_core::Rng;
+use host::{datadir::DataDir, entropy::random_bytes};
 
 const FILE: &str = "pending";
 /// Bytes of one copy.
@@ -60,8 +59,7 @@ impl Reserved {
     /// # Errors
     /// If the file cannot be accessed.
     pub fn write(&mut self, value: &[u8]) -> io::Result<bool> {
-        let mut nonce = [0; NONCE];
-        system_rng().fill_bytes(&mut nonce);
+        let nonce = random_bytes::<NONCE>();
         let sealed = self.key.seal(&nonce, &[], &zstd::encode_all(value, 0)?);
         let sealed = sealed.map_err(|_| io::Error::other("encryption failed"))?;
         let length = u32::try_from(sealed.len()).unwrap_or(u32::MAX).to_be_bytes();

@@ -8,13 +8,14 @@ use gateway_model::{
     view::{Computer, MessageState, MessageView},
 };
 use gateway_store::StoreError;
+use host::entropy::random_bytes;
 use protocol::{
     consult::{Attachment, Author, Body, Content, Entry, MAX_FILE},
     id::{MessageId, PatientId},
 };
 
 use super::{ConsultError, told};
-use crate::{inputs::random, pairing::PeopleError, services::MessagingService};
+use crate::{pairing::PeopleError, services::MessagingService};
 
 /// A computer's user tells a patient nothing.
 fn author(by: &By) -> Author {
@@ -165,8 +166,10 @@ impl MessagingService<'_> {
         if *wrote != author(by) || !matches!(body, Body::Text { .. }) {
             return Err(ConsultError::NotOwn(number));
         }
-        let (entry, by) =
-            (self.sign(patient, MessageId::from_bytes(random()), Body::Withdrawal(*id), by)?, by.clone());
+        let (entry, by) = (
+            self.sign(patient, MessageId::from_bytes(random_bytes()), Body::Withdrawal(*id), by)?,
+            by.clone(),
+        );
         let withdrawn = self.change_conversation(patient, move |ledger, patient, now| {
             if ledger.message(patient, number)?.is_some_and(|message| message.withdrawn.is_some()) {
                 return Ok(((), Vec::new()));

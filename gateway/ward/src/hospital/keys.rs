@@ -14,7 +14,7 @@ use hospital::{
     Key,
     keyfile::{BadKeys, Entry, Keys},
 };
-use host::entropy::system_rng;
+use host::entropy::{random_bytes, system_rng};
 use protocol::{
     id::{ClientId, DeviceId, PatientId, WearableName},
     time::{Readable, UnixMillis},
@@ -22,7 +22,7 @@ use protocol::{
 use thiserror::Error;
 
 use super::Device;
-use crate::{inputs::random, pairing::PeopleError, services::MqttService};
+use crate::{pairing::PeopleError, services::MqttService};
 
 /// For how long the old key is taken after a rotation, unless somebody says otherwise; and at most.
 pub const GRACE: Duration = Duration::from_secs(600);
@@ -258,7 +258,7 @@ impl Edit<'_> {
         entry: Entry,
         step: KeyStep,
     ) -> Result<(), StoreError> {
-        let id = before.as_ref().map_or_else(|| DeviceId::from_random(random()), |before| before.id);
+        let id = before.as_ref().map_or_else(|| DeviceId::from_random(random_bytes()), |before| before.id);
         let device = HospitalDevice {
             id,
             name,

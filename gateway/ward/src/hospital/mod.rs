@@ -22,6 +22,7 @@ use gateway_store::{
     hospital::{HospitalDevice, KeyNumber, Marks},
 };
 use hospital::{Bed, Refusal, replay::Window};
+use host::lock;
 use protocol::{
     cadence::Cadence,
     id::WearableName,
@@ -30,7 +31,7 @@ use protocol::{
 
 pub use self::keys::{GRACE, KeyChange, KeyError};
 use self::{drops::Drops, latencies::Latencies, seating::Session};
-use crate::{lock, services::MqttService, state::devices::capabilities::MQTT_MONITOR};
+use crate::{services::MqttService, state::devices::capabilities::MQTT_MONITOR};
 
 /// Of a device that is silent for so long, only the last mark is kept.
 const FORGOTTEN: Duration = Duration::from_secs(24 * 3_600);

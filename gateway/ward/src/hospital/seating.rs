@@ -9,6 +9,7 @@ use gateway_model::{
     view::KeyView,
 };
 use gateway_store::{Ledger, StoreError, hospital::HospitalDevice};
+use host::entropy::random_bytes;
 use protocol::{
     error::Fault,
     id::{KeyId, PatientId, WearableName},
@@ -20,12 +21,7 @@ use super::{
     keys::{KeyError, key_event},
     opening::Opened,
 };
-use crate::{
-    inputs::{Feed, random},
-    people::stay_event,
-    services::MqttService,
-    state::sessions::SessionEnd,
-};
+use crate::{inputs::Feed, people::stay_event, services::MqttService, state::sessions::SessionEnd};
 
 /// A device is away when its values have been too old for so long.
 const SILENCE: Duration = Duration::from_secs(60);
@@ -103,7 +99,7 @@ impl Greeting {
                 happened.push(stay_event(Stay::Admitted {}, &patient, &by));
             }
             if is_new || person.is_some_and(|person| person.discharged.is_none()) {
-                let assignment = KeyId::from_bytes(random());
+                let assignment = KeyId::from_bytes(random_bytes());
                 ledger.bind_sender(device.id, &device.name, assignment, &patient, self.taken)?;
                 happened.push(key_event(KeyStep::Assigned { patient }, &device.name, &by));
             }

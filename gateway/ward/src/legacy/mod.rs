@@ -16,6 +16,7 @@ use gateway_model::{
     view::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, RefusalView},
 };
 use gateway_store::{StoreError, clients::EnrolledClient, legacy::LegacyDevice};
+use host::{entropy::random_bytes, lock};
 use pico::{Key, key::BadKeys, record::BadRecord};
 use protocol::{
     id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
@@ -27,8 +28,6 @@ use tokio::sync::watch;
 pub use self::session::Refusal;
 use crate::{
     devices::name_of,
-    inputs::random,
-    lock,
     pairing::PeopleError,
     people::{StayError, stay_event},
     services::LegacyService,
@@ -218,8 +217,11 @@ impl<'a> LegacyService<'a> {
             let (mut view, mut new) = (ImportView::default(), Vec::new());
             for (name, key) in keys {
                 view.sample_keys.extend((key.is_sample() && !allowed).then(|| name.to_string()));
-                let fresh =
-                    || LegacyDevice { id: DeviceId::from_random(random()), name: name.clone(), key: None };
+                let fresh = || LegacyDevice {
+                    id: DeviceId::from_random(random_bytes()),
+                    name: name.clone(),
+                    key: None,
+                };
                 let device = all.entry(name.clone()).or_insert_with(fresh);
                 let before = device.key.replace(key);
                 if before == device.key {
@@ -250,7 +252,13 @@ impl<'a> LegacyService<'a> {
                     ledger.admit(patient, now)?;
                     happened.push(stay_event(Stay::Admitted {}, patient, &by));
                 }
-                ledger.bind_sender(device.id, &device.name, KeyId::from_bytes(random()), patient, now)?;
+                ledger.bind_sender(
+                    device.id,
+                    &device.name,
+                    KeyId::from_bytes(random_bytes()),
+                    patient,
+                    now,
+                )?;
                 happened.push(assigned(&device, patient, &by));
             }
             happened.iter().try_for_each(|happening| ledger.note(happening, now))?;

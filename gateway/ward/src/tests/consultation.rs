@@ -15,14 +15,13 @@ use super::{
 use crate::{
     consultation::ConsultError,
     fixtures::{DEVICE, by, restarted},
-    inputs::random,
     state::directory::Tie,
 };
 
 const HOUR: u64 = 3_600;
 
 fn new_id() -> MessageId {
-    MessageId::from_bytes(random())
+    MessageId::from_bytes(host::entropy::random_bytes())
 }
 
 fn nurse(name: &str) -> By {

@@ -23,9 +23,9 @@ async fn crash(ward: &Ward, data_dir: &DataDir) -> Arc<Ward> {
 fn raise(ward: &Ward, count: usize, priority: Priority) {
     ward.with_alarms(|state, now| {
         for _ in 0..count {
-            let patient = id(&format!("P{}", hex::encode(crate::inputs::random::<6>())));
+            let patient = id(&format!("P{}", hex::encode(host::entropy::random_bytes::<6>())));
             let found = Finding {
-                device: Some(DeviceId::from_bytes(crate::inputs::random())),
+                device: Some(DeviceId::from_bytes(host::entropy::random_bytes())),
                 ..Finding::of(priority)
             };
             state.monitor.alarms_mut().find(Some(&patient), Condition::Help, Some(found), now);

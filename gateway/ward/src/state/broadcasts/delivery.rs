@@ -7,14 +7,13 @@ use std::{
     time::Duration,
 };
 
+use gateway_model::time::millis;
 use protocol::{
     alert::{Alert, Audience, NoReceipt, Priority, Stage},
     group::Epoch,
     id::{AlertId, PatientId},
     time::{Monotonic, Now, UnixMillis},
 };
-
-use crate::millis;
 
 /// A patient in session whose receipt is missing this long is sent the alert again, in its own session.
 const RESEND_AFTER: Duration = Duration::from_secs(3);

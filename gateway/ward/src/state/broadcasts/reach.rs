@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use gateway_model::view::{ReachView, reach::PROVED_FOR};
+use gateway_model::{
+    time::millis,
+    view::{ReachView, reach::PROVED_FOR},
+};
 use host::entropy::system_rng;
 use protocol::{
     alert::{Alert, NoReceipt, Receipt},
@@ -17,12 +20,9 @@ use protocol::{
 use tokio::sync::Notify;
 
 use super::Broadcasts;
-use crate::{
-    millis,
-    state::{
-        context::Context,
-        sessions::roster::{Asked, Roster},
-    },
+use crate::state::{
+    context::Context,
+    sessions::roster::{Asked, Roster},
 };
 
 /// How often somebody is asked.

@@ -1,10 +1,9 @@
 //! Beds and alarms as screens, patients and metrics see them.
 
-use std::time::Duration;
-
 use alarms::{Alarm, Condition, Priority, Sign, State as AlarmState, Step};
 use gateway_model::{
     event::{QuantityView, rfc3339},
+    time::millis,
     view::{Advice, AlarmView, PatientView, Reading, RhythmView, Without},
 };
 use gateway_store::{alarms::Episode, clients::EnrolledClient};
@@ -138,7 +137,7 @@ impl Monitor {
         is_mistake: bool,
         now: Now,
     ) -> AlarmView {
-        let live = self.alarms.iter().find(|live| live.number == alarm.number);
+        let live = self.alarm(alarm.number);
         let alarm = live.filter(|_| ended.is_none()).unwrap_or(alarm);
         let mut view = ended.map_or_else(
             || self.alarm_view(cx, alarm, now),
@@ -252,7 +251,7 @@ impl Monitor {
         });
         let battery = |newest: &Newest| cx.devices.get(&newest.device)?.view(now.mono)?.battery;
         Some(OwnVitals {
-            age_ms: Some(u64::try_from(newest.age(now.mono).as_millis()).unwrap_or(u64::MAX)),
+            age_ms: Some(millis(newest.age(now.mono))),
             battery: battery(newest),
             simulated: newest.sample.simulated,
             quantities: current.map(|reading| reading.quantity.clone()).collect(),
@@ -299,8 +298,4 @@ fn reading_view(beds::Reading { from, quantity }: &beds::Reading<'_>, now: Monot
         simulated: from.sample.simulated,
         origin: from.sample.insecure_origin().map(|origin| origin.to_string()),
     }
-}
-
-fn millis(age: Duration) -> u64 {
-    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
 }
