@@ -130,7 +130,7 @@ pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Resu
         let rows = view.ecgs_up_to(patient, since, merged.up_to(id::ECG), ECGS)?;
         merged.take(id::ECG, ECGS, rows.into_iter().map(|row| (row, row)), |row| {
             let kept = view.ecg(row.1)?.and_then(|kept| ecg::read(&kept, UnixMillis(row.0)));
-            Ok(kept.iter().map(|kept| observation::ecg(whose, row, kept)).collect())
+            Ok(kept.iter().flat_map(|kept| observation::ecg(whose, row, kept)).collect())
         })?;
     }
     Ok(merged.page())

@@ -58,7 +58,8 @@ impl<W: Write> Writer for Resources<W> {
                 typed.iter().try_for_each(|(_, one)| line(one))
             }
             Entry::Alarm(episode) => episode.ecg.iter().try_for_each(|ecg| {
-                line(&observation::ecg(patient, (ms(&episode.alarm.since), episode.alarm.alarm), ecg).1)
+                let all = observation::ecg(patient, (ms(&episode.alarm.since), episode.alarm.alarm), ecg);
+                all.iter().try_for_each(|(_, one)| line(one))
             }),
             Entry::Alert { .. } => {
                 resources::communication(patient, entry).iter().try_for_each(|(_, one)| line(one))

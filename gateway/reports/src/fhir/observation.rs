@@ -301,10 +301,15 @@ pub fn typed(
     (0..).zip(all).filter_map(|(part, one)| Some((origin(part).place, signed(one?)))).collect()
 }
 
-/// The ECG that is kept with an alarm, which began then.
-pub fn ecg(patient: &str, (began, alarm): (u64, u64), ecg: &EcgView) -> (Place, Value) {
-    let place = Place { time: began, source: id::ECG, number: alarm, part: 0 };
-    let time = (ecg.time.as_deref().and_then(millis).unwrap_or(began), None);
+/// The ECG of each episode of an alarm, given its start and number.
+pub fn ecg(patient: &str, (time, number): (u64, u64), first: &EcgView) -> Vec<(Place, Value)> {
+    let episodes = (0..).zip(std::iter::once(first).chain(&first.later));
+    episodes.map(|(part, ecg)| episode(patient, Place { time, source: id::ECG, number, part }, ecg)).collect()
+}
+
+fn episode(patient: &str, place: Place, ecg: &EcgView) -> (Place, Value) {
+    let event = if place.part == 0 { "began" } else { "recurred" };
+    let time = (ecg.time.as_deref().and_then(millis).unwrap_or(place.time), None);
     let origin = Origin { time, is_simulated: ecg.simulated, ..Origin::at(patient, place) };
     let data = ecg.samples.iter().map(|one| one.map_or_else(|| "E".into(), |one| one.to_string()));
     let value = if ecg.rate_hz > 0.0 {
@@ -314,7 +319,7 @@ pub fn ecg(patient: &str, (began, alarm): (u64, u64), ecg: &EcgView) -> (Place, 
     };
     let head = ecg_head();
     let wave = json!({
-        "note": [{ "text": format!("asked for when alarm {alarm} began") }],
+        "note": [{ "text": format!("asked for when alarm {} {event}", place.number) }],
         "component": [joined(json!({ "code": head.get("code") }), value)],
     });
     (place, tidy(joined(joined(origin.frame(None), head), wave)))

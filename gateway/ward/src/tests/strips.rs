@@ -96,6 +96,8 @@ async fn a_late_alarm_gets_the_strip_of_each_episode_also_after_a_restart() {
     }
     let ecg = ecg(&bed, alarm).await.unwrap();
     assert!((15.0..30.0).contains(&ecg.onset_s.unwrap()), "{:?}", ecg.onset_s);
+    let exported = gateway_reports::fhir::observation::ecg("P001", (0, 1), &ecg);
+    assert!(matches!(&exported[..], [(_, first), (_, second)] if first["id"] != second["id"]));
     assert_eq!((ecg.samples, ecg.later.len()), (vec![Some(7); 3_000], 1));
 }
 
