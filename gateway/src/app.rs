@@ -1,6 +1,6 @@
 //! Puts a gateway together and takes it apart in order: lock, key, store, identity, ports, control socket; and back.
 
-mod integrations;
+pub(crate) mod integrations;
 
 use std::{
     net::SocketAddr,

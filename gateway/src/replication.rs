@@ -10,7 +10,7 @@ use gateway_replication::{
 use gateway_store::{keyfile, retention::Keep};
 use host::{Boxed, Clock, events::EventLines, exit::Stop};
 
-use crate::config::Config;
+use crate::{app::integrations::Integrations, config::Config};
 
 /// A replica that is ready for the primary's connection.
 #[derive(Debug)]
@@ -23,9 +23,8 @@ impl Following {
     /// If the directory cannot be opened, or the configuration would prevent a failover.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
         Box::pin(async move {
-            gateway_integrations::mqtt::settings::Brokers::of(&config.mqtt)?;
-            #[cfg(feature = "chat")]
-            gateway_integrations::channels::Channels::of(&config.channels)?;
+            // An invalid setting must not wait for the failover to stop the gateway.
+            Integrations::validate(config)?;
             let replica = ReplicaConfig {
                 id: &config.id,
                 data_dir: &config.data_dir,
@@ -86,4 +85,18 @@ pub(crate) fn equipment(config: &Config) -> Vec<Equipment> {
         (Equipment::KeyProtection, keyfile::takes_secret(&config.data_dir)),
     ];
     all.into_iter().filter_map(|(one, is_there)| is_there.then_some(one)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn replica_refuses_a_central_table_that_would_fail_at_failover() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut config = Config::new("D001".parse().unwrap(), folder.path().into());
+        config.central = Some(toml::from_str("clinic = ''\nnats = []").unwrap());
+        let error = Following::start(&config, Clock::start()).await.unwrap_err();
+        assert!(error.to_string().starts_with("[central]"), "{error}");
+    }
 }

@@ -14,7 +14,7 @@ use host::exit::Stop;
 use super::Gateway;
 use crate::config::Config;
 
-pub(super) struct Integrations {
+pub(crate) struct Integrations {
     /// [`Self::open`] turns these into `bridges` and `subscribers`.
     brokers: Brokers,
     bridges: Vec<Arc<Bridge>>,
@@ -27,7 +27,7 @@ pub(super) struct Integrations {
 
 impl Integrations {
     /// Checks their configuration, without touching the data directory.
-    pub(super) fn validate(config: &Config) -> Result<Self, Stop> {
+    pub(crate) fn validate(config: &Config) -> Result<Self, Stop> {
         let brokers = Brokers::of(&config.mqtt)?;
         #[cfg(not(feature = "central"))]
         if config.central.is_some() {
