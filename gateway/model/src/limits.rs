@@ -210,6 +210,7 @@ impl Limits {
         // An attempt that is out, or waited for, holds its semaphore.
         attempts.retain(|_, attempts| Arc::strong_count(attempts) > 1);
         self.logins.retain_recent();
+        self.codes.retain_recent();
     }
 }
 
