@@ -169,8 +169,8 @@ impl Number {
 pub struct Word {
     pub text: String,
     lasts: Option<Duration>,
-    /// Who has taken it, in words.
-    owner: Option<String>,
+    /// The name of the person who accepted it.
+    pub owner: Option<String>,
     /// As [`AlarmView::whence`].
     pub whence: String,
     /// How urgent it is, if it calls somebody.
@@ -189,7 +189,6 @@ impl Word {
 
     /// `later`: how long ago the gateway told of it.
     pub fn of(alarm: &AlarmView, later: Duration) -> Self {
-        let owner = alarm.owner.as_deref().map(text::owner);
         let text = match alarm.course.latch.zip(time::parsed(&alarm.since)) {
             None | Some((Latch::Undated, _)) => alarm.text.clone(),
             Some((_, began)) => format!(
@@ -210,7 +209,7 @@ impl Word {
         };
         let is_answered = alarm.condition == Condition::Help && alarm.state == State::Ack;
         Self {
-            owner,
+            owner: alarm.owner.clone(),
             whence: alarm.whence(),
             calls: Some(alarm.priority).filter(|priority| *priority > Priority::Low),
             terse,
@@ -244,8 +243,11 @@ impl Word {
 
     /// `NO HEARTBEAT (Ben Ahlers)`, where there is no room for more.
     pub fn least(&self) -> String {
-        let name = self.owner.as_ref().map(|owner| owner.trim_end_matches(" has it"));
-        self.text.clone() + &name.map_or_else(String::new, |name| format!(" ({name})"))
+        self.text.clone()
+            + &self
+                .owner
+                .as_deref()
+                .map_or_else(String::new, |name| format!(" ({})", text::short_owner(name)))
     }
 
     /// `NO HEARTBEAT for 7 min`.
@@ -259,7 +261,7 @@ impl Word {
     }
 
     fn taken(&self) -> String {
-        self.owner.as_ref().map_or_else(String::new, |owner| format!(" ({owner})"))
+        self.owner.as_ref().map_or_else(String::new, |name| format!(" ({})", text::owner(name)))
     }
 }
 
@@ -412,8 +414,10 @@ impl<'a> Bed<'a> {
         // The others may be new; this one is too old to be shown.
         let is_it = |name: &str| sign.quantities().any(|known| known == name);
         let old = self.patient.readings.iter().find(|reading| is_it(&reading.quantity.name));
+        let is_skin =
+            sign == Sign::Temperature && old.is_some() && !self.has(KnownQuantity::BODY_TEMPERATURE);
         let old = old.map(|old| Duration::from_millis(old.age_ms) + self.later);
-        Number { why_not: old.map(|age| format!("none for {}", Readable(age))), ..number }
+        Number { is_skin, why_not: old.map(|age| format!("none for {}", Readable(age))), ..number }
     }
 }
 

@@ -150,6 +150,11 @@ pub fn owner(name: &str) -> String {
     if By::is_taken(name) { "taken".into() } else { format!("{} has it", harmless(name)) }
 }
 
+/// The same in the least space: `Ann`.
+pub fn short_owner(name: &str) -> String {
+    if By::is_taken(name) { "taken".into() } else { harmless(name) }
+}
+
 /// `25 h ahead`.
 #[must_use]
 pub fn how_far(ahead_ms: i64) -> String {

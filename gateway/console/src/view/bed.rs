@@ -9,10 +9,7 @@ use gateway_model::{
     view::{News2View, PatientView, WearableView},
 };
 use host::text::columns;
-use protocol::{
-    time::{Now, UnixMillis},
-    vitals::KnownQuantity,
-};
+use protocol::time::{Now, UnixMillis};
 use ratatui::{
     Frame,
     layout::{
@@ -155,8 +152,7 @@ fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, cx: Context<'_>)
 
 /// The label of a sign. A skin temperature keeps its label when it is stale, because its trend is still shown.
 pub(super) fn label(bed: &Bed<'_>, sign: Sign) -> &'static str {
-    let only_skin = bed.has(KnownQuantity::SKIN_TEMPERATURE) && !bed.has(KnownQuantity::BODY_TEMPERATURE);
-    if sign == Sign::Temperature && (only_skin || bed.number(sign).is_skin) { "SKIN" } else { sign.label() }
+    if bed.number(sign).is_skin { "SKIN" } else { sign.label() }
 }
 
 fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette) {

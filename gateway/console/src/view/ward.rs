@@ -344,9 +344,8 @@ fn line(
 
 /// The shortest form of an alarm with its owner, whose name is cut to `width` columns: `VF (Ann)`.
 fn with_owner(word: &Word, width: usize) -> String {
-    let least = word.least();
-    let owner = least.strip_prefix(&word.text).and_then(|rest| rest.strip_prefix(" (")?.strip_suffix(')'));
-    owner.map_or_else(|| word.terse.clone(), |owner| format!("{} ({})", word.terse, cut(owner, width)))
+    let owner = word.owner.as_deref().map(gateway_model::text::short_owner);
+    owner.map_or_else(|| word.terse.clone(), |owner| format!("{} ({})", word.terse, cut(&owner, width)))
 }
 
 fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
