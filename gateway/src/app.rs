@@ -20,9 +20,9 @@ use gateway_ingest::{
 use gateway_integrations::{metrics::MetricsPort, mqtt::Bridge};
 pub use gateway_model::settings::{DATABASE, Facts};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::WardEvent,
-    journal::Happening,
+    journal::JournalEvent,
     limits::{Limits, raise_descriptor_limit},
     storage::Unrecorded,
 };
@@ -68,7 +68,7 @@ pub struct Gateway {
     note: Note,
     pending: Pending,
     /// Who asked it to stop, if somebody did.
-    stopping: watch::Receiver<Option<By>>,
+    stopping: watch::Receiver<Option<Actor>>,
     /// Where browsers of this machine find the ward.
     web: Option<String>,
     legacy: Option<SocketAddr>,
@@ -120,7 +120,7 @@ impl Gateway {
             let pending = ward.recover(&data_dir).await?;
             ward.take_over(&left).await?;
             if keyfile::is_untold(&data_dir) {
-                let found = Happening::KeyProtected { protection: protection.into(), interrupted: true };
+                let found = JournalEvent::KeyProtected { protection: protection.into(), interrupted: true };
                 // A disk that does not take it is no reason to watch over nobody: the next start tries again.
                 ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
             }
@@ -412,8 +412,9 @@ async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: Socket
         while happenings
             .recv()
             .await
-            .is_ok_and(|it| !matches!(it, Happening::Replaced { .. } | Happening::TookOver { .. }))
-        {}
+            .is_ok_and(|it| !matches!(it, JournalEvent::Replaced { .. } | JournalEvent::TookOver { .. }))
+        {
+        }
     }
 }
 
@@ -459,7 +460,7 @@ async fn identity(
         let fresh = gateway_ward::identity::new_identity(&config.id)?;
         store.write(move |ledger| ledger.save_identity(&fresh)).await?;
     }
-    let started = Happening::Started {
+    let started = JournalEvent::Started {
         version: env!("CARGO_PKG_VERSION").into(),
         is_new,
         left_unrecorded: (!left.is_nothing()).then_some(left),

@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 /// Folders, and what no file in them names.
 const UNKNOWN: &[(&[&str], &[&str])] = &[
     (&["gateway/web/src"], &["Ward"]),
-    (&["gateway/ward/src/state"], &["Ward", "services", "Store", "Ledger", "View", "Clock"]),
+    (&["gateway/ward/src/state"], &["Ward", "services", "Store", "WriteTx", "ReadTx", "Clock"]),
     (
         &[
             "crypto/src",

@@ -9,5 +9,5 @@ pub mod file {
     pub use gateway_reports::audit::file::{Export, Unfit, begin, end, row};
 }
 pub mod judge {
-    pub use gateway_reports::audit::verify::{Finding, Judge, Verdict, Was, What};
+    pub use gateway_reports::audit::verify::{Finding, Verdict, Verifier as Judge, Was, What};
 }

@@ -5,7 +5,7 @@
 pub mod api {
     pub use gateway_api::Api;
     pub use gateway_model::{
-        actor::{By, Role, Via},
+        actor::{Actor as By, Role, Via},
         arguments::Assignment,
         control::Login,
         person::Details,
@@ -70,8 +70,9 @@ pub mod fhir {
 
 pub mod happening {
     pub use gateway_model::journal::{
-        AccessStep, AuditStep, BackupStep, ChannelStep, Client, ConsultationStep, Happening, Heart, KeyStep,
-        LegacyStep, Provisioning, ProvisioningStep, SecondStep, Shown, StaffStep, Stay, Step,
+        AccessStep, AuditStep, BackupStep, ChannelStep, Client, ConsultationStep, Heart,
+        JournalEvent as Happening, KeyStep, LegacyStep, Provisioning, ProvisioningStep, SecondStep, Shown,
+        StaffStep, Stay, Step,
     };
 }
 
@@ -146,7 +147,9 @@ pub mod second {
 
 pub mod store {
     pub use gateway_model::storage::StoreHealth;
-    pub use gateway_store::{Integrity, Ledger, Stillness, Store, StoreError, View, fits, rekey};
+    pub use gateway_store::{
+        Integrity, ReadTx as View, Stillness, Store, StoreError, WriteTx as Ledger, fits, rekey,
+    };
     pub mod alarms {
         pub use gateway_store::alarms::Episode;
     }
@@ -217,7 +220,7 @@ pub mod store {
     pub mod legacy {}
 
     pub mod lives {
-        pub use gateway_store::incarnations::{CopiedFile, Lives};
+        pub use gateway_store::incarnations::{CopiedFile, Incarnations as Lives};
     }
 
     pub mod messages {}

@@ -4,7 +4,7 @@ use std::{net::Ipv4Addr, sync::Arc};
 
 use anyhow::Context;
 use gateway_ingest::station::Station;
-use gateway_model::{actor::By, settings::WebListen, view::JobView};
+use gateway_model::{actor::Actor, settings::WebListen, view::JobView};
 use gateway_ward::provisioning::Plan;
 use host::{
     Clock,
@@ -30,7 +30,7 @@ use tokio::{net::TcpStream, sync::mpsc};
 use crate::{app::Gateway, config::Config};
 
 /// How it went.
-pub(crate) async fn simulate(by: &By) -> anyhow::Result<JobView> {
+pub(crate) async fn simulate(by: &Actor) -> anyhow::Result<JobView> {
     let (folder, clock) = (TempDir::new()?, Clock::start());
     let mock = Gateway::start(&mock_config(&folder)?, clock).await?;
     let (device, mut pushes) = wearable("SIMULATED", clock)?;

@@ -10,7 +10,7 @@ use std::{
 
 use crypto::identity::SigningKey;
 use gateway_ingest::station::{MINUTE, Station, Target, WRONG_CODES};
-use gateway_model::{actor::By, view::Offered};
+use gateway_model::{actor::Actor, view::Offered};
 use gateway_ward::{Ward, provisioning::Plan};
 use host::{
     Clock,
@@ -66,8 +66,8 @@ struct Bench {
 
 type Device = (Provisioner, mpsc::Receiver<Push>);
 
-fn by() -> By {
-    By::program("a test")
+fn by() -> Actor {
+    Actor::program("a test")
 }
 
 async fn scanned((device, _): &Device) -> Target {
@@ -205,7 +205,7 @@ async fn of_fifty_technicians_who_use_one_code_at_once_one_gets_the_device() {
             let (station, target) = (Arc::clone(&bench.station), target.clone());
             async move {
                 station
-                    .provision(target, new_bed(), &By::program(&format!("t{n}")))
+                    .provision(target, new_bed(), &Actor::program(&format!("t{n}")))
                     .await
                     .err()
                     .map(|error| error.kind().as_str())

@@ -1,6 +1,6 @@
 //! Which requests read a patient's data, so that the journal says who did; and the requests of `gateway audit`.
 
-use gateway_model::{actor::By, journal::Shown, request::Request};
+use gateway_model::{actor::Actor, journal::Shown, request::Request};
 use gateway_reports::audit;
 use host::exit::Stop;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::Api;
 
 impl Api {
     /// Journals what [`Request::shows`] said, once it was answered.
-    pub(crate) async fn has_shown(&self, shown: Option<(Shown, Option<String>)>, by: &By) {
+    pub(crate) async fn has_shown(&self, shown: Option<(Shown, Option<String>)>, by: &Actor) {
         match shown {
             Some((what, Some(typed))) => {
                 let patient = self.ward.admissions().named(&typed).await.ok();
@@ -21,7 +21,7 @@ impl Api {
     }
 
     /// Whether somebody may see the patient of this id; if so, the journal says that they were shown this.
-    pub fn shows(&self, patient: &str, what: Shown, by: &By) -> bool {
+    pub fn shows(&self, patient: &str, what: Shown, by: &Actor) -> bool {
         let sees = self.sees(by, patient);
         if sees && let Ok(patient) = patient.parse() {
             self.ward.audit().was_read(Some(patient), what, by);
@@ -30,7 +30,7 @@ impl Api {
     }
 
     /// Somebody begins to watch the ward.
-    pub fn is_watched_by(&self, by: &By) {
+    pub fn is_watched_by(&self, by: &Actor) {
         self.ward.audit().was_read(None, Shown::Ward, by);
     }
 
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn only_the_last_hour_on_the_owners_screen_of_the_ward_is_no_reading_of_a_patient() {
-        let shown = |overview, now, by: &By| {
+        let shown = |overview, now, by: &Actor| {
             let trend = Request::Trend {
                 patient: "P001".into(),
                 since_ms: 0,
@@ -59,7 +59,7 @@ mod tests {
             };
             trend.shows(by, UnixMillis(now)).unwrap().0
         };
-        let (owner, nurse) = (By::program("a test"), By::screen(Role::Nurse, [127, 0, 0, 1].into()));
+        let (owner, nurse) = (Actor::program("a test"), Actor::screen(Role::Nurse, [127, 0, 0, 1].into()));
         assert_eq!(shown(true, OVERVIEW_MS, &owner), Shown::Ward);
         assert_eq!(shown(false, OVERVIEW_MS, &owner), Shown::Vitals);
         assert_eq!(shown(true, OVERVIEW_MS + 1, &owner), Shown::Vitals);

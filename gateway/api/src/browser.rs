@@ -11,12 +11,12 @@ use std::{
 
 use crypto::{identity::SigningKey, sha256};
 use gateway_model::{
-    actor::{By, Via},
+    actor::{Actor, Via},
     errors::ErrorCode,
     event::WardEvent,
     limits::network_of,
     messages::Language,
-    permission::Right,
+    permission::Permission,
     request::Request,
 };
 use gateway_reports::handover::Style;
@@ -199,7 +199,7 @@ impl Api {
                 Who::Owner(person)
             }
             Entry::Pin { name, pin } => {
-                let (by, source) = (By::stranger(source), Source::Browser(network_of(source)));
+                let (by, source) = (Actor::stranger(source), Source::Browser(network_of(source)));
                 let member = self.member(&by, source, name, pin).await?;
                 Who::Member(member.name.clone(), pin_hash(&member))
             }
@@ -234,14 +234,14 @@ impl Api {
     }
 
     /// Who asks, if they still may.
-    pub fn visitor(&self, session: &Session, source: IpAddr) -> Option<By> {
+    pub fn visitor(&self, session: &Session, source: IpAddr) -> Option<Actor> {
         let via = Via::Browser(source);
         match &session.who {
             _ if !self.is_good(session) => None,
-            Who::Owner(person) => Some(By::owner(person, source)),
+            Who::Owner(person) => Some(Actor::owner(person, source)),
             Who::Member(name, pin) => {
                 let member = self.ward.personnel().member(name).filter(|member| pin_hash(member) == *pin)?;
-                Some(By::authenticated(&member.name, member.role, via))
+                Some(Actor::authenticated(&member.name, member.role, via))
             }
             Who::Token(hash) => self.ward.personnel().access(hash).map(|access| token_actor(&access, via)),
         }
@@ -288,7 +288,7 @@ impl Api {
         // A program with an administrator's token reads the journal as AuditEvents.
         let is_change = is_change && !(session.is_program && matches!(request, Request::Fhir { .. }));
         // Keys are rotated with nobody there. No more than that: tokens that were made for walls must not come to change a ward.
-        if is_change && session.is_program && request.right() != Right::Keys {
+        if is_change && session.is_program && request.right() != Permission::Keys {
             let said =
                 "over HTTPS a token reads, and looks after keys; for this add a login with name and pin";
             return Err(ErrorCode::ShowAgain.error(said));
@@ -300,9 +300,9 @@ impl Api {
         let names_another = matches!(&request, Request::TakeAlarm { name: Some(name), .. } | Request::PassAlarm { name: Some(name), .. } if *name != by.to_string());
         let is_somebody = is_attended || is_alone || matches!(session.who, Who::Token(_));
         // What is shown there stays what its person may see.
-        let is_nameless = (names_another || !is_somebody) && request.right() != Right::See;
+        let is_nameless = (names_another || !is_somebody) && request.right() != Permission::See;
         let is_by_hand = request.is_by_hand();
-        let by = if is_nameless { By::screen(by.role(), source) } else { by };
+        let by = if is_nameless { Actor::screen(by.role(), source) } else { by };
         let done = self.carry_out(request, &by).await?;
         if is_by_hand {
             session.acted = now.0;
@@ -341,7 +341,7 @@ impl Api {
     }
 
     /// What happened last, the newest first: whoever may see it happen may see that it did.
-    pub async fn lately(&self, count: u32, by: &By) -> Option<Value> {
+    pub async fn lately(&self, count: u32, by: &Actor) -> Option<Value> {
         let entries = self.ward.records().recent_events(count, |event| {
             self.sees_happening(by, event) && event.for_nurses(ToString::to_string).is_some()
         });
@@ -394,7 +394,7 @@ mod tests {
         for name in ["Ann", "Ben", "Cleo"] {
             let request = json!({ "verb": "add_staff", "name": name, "role": "nurse", "pin": "4071" });
             let request = serde_json::from_value(request).unwrap();
-            api.carry_out(request, &By::program("a test")).await.unwrap();
+            api.carry_out(request, &Actor::program("a test")).await.unwrap();
         }
         let entry = Entry::Pin { name: "ann".into(), pin: "4071".into() };
         api.enter(&entry, HERE).await.unwrap()
@@ -414,7 +414,7 @@ mod tests {
         assert_eq!(api.visitor(&session, HERE).map(|by| by.to_string()).as_deref(), Some("Ann"));
         let renew =
             serde_json::from_value(json!({ "verb": "change_pin", "name": "Ann", "pin": "5082" })).unwrap();
-        api.carry_out(renew, &By::program("a test")).await.unwrap();
+        api.carry_out(renew, &Actor::program("a test")).await.unwrap();
         assert!(api.visitor(&session, HERE).is_none());
         let old = Session { seen: session.seen - 12 * 3_600_000, ..staffed_again(&api).await };
         assert!(api.session(&again.sign(&old).unwrap()).is_none(), "nobody had it open for half a day");
@@ -436,7 +436,7 @@ mod tests {
         assert!(ask(&api, &mut session, json!({ "verb": "patients" })).await.is_ok());
         for duty in ["Ann", "Ben"] {
             let duty = serde_json::from_value(json!({ "verb": "duty", "name": duty, "on": true })).unwrap();
-            api.carry_out(duty, &By::program("a test")).await.unwrap();
+            api.carry_out(duty, &Actor::program("a test")).await.unwrap();
         }
         let call = protocol::help::Help { is_needed: true, ms_ago: 0 };
         api.ward.monitoring().take_help(&"P001".parse().unwrap(), call);
@@ -456,7 +456,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         let web = || Request::Web { link: true, network: None };
-        let owner = By::program("root");
+        let owner = Actor::program("root");
         let off = api.carry_out(web(), &owner).await.unwrap_err();
         assert_eq!(off.code(), Some("web_off"));
         api.served().send_modify(|served| served.listen = Some("127.0.0.1:8443".parse().unwrap()));

@@ -8,7 +8,7 @@ use std::{
 
 use crypto::sha256;
 use gateway_model::{
-    actor::{By, Via},
+    actor::{Actor, Via},
     view::{ChannelKind, ChannelView},
 };
 use gateway_store::staff::Member;
@@ -61,20 +61,20 @@ impl Chats {
 
 impl Api {
     /// Who is in a chat.
-    pub fn in_chat(&self, chat: i64) -> Option<(By, bool)> {
+    pub fn in_chat(&self, chat: i64) -> Option<(Actor, bool)> {
         let address = chat.to_string();
         let mut contacts = self.ward.notifications().contacts().into_iter();
         let contact =
             contacts.find(|contact| contact.kind == ChannelKind::Telegram && contact.address == address)?;
         let member = self.ward.personnel().member(&contact.member)?;
-        Some((By::authenticated(&member.name, member.role, Via::Chat(chat)), contact.names))
+        Some((Actor::authenticated(&member.name, member.role, Via::Chat(chat)), contact.names))
     }
 
     /// A chat becomes that of the member whose code it has sent. `Ok(None)`: it is nobody's code.
     ///
     /// # Errors
     /// If the channel cannot be stored.
-    pub async fn sign_in(&self, chat: i64, typed: &str) -> Result<Option<By>, Stop> {
+    pub async fn sign_in(&self, chat: i64, typed: &str) -> Result<Option<Actor>, Stop> {
         let (hash, now) = (code_hash(typed), self.ward.now().mono);
         let found = lock(&self.chats.codes).extract_if(.., |_, code| code.hash == hash).next();
         let Some((name, code)) = found.filter(|(_, code)| now.since(code.made) < CODE_LIFE) else {
@@ -84,7 +84,7 @@ impl Api {
         let Some(member) = member.filter(|member| member.added == code.member_since) else {
             return Ok(None);
         };
-        let by = By::authenticated(&member.name, member.role, Via::Chat(chat));
+        let by = Actor::authenticated(&member.name, member.role, Via::Chat(chat));
         let contact = (ChannelKind::Telegram, chat.to_string());
         self.ward.notifications().add_contact(&name, contact, code.names, &by).await?;
         Ok(Some(by))

@@ -1,6 +1,6 @@
 //! A FHIR search. The request names its patient, so rights and the matrix have been looked at when it comes here.
 
-use gateway_model::{actor::By, arguments::Kind, errors::usage, journal::Shown, view::FhirPage};
+use gateway_model::{actor::Actor, arguments::Kind, errors::usage, journal::Shown, view::FhirPage};
 use gateway_reports::{
     fhir::{id::Place, query::Query},
     search,
@@ -18,7 +18,7 @@ pub(crate) async fn search(
     kind: Kind,
     patient: Option<String>,
     parameters: &[(String, String)],
-    by: &By,
+    by: &Actor,
 ) -> Result<FhirPage, Stop> {
     let query = Query::read(kind, parameters).map_err(usage)?;
     let is_page = |page: &str| match kind {

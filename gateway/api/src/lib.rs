@@ -23,7 +23,7 @@ use std::{sync::Arc, time::Duration};
 use crypto::identity::VerifyingKey;
 use gateway_ingest::station::Station;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     certificate::Certificates,
     errors::{ErrorCode, usage},
     event::rfc3339,
@@ -47,8 +47,8 @@ use tokio::sync::watch;
 
 use self::{
     browser::Browsers,
-    login::{Proved, Tries},
-    snapshot::Pictures,
+    login::{Attempts, Proved},
+    snapshot::Snapshots,
 };
 pub use self::{
     browser::{Entry, Served, Session},
@@ -64,7 +64,7 @@ const MAX_READER: usize = 64;
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// Provisions a SIMULATED wearable on a temporary gateway.
-type Simulator = fn(&By) -> Boxed<'_, anyhow::Result<JobView>>;
+type Simulator = fn(&Actor) -> Boxed<'_, anyhow::Result<JobView>>;
 
 /// What is asked for is done here, whichever way it came.
 #[derive(Debug)]
@@ -75,8 +75,8 @@ pub struct Api {
     backup: Arc<Backup>,
     primary: Arc<gateway_replication::Primary>,
     simulator: Option<Simulator>,
-    pictures: Pictures,
-    tries: tokio::sync::Mutex<Tries>,
+    pictures: Snapshots,
+    tries: tokio::sync::Mutex<Attempts>,
     proved: Proved,
     browsers: Browsers,
     old_peer: Option<jwt::OldPeer>,
@@ -84,7 +84,7 @@ pub struct Api {
     pub chats: channels::Chats,
     station: Arc<Station>,
     /// Who asked the gateway to stop.
-    stopping: watch::Sender<Option<By>>,
+    stopping: watch::Sender<Option<Actor>>,
 }
 
 impl Api {
@@ -105,7 +105,7 @@ impl Api {
             backup,
             primary,
             simulator: None,
-            pictures: Pictures::new(),
+            pictures: Snapshots::new(),
             tries: tokio::sync::Mutex::default(),
             proved: Proved::default(),
             browsers: Browsers::default(),
@@ -119,7 +119,7 @@ impl Api {
     }
 
     /// Who asked the gateway to stop, when somebody does.
-    pub fn stopping(&self) -> watch::Receiver<Option<By>> {
+    pub fn stopping(&self) -> watch::Receiver<Option<Actor>> {
         self.stopping.subscribe()
     }
 
@@ -138,11 +138,11 @@ impl Api {
     ///
     /// # Errors
     /// A [`Stop`] with a code for programs and a sentence for people.
-    pub fn carry_out<'a>(&'a self, request: Request, by: &'a By) -> Boxed<'a, Result<Value, Stop>> {
+    pub fn carry_out<'a>(&'a self, request: Request, by: &'a Actor) -> Boxed<'a, Result<Value, Stop>> {
         Box::pin(self.answer(request, by))
     }
 
-    async fn answer(&self, request: Request, by: &By) -> Result<Value, Stop> {
+    async fn answer(&self, request: Request, by: &Actor) -> Result<Value, Stop> {
         if let Err(refusal) = self.allow(&request, by).await {
             if request.is_provisioning() {
                 self.station.note_refusal(&refusal, by);

@@ -9,10 +9,10 @@ use std::{
 
 use crypto::sha256;
 use gateway_model::{
-    actor::{By, Via, via},
+    actor::{Actor, Via, via},
     control::Login,
     errors::ErrorCode,
-    journal::{Happening, StaffStep},
+    journal::{JournalEvent, StaffStep},
     pin,
 };
 use gateway_store::staff::{Access, Member, key, token_name};
@@ -48,9 +48,9 @@ type Account = (bool, String, Source);
 
 /// Who typed wrong PINs lately.
 #[derive(Debug, Default)]
-pub(crate) struct Tries(BTreeMap<Account, (u8, Monotonic)>);
+pub(crate) struct Attempts(BTreeMap<Account, (u8, Monotonic)>);
 
-impl Tries {
+impl Attempts {
     /// Counts a try as a wrong one, until it proves right.
     ///
     /// # Errors
@@ -112,10 +112,10 @@ impl Proved {
 impl Api {
     /// Who asks at a terminal that says who is signed in there. The name counts if that process has shown their PIN; else it is the owner.
     /// No PIN is looked at again, and nothing is refused: an emergency must not wait behind somebody's guessing, or fail with a lock.
-    pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> By {
+    pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> Actor {
         match self.ward.personnel().member(name).filter(|member| self.proved.has(via(caller), &member.name)) {
-            Some(member) => By::at_terminal(&member.name, member.role, caller),
-            None => By::process(caller),
+            Some(member) => Actor::at_terminal(&member.name, member.role, caller),
+            None => Actor::process(caller),
         }
     }
 
@@ -123,14 +123,15 @@ impl Api {
     ///
     /// # Errors
     /// A [`Stop`] coded `wrong_pin`, `locked`, `no_such_staff` or `token_expired`.
-    pub async fn who(&self, caller: &UCred, login: Option<&Login>) -> Result<By, Stop> {
+    pub async fn who(&self, caller: &UCred, login: Option<&Login>) -> Result<Actor, Stop> {
         match login {
-            None => Ok(By::process(caller)),
+            None => Ok(Actor::process(caller)),
             Some(Login::Token { token }) => Ok(token_actor(&self.access(token)?.0, via(caller))),
             Some(Login::Pin { name, pin }) => {
-                let member = self.member(&By::process(caller), Source::User(caller.uid()), name, pin).await?;
+                let member =
+                    self.member(&Actor::process(caller), Source::User(caller.uid()), name, pin).await?;
                 self.proved.keep(via(caller), &member.name);
-                Ok(By::authenticated(&member.name, member.role, via(caller)))
+                Ok(Actor::authenticated(&member.name, member.role, via(caller)))
             }
         }
     }
@@ -148,7 +149,7 @@ impl Api {
     /// The member of the staff whose PIN this is; `by` typed it, and is told of if it was a wrong one too often.
     pub(crate) async fn member(
         &self,
-        by: &By,
+        by: &Actor,
         source: Source,
         name: &str,
         pin: &str,
@@ -177,7 +178,7 @@ impl Api {
             0 => {
                 if let Some(Member { name: who, .. }) = member {
                     let by = by.clone();
-                    self.ward.happened(Happening::Staff { step: StaffStep::Locked {}, who, by });
+                    self.ward.happened(JournalEvent::Staff { step: StaffStep::Locked {}, who, by });
                 }
                 Err(locked(name, LOCKED))
             }
@@ -207,8 +208,8 @@ pub(crate) fn new_token() -> (String, [u8; 32]) {
     (token, hash)
 }
 
-pub(crate) fn token_actor(access: &Access, via: Via) -> By {
-    By::authenticated(&token_name(access), access.role, via)
+pub(crate) fn token_actor(access: &Access, via: Via) -> Actor {
+    Actor::authenticated(&token_name(access), access.role, via)
 }
 
 fn token_hash(token: &str) -> [u8; 32] {
@@ -248,7 +249,7 @@ mod tests {
             pin: Some(PIN.into()),
             again: false,
         };
-        api.carry_out(request, &By::program("a test")).await.unwrap();
+        api.carry_out(request, &Actor::program("a test")).await.unwrap();
     }
 
     async fn code(api: &Api, login: &Login) -> Option<String> {
@@ -275,18 +276,18 @@ mod tests {
         assert_eq!(code(&api, &pin("Nurse A", PIN)).await.as_deref(), Some("locked"));
         assert_eq!(code(&api, &pin("Nurse B", PIN)).await, None);
         let renewed = Request::ChangePin { name: "nurse a".into(), pin: Some("5082".into()) };
-        api.carry_out(renewed, &By::program("a test")).await.unwrap();
+        api.carry_out(renewed, &Actor::program("a test")).await.unwrap();
         assert_eq!(code(&api, &pin("Nurse A", "5082")).await, None);
         assert_eq!(code(&api, &pin("Nurse C", PIN)).await.as_deref(), Some("no_such_staff"));
         api.ward.write_journal().await.unwrap();
-        let locked = |told: &Happening| matches!(told, Happening::Staff { step: StaffStep::Locked {}, who, .. } if who == "Nurse A");
+        let locked = |told: &JournalEvent| matches!(told, JournalEvent::Staff { step: StaffStep::Locked {}, who, .. } if who == "Nurse A");
         let told = api.ward.audit().journal(9).await.unwrap();
         assert_eq!(told.iter().filter(|entry| locked(&entry.happening)).count(), 1);
     }
 
     #[test]
     fn a_lock_holds_for_fifteen_minutes_for_one_source_and_memory_is_bounded() {
-        let mut tries = Tries::default();
+        let mut tries = Attempts::default();
         let of = |name: &str, source| (true, name.to_owned(), source);
         let (here, elsewhere) = (of("a", Source::User(1)), of("a", Source::User(2)));
         let at = |seconds: u64| Monotonic(seconds * 1_000);
@@ -302,7 +303,7 @@ mod tests {
         }
         assert_eq!(tries.0.len(), MOST);
         // Many browsers are no way to have many tries, and names that nobody has wipe out nobody's.
-        let mut tries = Tries::default();
+        let mut tries = Attempts::default();
         let browser = |last: u8| Source::Browser([192, 0, 2, last].into());
         for last in 0..25 {
             tries.begin(&of("a", browser(last)), at(0)).unwrap();
@@ -322,7 +323,7 @@ mod tests {
     async fn a_token_is_good_for_its_role_until_it_is_taken_back() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
-        let owner = By::program("a test");
+        let owner = Actor::program("a test");
         let create = |valid_ms| Request::CreateToken {
             role: "nurse".into(),
             valid_ms,
@@ -371,7 +372,7 @@ mod tests {
             assert_eq!(refused.code(), Some("not_allowed"));
             assert!(refused.to_string().contains("gateway duty \"Nurse A\" on --patient P001"), "{refused}");
         }
-        api.carry_out(duty(), &By::program("a test")).await.unwrap();
+        api.carry_out(duty(), &Actor::program("a test")).await.unwrap();
         assert!(api.carry_out(discharge("P002"), &nurse).await.is_err());
         api.carry_out(discharge("p001"), &nurse).await.unwrap();
         let technician = api.who(&caller(), Some(&pin("technician", PIN))).await.unwrap();
@@ -428,7 +429,7 @@ mod tests {
             api.ward.write_journal().await.unwrap();
             let mut told =
                 api.ward.audit().journal(9).await.unwrap().into_iter().map(|entry| entry.happening);
-            let newest = told.find(|told| matches!(told, Happening::Patient { .. })).unwrap();
+            let newest = told.find(|told| matches!(told, JournalEvent::Patient { .. })).unwrap();
             let by = &serde_json::to_value(newest).unwrap()["by"];
             ["person", "role"].map(|field| by[field].as_str().unwrap().to_owned())
         };
@@ -440,7 +441,7 @@ mod tests {
         let guessing = api.tries.lock().await;
         assert_eq!(admitted_by().await, ["Cleo", "technician"], "locked, and while PINs wait");
         drop(guessing);
-        api.carry_out(Request::RemoveStaff { name: "Cleo".into() }, &By::program("a test")).await.unwrap();
+        api.carry_out(Request::RemoveStaff { name: "Cleo".into() }, &Actor::program("a test")).await.unwrap();
         assert_eq!(admitted_by().await[1], "owner");
         serving.abort();
     }

@@ -1,7 +1,7 @@
 //! Who may do what: one table. What it does not allow is not allowed, and a new right or role does not compile before it stands here.
 
 use gateway_model::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     errors::ErrorCode,
     permission::Whose,
     request::{Request, Scope},
@@ -15,7 +15,7 @@ impl Api {
     ///
     /// # Errors
     /// A [`Stop`] coded `not_allowed` that says who may; `no_access` if the patient is somebody else's.
-    pub(crate) async fn allow(&self, request: &Request, by: &By) -> Result<(), Stop> {
+    pub(crate) async fn allow(&self, request: &Request, by: &Actor) -> Result<(), Stop> {
         let (role, right) = (by.role(), request.right());
         if role == Role::Owner {
             return Ok(());
@@ -58,7 +58,7 @@ impl Api {
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::permission::Right::{
+    use gateway_model::permission::Permission::{
         Admit, Alarms, Alert, Backup, Consult, Duty, Equip, Erase, Export, Forget, Give, Keys, Limits,
         Maintain, Observe, Open, Order, Pair, Phone, Record, See, Staff, Unwatch,
     };

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::{ErrorCode, usage},
     view::ErasureView,
 };
@@ -25,19 +25,19 @@ const BACKUP: Duration = Duration::from_secs(20);
 
 /// Where each export is. Only the gateway knows, so that nobody gets a part of one that the journal does not have.
 #[derive(Debug, Default)]
-pub(crate) struct Exports(Mutex<UnderWay>);
+pub(crate) struct Exports(Mutex<ActiveExports>);
 
 #[derive(Debug, Default)]
-struct UnderWay {
+struct ActiveExports {
     last: u64,
-    all: BTreeMap<u64, (By, Export)>,
+    all: BTreeMap<u64, (Actor, Export)>,
 }
 
 impl Exports {
     /// Names in a part how the next is asked for.
-    fn go_on(&self, export: Export, by: &By, mut part: Part) -> Part {
+    fn go_on(&self, export: Export, by: &Actor, mut part: Part) -> Part {
         if !export.is_over() {
-            let UnderWay { last, all } = &mut *lock(&self.0);
+            let ActiveExports { last, all } = &mut *lock(&self.0);
             *last += 1;
             all.insert(*last, (by.clone(), export));
             part.export = Some(*last);
@@ -66,7 +66,7 @@ impl Api {
         patient: &str,
         [since, until]: [Option<u64>; 2],
         files: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<Part, Stop> {
         let patient = self.named(patient).await?;
         let span = UnixMillis(since.unwrap_or(0))..UnixMillis(until.unwrap_or(u64::MAX));
@@ -79,10 +79,10 @@ impl Api {
         Ok(self.exports.go_on(export, by, part))
     }
 
-    pub(crate) async fn export_more(&self, patient: &str, number: u64, by: &By) -> Result<Part, Stop> {
+    pub(crate) async fn export_more(&self, patient: &str, number: u64, by: &Actor) -> Result<Part, Stop> {
         let patient = self.named(patient).await?;
         let may_read = self.may(by, &patient).conversation;
-        let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (By, Export)| {
+        let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (Actor, Export)| {
             whose.is_person_of(by) && wanted.patient == patient && (may_read || !wanted.conversation)
         };
         let found = lock(&self.exports.0).all.extract_if(number..=number, is_theirs).next();
@@ -93,7 +93,12 @@ impl Api {
         Ok(self.exports.go_on(export, by, part))
     }
 
-    pub(crate) async fn erase(&self, patient: &str, confirmed: bool, by: &By) -> Result<ErasureView, Stop> {
+    pub(crate) async fn erase(
+        &self,
+        patient: &str,
+        confirmed: bool,
+        by: &Actor,
+    ) -> Result<ErasureView, Stop> {
         let patient = self.named(patient).await?;
         if !confirmed {
             let view = self.ward.records().erasure(&patient).await?;
@@ -117,7 +122,7 @@ mod tests {
     use crate::fixtures::api;
 
     async fn ask(api: &Api, who: &str, request: Value) -> Result<Value, String> {
-        let done = api.carry_out(serde_json::from_value(request).unwrap(), &By::program(who)).await;
+        let done = api.carry_out(serde_json::from_value(request).unwrap(), &Actor::program(who)).await;
         done.map_err(|stop| stop.code().unwrap_or_default().to_owned())
     }
 
@@ -149,7 +154,7 @@ mod tests {
         let discharge = ask(&api, "a", json!({"verb": "discharge", "patient": "P001"}));
         assert_eq!(discharge.await, Err("alarm_open".into()));
         // As if the call had come in the middle of it.
-        api.ward.admissions().discharge(&"P001".parse().unwrap(), &By::program("a test")).await.unwrap();
+        api.ward.admissions().discharge(&"P001".parse().unwrap(), &Actor::program("a test")).await.unwrap();
         let erase = || ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true}));
         assert_eq!(erase().await, Err("alarm_open".into()));
         ask(&api, "a", json!({"verb": "take_alarm", "alarm": 1})).await.unwrap();

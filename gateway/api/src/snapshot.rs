@@ -4,7 +4,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use gateway_model::{
     event::{Beds, Latest, Picture, WardEvent},
-    journal::Happening,
+    journal::JournalEvent,
     view::{PatientView, Status},
 };
 use gateway_ward::{
@@ -46,14 +46,14 @@ pub struct Values {
 
 /// To all screens.
 #[derive(Debug)]
-pub(crate) struct Pictures {
+pub(crate) struct Snapshots {
     to: broadcast::Sender<WardEvent>,
     /// Beds with new values, for screens that show them at once.
     values: broadcast::Sender<Latest<Values>>,
     newcomer: Notify,
 }
 
-impl Pictures {
+impl Snapshots {
     pub(crate) fn new() -> Self {
         Self {
             to: broadcast::channel(EVENTS).0,
@@ -104,7 +104,7 @@ impl Api {
                     // Nobody watching is no fault.
                     match happened {
                         Ok(happened) => {
-                            has_alarms |= matches!(happened, Happening::Alarm { .. } | Happening::Silenced { .. });
+                            has_alarms |= matches!(happened, JournalEvent::Alarm { .. } | JournalEvent::Silenced { .. });
                             self.pictures.to.send(happened.into()).ok();
                             // Whoever has to come is told at once; of many alarms at once there is one list.
                             if has_alarms && happenings.is_empty() {
@@ -202,7 +202,7 @@ impl Api {
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::{actor::By, event::Parts, person::Details};
+    use gateway_model::{actor::Actor, event::Parts, person::Details};
 
     use super::*;
     use crate::fixtures::api;
@@ -218,7 +218,7 @@ mod tests {
         let mut pictures = async || while !matches!(events.recv().await, Ok(WardEvent::Picture(_))) {};
         pictures().await;
         let held = ward.hold_lists().await;
-        ward.publish(Happening::MoreRefused { count: 1 });
+        ward.publish(JournalEvent::MoreRefused { count: 1 });
         for _ in 0..2 {
             pictures().await;
         }
@@ -233,7 +233,7 @@ mod tests {
         let count = 2 * AT_ONCE + 1;
         for _ in 0..count {
             let details = Details { name: Some("A".into()), ..Details::default() };
-            api.ward.admissions().admit_person(None, details, &By::program("a test")).await.unwrap();
+            api.ward.admissions().admit_person(None, details, &Actor::program("a test")).await.unwrap();
         }
         let keeping = Arc::clone(&api);
         let keeping = tokio::spawn(async move { keeping.keep_pictures().await });

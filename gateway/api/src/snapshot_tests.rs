@@ -1,7 +1,7 @@
 //! Each released request keeps its access properties. A line of the snapshot is an example request, a tab, and the properties.
 
 use gateway_model::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     permission::Whose,
     released::released,
     request::Request,
@@ -30,7 +30,7 @@ fn properties(example: &str) -> String {
         ("not-on-old-copy", request.right().is_lost_in_an_old_copy()),
     ];
     words.extend(flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (*name).to_owned()));
-    let read = request.shows(&By::program("a test"), UnixMillis(1));
+    let read = request.shows(&Actor::program("a test"), UnixMillis(1));
     words.extend(read.map(|(shown, _)| format!("read-audit={}", json!(shown))));
     words.join(" ")
 }

@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Arc};
 
-use gateway_model::{actor::By, control::Asked, event::WardEvent, request::Request};
+use gateway_model::{actor::Actor, control::Asked, event::WardEvent, request::Request};
 use host::{
     control::{ControlSocket, Desk, Filter},
     exit::Stop,
@@ -42,7 +42,7 @@ impl Server {
     }
 }
 
-async fn who(api: &Api, asked: &Asked, caller: &UCred) -> Result<By, Stop> {
+async fn who(api: &Api, asked: &Asked, caller: &UCred) -> Result<Actor, Stop> {
     match (&asked.login, &asked.signed_in) {
         (None, Some(name)) => Ok(api.at_terminal(caller, name)),
         (login, _) => api.who(caller, login.as_ref()).await,

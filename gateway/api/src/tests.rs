@@ -15,7 +15,7 @@ async fn a_refusal_has_a_code_beside_its_sentence() {
         (Request::Revoke { kind: "nurse".into(), name: "P009".into(), lost: false }, "usage"),
         (Request::WithdrawFirmware { image: 7 }, "unknown"),
     ] {
-        let stop = api.carry_out(request, &By::program("a test")).await.unwrap_err();
+        let stop = api.carry_out(request, &Actor::program("a test")).await.unwrap_err();
         assert_eq!(stop.code(), Some(code), "{stop}");
     }
 }
@@ -25,7 +25,7 @@ async fn an_old_copy_changes_and_sends_nothing_before_it_takes_over() {
     let folder = tempfile::tempdir().unwrap();
     let api = api(folder.path()).await;
     let code = async |request| {
-        let done = api.carry_out(request, &By::program("a test")).await;
+        let done = api.carry_out(request, &Actor::program("a test")).await;
         done.err().and_then(|stop| stop.code().map(str::to_owned))
     };
     assert_eq!(code(Request::TakeOver {}).await.as_deref(), Some("not_replaced"));

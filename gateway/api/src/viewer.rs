@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::{Beds, Latest, Picture, WardEvent},
     view::{AlarmList, AlarmView, PatientView},
 };
@@ -13,13 +13,13 @@ use crate::{Api, Values};
 /// Somebody who watches.
 #[derive(Debug)]
 pub struct Viewer {
-    by: By,
+    by: Actor,
     /// Beds that were left out of the parts of this picture so far.
     left_out: usize,
 }
 
 impl Viewer {
-    pub const fn new(by: By) -> Self {
+    pub const fn new(by: Actor) -> Self {
         Self { by, left_out: 0 }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use gateway_model::{
-    journal::{Client, Happening, KeyStep, LegacyStep, Step},
+    journal::{Client, JournalEvent, KeyStep, LegacyStep, Step},
     text,
     text::Tone,
     time,
@@ -77,24 +77,24 @@ impl Log {
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) at: UnixMillis,
-    pub(crate) what: Happening,
+    pub(crate) what: JournalEvent,
 }
 
 impl Entry {
     /// Whether it only says that somebody has read a message.
     pub(crate) const fn is_receipt(&self) -> bool {
-        matches!(self.what, Happening::Receipt { .. })
+        matches!(self.what, JournalEvent::Receipt { .. })
     }
 
     const fn gives_way(&self) -> bool {
-        self.is_receipt() || matches!(self.what, Happening::Consultation { .. })
+        self.is_receipt() || matches!(self.what, JournalEvent::Consultation { .. })
     }
 
     /// Whether both are the same: not a second one like it.
     fn is(&self, other: &Self) -> bool {
         let is_same = match (&self.what, &other.what) {
             // The journal has it from before it was sent, without whom it reached.
-            (Happening::Alert { alert, .. }, Happening::Alert { alert: other, .. }) => alert == other,
+            (JournalEvent::Alert { alert, .. }, JournalEvent::Alert { alert: other, .. }) => alert == other,
             (what, other) => what == other,
         };
         is_same && self.at.0.abs_diff(other.at.0) <= APART_MS
@@ -102,7 +102,7 @@ impl Entry {
 
     /// As it is said here, with patients as `name` says them.
     pub(crate) fn said(&self, state: &State, name: impl Fn(&str) -> String) -> (Tone, String) {
-        use Happening as H;
+        use JournalEvent as H;
         let who = |Client { id, patient }: &Client| match id {
             ClientId::Patient(_) => format!("{}: computer", name(patient.as_str())),
             ClientId::Wearable(device) => {
@@ -147,7 +147,7 @@ impl Entry {
 
     /// Whom it is about.
     pub(crate) fn patient(&self) -> Option<&PatientId> {
-        use Happening as H;
+        use JournalEvent as H;
         match &self.what {
             H::Session { client, .. } | H::Disconnected { client, .. } => Some(&client.patient),
             H::Pairing { patient, .. }

@@ -37,7 +37,7 @@ mod wishes;
 use std::{io, time::Duration};
 
 use alarms::Priority;
-use gateway_model::{event::WardEvent, journal::Happening, request::operations as op, text::Tone};
+use gateway_model::{event::WardEvent, journal::JournalEvent, request::operations as op, text::Tone};
 use host::{
     BoxedHere, Clock,
     exit::{Exit, Stop},
@@ -220,7 +220,7 @@ pub fn run_with(
                 event = link.events.next(), if state.gone.is_none() => {
                     match event {
                         Some(event) => {
-                            if let WardEvent::Happened(Happening::Patient { .. }) = event {
+                            if let WardEvent::Happened(JournalEvent::Patient { .. }) = event {
                                 link.ask(Ask::call(op::People { all: false }));
                             }
                             is_urgent |= matches!(event, WardEvent::Alarms(_));

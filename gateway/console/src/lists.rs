@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use gateway_model::journal::Happening;
+use gateway_model::journal::JournalEvent;
 use protocol::{
     id::ClientId,
     time::{Monotonic, Now},
@@ -85,8 +85,8 @@ impl State {
     }
 
     /// How many of the newest messages may be others after this; 0: only codes.
-    pub(crate) fn changed_by(&self, happening: &Happening, now: Now) -> Option<usize> {
-        use Happening as H;
+    pub(crate) fn changed_by(&self, happening: &JournalEvent, now: Now) -> Option<usize> {
+        use JournalEvent as H;
         let back_to =
             |id: String| self.messages.iter().position(|message| message.alert == id).map(|at| at + 1);
         match happening {

@@ -10,7 +10,7 @@ use ::alarms::Step;
 use crossterm::event::KeyCode;
 use gateway_model::{
     bed::{Bed, Number, ONLY_TEMPERATURE, Rank, Sign, Word, hospital::ABOUT_ANOMALY},
-    journal::Happening,
+    journal::JournalEvent,
     text,
     view::PatientView,
 };
@@ -306,7 +306,7 @@ fn show_typing(is_shown: bool) {
 
 /// An alarm is told when the gateway says so of the bed, with how long it lasted.
 fn is_told_as_need(entry: &Entry) -> bool {
-    matches!(entry.what, Happening::Alarm { step: Step::Began {} | Step::Ended {}, .. })
+    matches!(entry.what, JournalEvent::Alarm { step: Step::Began {} | Step::Ended {}, .. })
 }
 
 /// `heart rate 72, SpO2 98, 2 s ago. Finger sensor off for 3 min`.

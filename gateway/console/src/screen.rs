@@ -30,7 +30,7 @@ pub(crate) enum Screen {
     /// All keys.
     Help { first: usize },
     /// Legacy devices, to assign or take back.
-    OldDevices { devices: Vec<OldDevice>, chosen: usize },
+    OldDevices { devices: Vec<LegacyDevice>, chosen: usize },
     /// A choice by letter.
     Menu(Menu),
     /// A choice of patients.
@@ -153,7 +153,7 @@ impl Draft {
 
 /// An old device in a list.
 #[derive(Debug, Clone)]
-pub(crate) struct OldDevice {
+pub(crate) struct LegacyDevice {
     pub(crate) name: String,
     /// Who wears it; absent: nobody.
     pub(crate) patient: Option<String>,

@@ -9,7 +9,7 @@ use gateway_model::{
     bed,
     bed::Bed,
     event::{Picture, WardEvent},
-    journal::{Happening, Step},
+    journal::{JournalEvent, Step},
     text::Tone,
     view::{AlertReport, PatientView, PersonView, RefusalView, ShiftsView, Status, WearableView},
 };
@@ -137,18 +137,18 @@ impl State {
         None
     }
 
-    fn see_journal_event(&mut self, happening: Happening, now: Now) -> Option<usize> {
+    fn see_journal_event(&mut self, happening: JournalEvent, now: Now) -> Option<usize> {
         match &happening {
-            Happening::Pairing { step: Step::Enrolled { .. }, kind, patient } => {
+            JournalEvent::Pairing { step: Step::Enrolled { .. }, kind, patient } => {
                 self.enrolled(*kind, patient.as_str(), now);
             }
-            Happening::Storage { health, damaged } => {
+            JournalEvent::Storage { health, damaged } => {
                 if let Some(status) = &mut self.status {
                     (status.storage, status.storage_damaged) = (*health, damaged.clone());
                 }
             }
-            Happening::PatientErased { patient, .. } => self.names.forget(patient.as_str()),
-            Happening::Stopping { .. } => self.lose(now),
+            JournalEvent::PatientErased { patient, .. } => self.names.forget(patient.as_str()),
+            JournalEvent::Stopping { .. } => self.lose(now),
             _ => {}
         }
         self.see_in_talk(&happening, now);

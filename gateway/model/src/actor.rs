@@ -97,9 +97,9 @@ pub enum Via {
     Program,
 }
 
-/// Who asked, as what, and by which way.
+/// The author of a request, with their role and interface.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct By {
+pub struct Actor {
     person: String,
     role: Role,
     via: Via,
@@ -108,7 +108,7 @@ pub struct By {
     is_at_terminal: bool,
 }
 
-impl By {
+impl Actor {
     const fn new(person: String, role: Role, via: Via) -> Self {
         Self { person, role, via, is_at_terminal: false }
     }
@@ -177,7 +177,7 @@ pub fn via(caller: &UCred) -> Via {
     Via::Process(caller.pid().unwrap_or_default())
 }
 
-impl fmt::Display for By {
+impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.person)
     }

@@ -1,5 +1,5 @@
 //! What whoever watches the ward is told: event lines, consoles, verbs that wait. What happened comes from the journal's
-//! [`Happening`]; samples and signals go by.
+//! [`JournalEvent`]; samples and signals go by.
 
 use std::sync::{Arc, Weak};
 
@@ -13,7 +13,7 @@ use protocol::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::Error as _};
 
 use crate::{
-    journal::Happening,
+    journal::JournalEvent,
     view::{AlarmList, PatientView, Status, WearableView},
 };
 
@@ -93,7 +93,7 @@ pub enum WardEvent {
     },
     /// What the journal keeps, too.
     #[serde(untagged)]
-    Happened(Happening),
+    Happened(JournalEvent),
 }
 
 /// How everything stands now.
@@ -218,8 +218,8 @@ impl WardEvent {
     }
 }
 
-impl From<Happening> for WardEvent {
-    fn from(happening: Happening) -> Self {
+impl From<JournalEvent> for WardEvent {
+    fn from(happening: JournalEvent) -> Self {
         Self::Happened(happening)
     }
 }

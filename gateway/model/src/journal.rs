@@ -29,16 +29,16 @@ pub use self::{
     steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
 };
 use crate::{
-    actor::By,
+    actor::Actor,
     observation::Observation,
     storage::{StoreHealth, Unrecorded},
     view::{HoursKind, UpdateView},
 };
 
-/// Something happened. Serialised, it is an event line and what the journal keeps; its names are a promise to both.
+/// An event. Its JSON is printed and stored in the journal, so its names must not change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-pub enum Happening {
+pub enum JournalEvent {
     /// The gateway started.
     Started {
         /// Its version.
@@ -112,7 +112,7 @@ pub enum Happening {
         /// Until when, RFC 3339.
         expires: String,
         /// Who asked for it; null: it was due.
-        by: Option<By>,
+        by: Option<Actor>,
     },
     /// A device is told to erase itself.
     FactoryReset {
@@ -125,7 +125,7 @@ pub enum Happening {
         /// Samples that it had not sent.
         unsent: u64,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// A maker's word that a serial number is this device was taken.
     ManifestImported {
@@ -137,7 +137,7 @@ pub enum Happening {
         /// Whether the maker's key was given.
         verified: bool,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Something became of an old device.
     Legacy {
@@ -155,7 +155,7 @@ pub enum Happening {
         /// Its id in a file of keys.
         device: WearableName,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Messages from a broker were dropped.
     Dropped {
@@ -174,7 +174,7 @@ pub enum Happening {
         /// Who.
         patient: PatientId,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Something became of an alarm.
     Alarm {
@@ -195,7 +195,7 @@ pub enum Happening {
         /// For how long.
         seconds: u64,
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// Somebody changed the limits of a patient.
     Limits {
@@ -204,7 +204,7 @@ pub enum Happening {
         /// What they are now.
         limits: Limits,
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// Somebody observed a patient.
     Observed {
@@ -215,7 +215,7 @@ pub enum Happening {
         /// The score that it gave; null: something was missing.
         news2: Option<u8>,
         /// Who did.
-        by: By,
+        by: Actor,
     },
     /// An observation was entered by mistake.
     ObservationWithdrawn {
@@ -226,7 +226,7 @@ pub enum Happening {
         /// What it said.
         observation: Observation,
         /// Who withdrew it.
-        by: By,
+        by: Actor,
     },
     /// Somebody ordered by which scale of the score a patient's oxygen is judged.
     OxygenScale {
@@ -235,21 +235,21 @@ pub enum Happening {
         /// 1 or 2.
         scale: u8,
         /// Who did.
-        by: By,
+        by: Actor,
     },
     /// Somebody changed after which times alarms go on to others.
     AlarmTimes {
         /// What they are now.
         times: Times,
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// The reminder times of accepted alarms were changed.
     AlarmReminders {
         /// The new times.
         reminders: alarms::Reminders,
         /// Who changed them.
-        by: By,
+        by: Actor,
     },
     /// A vital sign was marked as no longer monitored.
     Unmonitored {
@@ -258,7 +258,7 @@ pub enum Happening {
         /// The sign.
         sign: alarms::Sign,
         /// Who marked it.
-        by: By,
+        by: Actor,
     },
     /// What an earlier version wrote: a patient's heart had stopped, or did no more.
     Heartbeat {
@@ -275,7 +275,7 @@ pub enum Happening {
         /// Whom or which token it is about.
         who: String,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Somebody answers for a patient or for the ward, or does no more.
     Duty {
@@ -287,7 +287,7 @@ pub enum Happening {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         patient: Option<PatientId>,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Something became of a channel: `telegram`, `Ann's telegram`, `webhook archive`.
     Channel {
@@ -304,7 +304,7 @@ pub enum Happening {
         /// What they are now; null: none.
         hours: Option<String>,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Something became of the conversation with a patient. What is said stays out of it.
     Consultation {
@@ -314,7 +314,7 @@ pub enum Happening {
         #[serde(flatten)]
         step: ConsultationStep,
         /// By whom; null: by the patient, or their computer.
-        by: Option<By>,
+        by: Option<Actor>,
     },
     /// Who may see a patient has changed, or somebody may not.
     Access {
@@ -324,7 +324,7 @@ pub enum Happening {
         #[serde(flatten)]
         step: AccessStep,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Somebody was shown data of patients; the same again within an hour is not told.
     Read {
@@ -333,7 +333,7 @@ pub enum Happening {
         /// What.
         what: Shown,
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// Something became of the journal itself.
     Audit {
@@ -344,19 +344,19 @@ pub enum Happening {
     /// Somebody changed what the clinic is called.
     ClinicNamed {
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Somebody let browsers of the clinic's network in, or shut them out.
     Pages {
         /// Whether they are let in.
         on_network: bool,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Somebody ended the sessions of all patients.
     SessionsEnded {
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// A device's numbers skipped: samples were lost before they came here.
     Gap {
@@ -437,7 +437,7 @@ pub enum Happening {
         upload_ms: u32,
         /// Who; absent: a new pairing began so.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        by: Option<By>,
+        by: Option<Actor>,
     },
     /// A wearable was told to take this gateway's time.
     ClockSet {
@@ -447,7 +447,7 @@ pub enum Happening {
         /// The time, RFC 3339.
         set_to: String,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// A wearable was asked for a signal.
     WaveformAsked {
@@ -465,7 +465,7 @@ pub enum Happening {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         again: bool,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// An image of firmware was published.
     FirmwarePublished {
@@ -481,14 +481,14 @@ pub enum Happening {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         only: Vec<DeviceId>,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// An image is not offered any more.
     FirmwareWithdrawn {
         /// Its number.
         image: u32,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// How far a wearable is with an image. The journal keeps how it ended.
     Firmware {
@@ -524,7 +524,7 @@ pub enum Happening {
         kind: Option<crate::view::AlertKind>,
         /// By whom.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        by: Option<By>,
+        by: Option<Actor>,
     },
     /// A receipt came.
     Receipt {
@@ -549,7 +549,7 @@ pub enum Happening {
         /// Those who were reached.
         reached: usize,
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// The storage does not work, or works again.
     Storage {
@@ -566,7 +566,7 @@ pub enum Happening {
         /// Whether they are kept.
         held: bool,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Somebody was given a patient's record, of this time (RFC 3339), with or without the conversation.
     RecordExported {
@@ -574,10 +574,10 @@ pub enum Happening {
         since: Option<String>,
         until: Option<String>,
         conversation: bool,
-        by: By,
+        by: Actor,
     },
     /// Somebody erased a patient's record.
-    PatientErased { patient: PatientId, by: By },
+    PatientErased { patient: PatientId, by: Actor },
     /// Samples went whose time had come.
     Pruned {
         /// How many.
@@ -591,7 +591,7 @@ pub enum Happening {
     /// Of two copies of this gateway, this one is the gateway from now on.
     TookOver {
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// The gateway was made out of its backup, or of the copy on its second machine.
     Restored {
@@ -645,7 +645,7 @@ pub enum Happening {
         /// Which.
         keys: Vec<crate::arguments::KeyName>,
         /// Who wanted it.
-        by: By,
+        by: Actor,
     },
     /// So much happened while the disk took nothing that this is not in the journal.
     NotKept {
@@ -656,7 +656,7 @@ pub enum Happening {
     Stopping {
         /// Who asked for it; absent: the system, or it had to.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        by: Option<By>,
+        by: Option<Actor>,
     },
     /// What an earlier version wrote down.
     Audited {
@@ -710,7 +710,7 @@ pub struct Entry {
     /// When it happened.
     pub time: UnixMillis,
     /// What.
-    pub happening: Happening,
+    pub happening: JournalEvent,
 }
 
 #[cfg(test)]

@@ -2,16 +2,16 @@
 
 use serde::Serialize;
 
-use self::Right::{
+use self::Permission::{
     Admit, Alarms, Alert, Backup, Consult, Duty, Equip, Erase, Export, Forget, Give, Keys, Limits, Maintain,
     Observe, Open, Order, Pair, Phone, Record, See, Staff, Unwatch,
 };
 use crate::actor::Role;
 
-/// What somebody must be allowed for a request.
+/// The permission that a request needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Right {
+pub enum Permission {
     /// To see patients, their vitals and what happens.
     See,
     /// To send alerts and messages.
@@ -69,7 +69,7 @@ pub enum Whose {
     Other,
 }
 
-impl Right {
+impl Permission {
     const ALL: [Self; 23] = [
         See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys,
         Erase, Maintain, Staff, Export, Backup, Open, Record, Forget, Phone,
@@ -92,12 +92,12 @@ impl Right {
 
 impl Role {
     /// What they may do, at least for their own patients.
-    pub fn rights(self) -> impl Iterator<Item = Right> {
-        Right::ALL.into_iter().filter(move |right| self.may(*right, Whose::Own))
+    pub fn rights(self) -> impl Iterator<Item = Permission> {
+        Permission::ALL.into_iter().filter(move |right| self.may(*right, Whose::Own))
     }
 
     /// The table.
-    pub const fn may(self, right: Right, whose: Whose) -> bool {
+    pub const fn may(self, right: Permission, whose: Whose) -> bool {
         match self {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip

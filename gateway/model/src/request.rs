@@ -58,7 +58,7 @@ macro_rules! operations {
             }
 
             /// Runs the operation's handler. The caller must have enforced the [`Policy`].
-            pub fn dispatch<'a, H>(self, handlers: &'a H, by: &'a $crate::actor::By) -> super::Running<'a>
+            pub fn dispatch<'a, H>(self, handlers: &'a H, by: &'a $crate::actor::Actor) -> super::Running<'a>
             where
                 $(H: super::Handle<$name>,)*
             {
@@ -87,7 +87,7 @@ pub use self::{
     operations::Request,
     policy::{Audit, Exposure, OVERVIEW_MS, Policy, Scope},
 };
-use crate::actor::By;
+use crate::actor::Actor;
 
 /// The arguments of one operation.
 pub trait Operation: Into<Request> {
@@ -100,12 +100,12 @@ pub trait Operation: Into<Request> {
     note = "add one in gateway/api/src/handlers"
 )]
 pub trait Handle<O: Operation> {
-    fn handle(&self, operation: O, by: &By) -> impl Future<Output = Result<O::Response, Stop>> + Send;
+    fn handle(&self, operation: O, by: &Actor) -> impl Future<Output = Result<O::Response, Stop>> + Send;
 }
 
 type Running<'a> = Boxed<'a, Result<Value, Stop>>;
 
-fn run<'a, O: Operation + 'a>(handler: &'a impl Handle<O>, operation: O, by: &'a By) -> Running<'a> {
+fn run<'a, O: Operation + 'a>(handler: &'a impl Handle<O>, operation: O, by: &'a Actor) -> Running<'a> {
     let response = handler.handle(operation, by);
     Box::pin(async {
         serde_json::to_value(response.await?).map_err(|error| Stop::new(Exit::Failed, error.to_string()))

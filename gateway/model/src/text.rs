@@ -10,7 +10,7 @@ use protocol::{alert::MAX_ALERT_TEXT, time::Readable};
 use unicode_width::UnicodeWidthStr;
 
 pub use self::alarm::alarm_step;
-use crate::{actor::By, view::PatientView};
+use crate::{actor::Actor, view::PatientView};
 
 /// What to do with a wearable after a discharge, when no order reaches it any more.
 pub const NEXT_WEARER: &str = "A wearable can be paired with the next patient here as it is (its old samples never become theirs); before it goes elsewhere, erase it: slide its switch to Configuration, hold its button for 10 s, then press it again.";
@@ -147,12 +147,12 @@ pub fn bare(patient: &PatientView) -> String {
 
 /// `Ann has it`; without a name where nobody who works here has one.
 pub fn owner(name: &str) -> String {
-    if By::is_taken(name) { "taken".into() } else { format!("{} has it", harmless(name)) }
+    if Actor::is_taken(name) { "taken".into() } else { format!("{} has it", harmless(name)) }
 }
 
 /// The same in the least space: `Ann`.
 pub fn short_owner(name: &str) -> String {
-    if By::is_taken(name) { "taken".into() } else { harmless(name) }
+    if Actor::is_taken(name) { "taken".into() } else { harmless(name) }
 }
 
 /// `25 h ahead`.

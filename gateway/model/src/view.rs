@@ -63,7 +63,7 @@ pub use self::{
 };
 use crate::{
     event::{SampleView, rfc3339},
-    journal::{Entry, Happening},
+    journal::{Entry, JournalEvent},
     load::Load,
     storage::{StoreHealth, Unrecorded},
     text::{own_clock, replaced, several},
@@ -105,7 +105,7 @@ pub struct EntryView {
     /// What happened.
     #[serde(flatten)]
     #[schema(value_type = std::collections::BTreeMap<String, serde_json::Value>)]
-    pub happening: Happening,
+    pub happening: JournalEvent,
 }
 
 impl EntryView {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::ErrorCode,
     event::rfc3339,
-    journal::{Happening, SecondStep},
+    journal::{JournalEvent, SecondStep},
     text::replaced,
     view::{SecondState, SecondView},
 };
@@ -21,7 +21,7 @@ use tokio::task::spawn_blocking;
 
 use crate::{
     PORT,
-    message::{Ended, FromFirst},
+    message::{Ended, FromPrimary},
     primary::{Primary, dial},
     replica::failed,
     wire,
@@ -38,7 +38,7 @@ async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) ->
     let visited = spawn_blocking(move || {
         let mut met = Wire::call(socket, &doctor, &known, by_code)?;
         if !by_code {
-            met.wire.send(&FromFirst::Dismissed, &[])?;
+            met.wire.send(&FromPrimary::Dismissed, &[])?;
         }
         met.wire.done().map(|()| met)
     });
@@ -64,7 +64,7 @@ pub async fn add(
     primary: &Primary,
     address: &str,
     code: &str,
-    by: &By,
+    by: &Actor,
 ) -> Result<Option<SecondView>, Stop> {
     let usage = |why: String| Stop::new(Exit::Usage, why);
     let address =
@@ -102,7 +102,7 @@ pub async fn add(
 ///
 /// # Errors
 /// If there is no replica, or the change cannot be stored.
-pub async fn remove(ward: &Ward, primary: &Primary, by: &By) -> Result<bool, Stop> {
+pub async fn remove(ward: &Ward, primary: &Primary, by: &Actor) -> Result<bool, Stop> {
     let _changing = primary.changing.lock().await;
     refuse_if_replaced(ward)?;
     if ward.second_view().is_some() {
@@ -131,7 +131,7 @@ async fn replace(
     step: SecondStep,
 ) -> Result<Option<Arc<Partner>>, Stop> {
     let (before, _turn) = primary.hang_up(ward).await;
-    let (happening, now) = (Happening::Second { step }, ward.now().wall);
+    let (happening, now) = (JournalEvent::Second { step }, ward.now().wall);
     let (kept, noted) = (next.clone(), happening.clone());
     let written = ward.store().write(move |ledger| {
         match &kept {

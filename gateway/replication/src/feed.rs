@@ -14,7 +14,7 @@ use protocol::time::UnixMillis;
 use tokio::{runtime::Handle, sync::Notify};
 
 use crate::{
-    message::{CHUNK, Commit, Ended, Equipment, FromFirst, FromSecond},
+    message::{CHUNK, Commit, Ended, Equipment, FromPrimary, FromReplica},
     primary::Setup,
     wire::{USUAL, Wire},
 };
@@ -86,10 +86,14 @@ impl<'a> Feed<'a> {
     fn feed(&mut self, own: &Setup, welcomed: &Notify) -> Result<std::convert::Infallible, Ended> {
         let mut tap = self.ward.store().tap()?;
         let (settings, has) = own.clone();
-        let hello =
-            FromFirst::Hello { schema: tap.schema()?, life: self.ward.failover().own_life(), settings, has };
+        let hello = FromPrimary::Hello {
+            schema: tap.schema()?,
+            life: self.ward.failover().own_life(),
+            settings,
+            has,
+        };
         self.wire.send(&hello, &[])?;
-        let FromSecond::Welcome { past, has } = self.wire.answered()?.0 else {
+        let FromReplica::Welcome { past, has } = self.wire.answered()?.0 else {
             return Err(Ended::nonsense());
         };
         let is_earlier =
@@ -125,8 +129,8 @@ impl<'a> Feed<'a> {
         let mut there = BTreeSet::new();
         loop {
             match self.wire.answered()?.0 {
-                FromSecond::Files(files) if files.is_empty() => break,
-                FromSecond::Files(files) if there.len() < MOST_FILES => there.extend(files),
+                FromReplica::Files(files) if files.is_empty() => break,
+                FromReplica::Files(files) if there.len() < MOST_FILES => there.extend(files),
                 _ => return Err(Ended::nonsense()),
             }
         }
@@ -137,12 +141,12 @@ impl<'a> Feed<'a> {
         self.send_files(tap, &files)?;
         self.files.0 = newest;
 
-        self.wire.send(&FromFirst::Compare, &[])?;
+        self.wire.send(&FromPrimary::Compare, &[])?;
         let mut hashes = Vec::new();
         loop {
             match self.wire.answered()? {
-                (FromSecond::Hashes, bytes) if bytes.is_empty() => break,
-                (FromSecond::Hashes, bytes) if hashes.len() < MOST_PAGES => {
+                (FromReplica::Hashes, bytes) if bytes.is_empty() => break,
+                (FromReplica::Hashes, bytes) if hashes.len() < MOST_PAGES => {
                     hashes.extend(bytes.as_chunks().0);
                 }
                 _ => return Err(Ended::nonsense()),
@@ -173,16 +177,18 @@ impl<'a> Feed<'a> {
                     bytes.extend(page);
                 }
                 if bytes.len() >= CHUNK {
-                    self.wire
-                        .send(&FromFirst::Pages(std::mem::take(&mut numbers)), &std::mem::take(&mut bytes))?;
+                    self.wire.send(
+                        &FromPrimary::Pages(std::mem::take(&mut numbers)),
+                        &std::mem::take(&mut bytes),
+                    )?;
                 }
             }
-            self.wire.send(&FromFirst::Pages(numbers), &bytes)?;
+            self.wire.send(&FromPrimary::Pages(numbers), &bytes)?;
             self.has_sent(some.len() * CONTENT);
         }
         let (commit, size, is_tidied) = (snapshot.commit, snapshot.size, snapshot.is_tidied);
         drop(snapshot);
-        self.wire.send(&FromFirst::Commit(Commit { size, time, is_waited_for, is_tidied, sweeps }), &[])?;
+        self.wire.send(&FromPrimary::Commit(Commit { size, time, is_waited_for, is_tidied, sweeps }), &[])?;
         self.wire.done()?;
         self.ward.replica_status().confirm(time);
         mirror.confirm(commit);
@@ -204,10 +210,10 @@ impl<'a> Feed<'a> {
                 }
             };
             for part in content.chunks(CHUNK) {
-                self.wire.send(&FromFirst::File { file, is_whole: false }, part)?;
+                self.wire.send(&FromPrimary::File { file, is_whole: false }, part)?;
                 self.has_sent(part.len());
             }
-            self.wire.send(&FromFirst::File { file, is_whole: true }, &[])?;
+            self.wire.send(&FromPrimary::File { file, is_whole: true }, &[])?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use gateway_store::{
 };
 
 use crate::{
-    message::{Commit, Ended, FromFirst, FromSecond, LONGEST_FILE},
+    message::{Commit, Ended, FromPrimary, FromReplica, LONGEST_FILE},
     replica::{Follower, Holding},
     wire::{Met, Wire},
 };
@@ -43,21 +43,21 @@ pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
     drop(holding);
     let ended = match ended {
         // Or the first would go on alone while a slow disk begins the life.
-        Err(Ended::HoldOn) if wire.send(&FromSecond::HoldOn, &[]).is_ok() => {
+        Err(Ended::HoldOn) if wire.send(&FromReplica::HoldOn, &[]).is_ok() => {
             follower.settled().is_open().and_then(|()| Err(Ended::said("it could not take over")))
         }
         ended => ended,
     };
     let last = match ended {
         Err(Ended::HoldOn) => return,
-        Ok(()) => FromSecond::Done,
-        Err(Ended::Lives(began)) => FromSecond::Lives(began),
-        Err(Ended::Trouble(why)) => FromSecond::Cannot(why),
+        Ok(()) => FromReplica::Done,
+        Err(Ended::Lives(began)) => FromReplica::Lives(began),
+        Err(Ended::Trouble(why)) => FromReplica::Cannot(why),
     };
     // It may be what has gone.
-    if wire.send(&last, &[]).is_ok() && !matches!(last, FromSecond::Done) {
+    if wire.send(&last, &[]).is_ok() && !matches!(last, FromReplica::Done) {
         // Closing with something unread would take the last word with it.
-        while wire.receive::<FromFirst>().is_ok() {}
+        while wire.receive::<FromPrimary>().is_ok() {}
     }
 }
 
@@ -104,8 +104,8 @@ impl Link<'_> {
         wire.wait_up_to(SILENCE);
         let follower = self.follower;
         let (schema, settings, has) = match wire.receive()?.0 {
-            FromFirst::Hello { schema, settings, has, .. } => (schema, settings, has),
-            FromFirst::Dismissed => {
+            FromPrimary::Hello { schema, settings, has, .. } => (schema, settings, has),
+            FromPrimary::Dismissed => {
                 follower.seen().follows.is_dismissed = true;
                 return Ok(());
             }
@@ -118,9 +118,9 @@ impl Link<'_> {
         }
         let (past, files) =
             self.with(|replica| Ok((replica.tables(|tables| tables.past())?, replica.files())))?;
-        wire.send(&FromSecond::Welcome { past, has: follower.has.clone() }, &[])?;
+        wire.send(&FromReplica::Welcome { past, has: follower.has.clone() }, &[])?;
         for some in files.chunks(AT_ONCE as usize).chain([&[][..]]) {
-            wire.send(&FromSecond::Files(some.to_vec()), &[])?;
+            wire.send(&FromReplica::Files(some.to_vec()), &[])?;
         }
         // Only of a first that goes on after the welcome: one with older data does not.
         let (mut settings, mut noted) = (Some((settings, has)), None);
@@ -133,12 +133,12 @@ impl Link<'_> {
             }
             follower.seen().heard = follower.clock.now().mono;
             match message {
-                FromFirst::File { file, is_whole } => self.take_file(file, is_whole, &bytes)?,
-                FromFirst::Compare => self.send_hashes(wire)?,
-                FromFirst::Pages(numbers) => self.take_pages(&numbers, &bytes)?,
-                FromFirst::Commit(commit) => {
+                FromPrimary::File { file, is_whole } => self.take_file(file, is_whole, &bytes)?,
+                FromPrimary::Compare => self.send_hashes(wire)?,
+                FromPrimary::Pages(numbers) => self.take_pages(&numbers, &bytes)?,
+                FromPrimary::Commit(commit) => {
                     self.commit(commit)?;
-                    wire.send(&FromSecond::Done, &[])?;
+                    wire.send(&FromReplica::Done, &[])?;
                     if commit.sweeps {
                         let swept = self.with(|replica| Ok(replica.sweep()));
                         // A take-over is told at the next message, as its answer.
@@ -152,7 +152,7 @@ impl Link<'_> {
                         follower.note(&follower.holding());
                     }
                 }
-                FromFirst::Hello { .. } | FromFirst::Dismissed => return Err(Ended::nonsense()),
+                FromPrimary::Hello { .. } | FromPrimary::Dismissed => return Err(Ended::nonsense()),
             }
         }
     }
@@ -173,9 +173,9 @@ impl Link<'_> {
         let size = self.with(|replica| Ok(replica.size()))?;
         for first in (1..=size).step_by(AT_ONCE as usize) {
             let pages = first..=size.min(first.saturating_add(AT_ONCE - 1));
-            wire.send(&FromSecond::Hashes, self.with(|replica| Ok(replica.hashes(pages)?))?.as_flattened())?;
+            wire.send(&FromReplica::Hashes, self.with(|replica| Ok(replica.hashes(pages)?))?.as_flattened())?;
         }
-        wire.send(&FromSecond::Hashes, &[])
+        wire.send(&FromReplica::Hashes, &[])
     }
 
     fn take_pages(&self, numbers: &[u32], bytes: &[u8]) -> Result<(), Ended> {

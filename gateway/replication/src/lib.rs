@@ -32,7 +32,7 @@ pub use self::{
     change::{add, remove},
     folder::begin_following,
     primary::{Primary, keep},
-    replica::TookOver,
+    replica::Failover,
     wire::recoded,
 };
 

@@ -15,18 +15,18 @@ pub(crate) const CHUNK: usize = 256 << 10;
 pub(crate) const LONGEST_FILE: usize = 256 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum FromFirst {
-    /// Answered by `FromSecond::Welcome`, and `FromSecond::Files` until one is empty.
+pub(crate) enum FromPrimary {
+    /// Answered by `FromReplica::Welcome`, and `FromReplica::Files` until one is empty.
     Hello { life: UnixMillis, schema: u32, settings: Inherited, has: Vec<Equipment> },
-    /// Instead: it is the second no more. Answered by `FromSecond::Done`.
+    /// Instead: it is the second no more. Answered by `FromReplica::Done`.
     Dismissed,
     /// With the next bytes of a file of samples.
     File { file: u64, is_whole: bool },
-    /// Answered by `FromSecond::Hashes` until one is empty.
+    /// Answered by `FromReplica::Hashes` until one is empty.
     Compare,
     /// With the content of these pages. There may be none, to say that the first is still there.
     Pages(Vec<u32>),
-    /// Answered by `FromSecond::Done` when all that came is on the disk.
+    /// Answered by `FromReplica::Done` when all that came is on the disk.
     Commit(Commit),
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct Commit {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum FromSecond {
+pub(crate) enum FromReplica {
     Welcome {
         past: Option<Past>,
         has: Vec<Equipment>,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gateway_model::{actor::By, view::SecondState};
+use gateway_model::{actor::Actor, view::SecondState};
 use host::{
     control::Desk,
     exit::{Exit, Stop},
@@ -25,9 +25,9 @@ pub(crate) enum Asked {
     OfAGateway,
 }
 
-pub(crate) struct Verbs(pub(crate) Arc<Follower>);
+pub(crate) struct Operations(pub(crate) Arc<Follower>);
 
-impl Desk for Verbs {
+impl Desk for Operations {
     type Request = Asked;
     type Event = ();
     const PROGRAM: &'static str = "gateway";
@@ -46,7 +46,7 @@ impl Desk for Verbs {
             Asked::Second => Ok(json!(follower.view())),
             Asked::SecondCode => Ok(json!(follower.new_code())),
             Asked::TakeOver => {
-                let (by, runtime) = (By::process(caller), Handle::current());
+                let (by, runtime) = (Actor::process(caller), Handle::current());
                 Ok(json!(spawn_blocking(move || follower.take_over(by, &runtime)).await.map_err(failed)??))
             }
             Asked::Stop => {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use gateway_model::{
-    journal::{Happening, SecondStep},
+    journal::{JournalEvent, SecondStep},
     view::SecondState,
 };
 use gateway_store::{
@@ -77,7 +77,7 @@ fn report_sync(ward: &Ward, is_in_step: bool) {
         let reason = status.trouble.clone().unwrap_or_else(|| "it did not answer in time".into());
         drop(status);
         let step = if is_in_step { SecondStep::InStep {} } else { SecondStep::Behind { reason } };
-        ward.happened(Happening::Second { step });
+        ward.happened(JournalEvent::Second { step });
     }
 }
 

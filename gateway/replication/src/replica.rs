@@ -9,9 +9,9 @@ use std::{
 
 use crypto::{Secret, purpose};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     settings::DATABASE,
     view::{SecondState, SecondView},
 };
@@ -43,7 +43,7 @@ use crate::{
     folder::Follows,
     follow,
     message::{Ended, Equipment},
-    operations::Verbs,
+    operations::Operations,
     wire,
     wire::Known,
 };
@@ -113,7 +113,7 @@ pub(crate) struct Seen {
 
 /// What a take-over says.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct TookOver {
+pub struct Failover {
     /// Since when this machine is the gateway, RFC 3339.
     pub since: String,
     /// It has all that the first had then, by the first's clock.
@@ -213,7 +213,7 @@ impl ReplicaServer {
             let mut signals = Signals::listen(false).map_err(failed)?;
             let serving = Arc::clone(&follower);
             let calls = wire::listen(listener, Arc::new(move |socket| follow::serve(&serving, socket)));
-            let verbs = control.serve(Arc::new(Verbs(Arc::clone(&follower))));
+            let verbs = control.serve(Arc::new(Operations(Arc::clone(&follower))));
             {
                 let mut serving = pin!(async { tokio::join!(calls, verbs, follower.keep_telling(lines)) });
                 tokio::select! {
@@ -325,7 +325,7 @@ impl Follower {
     }
 
     /// Begins a life in the copy. The first is told to hold on meanwhile, and then that it is replaced.
-    pub(crate) fn take_over(&self, by: By, runtime: &Handle) -> Result<TookOver, Stop> {
+    pub(crate) fn take_over(&self, by: Actor, runtime: &Handle) -> Result<Failover, Stop> {
         let mut holding = self.holding();
         holding.is_open().map_err(|_| failed("it is taking over already, or being stopped"))?;
         let read = self
@@ -348,10 +348,10 @@ impl Follower {
         let since = rfc3339(began.map_err(failed)?);
         self.ends.notify_one();
         let SecondView { whole_until, lacks, .. } = self.view();
-        Ok(TookOver { since, whole_until, was_in_step: follows.was_waited_for, lacks, lost_files })
+        Ok(Failover { since, whole_until, was_in_step: follows.was_waited_for, lacks, lost_files })
     }
 
-    fn begin_life(&self, follows: &Follows, by: By, runtime: &Handle) -> Result<UnixMillis, StoreError> {
+    fn begin_life(&self, follows: &Follows, by: Actor, runtime: &Handle) -> Result<UnixMillis, StoreError> {
         let Follows { listen, whole_until, .. } = *follows;
         // Numbers go on from this time, so a clock that is behind the first's does not count.
         let now = self.clock.now().wall.max(whole_until.unwrap_or(UnixMillis(0)));
@@ -367,8 +367,8 @@ impl Follower {
                 ledger.save_backup(&backup)?;
             }
             let began = ledger.begin_life(now)?;
-            ledger.note(&Happening::Restored { reaches: whole_until.map(rfc3339), second: true }, now)?;
-            ledger.note(&Happening::TookOver { by }, now)?;
+            ledger.note(&JournalEvent::Restored { reaches: whole_until.map(rfc3339), second: true }, now)?;
+            ledger.note(&JournalEvent::TookOver { by }, now)?;
             Ok(began)
         });
         let begun = runtime.block_on(begun);

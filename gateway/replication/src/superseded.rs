@@ -7,7 +7,7 @@ use gateway_ward::Ward;
 use tokio::{net::TcpListener, runtime::Handle, time::sleep};
 
 use crate::{
-    message::{FromFirst, FromSecond},
+    message::{FromPrimary, FromReplica},
     primary::Primary,
     wire,
     wire::{Met, Wire},
@@ -20,10 +20,10 @@ pub(crate) async fn refuse_former(ward: &Arc<Ward>, primary: &Primary, former: O
         let answer = move |socket| {
             let known = |by_code: bool| (!by_code).then(|| (secret.expose().to_vec().into(), 0));
             let Met { mut wire, .. } = Wire::answer(socket, &answering.identity().doctor, &known)?;
-            if let FromFirst::Hello { life, .. } = wire.receive()?.0 {
+            if let FromPrimary::Hello { life, .. } = wire.receive()?.0 {
                 runtime.block_on(answering.failover().yield_to(life));
             }
-            wire.send(&FromSecond::Lives(answering.failover().own_life()), &[])
+            wire.send(&FromReplica::Lives(answering.failover().own_life()), &[])
         };
         let listening = async {
             // The ward comes first: where the port is taken, clients still tell the old machine.

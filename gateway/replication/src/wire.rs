@@ -19,7 +19,7 @@ use tokio::{net::TcpListener, sync::Semaphore};
 use zeroize::Zeroizing;
 
 use crate::{
-    message::{CHUNK, Ended, FromFirst, FromSecond},
+    message::{CHUNK, Ended, FromPrimary, FromReplica},
     tls,
 };
 
@@ -236,11 +236,11 @@ impl Wire {
     }
 
     /// What the second answers, unless that ends the connection.
-    pub(crate) fn answered(&mut self) -> Result<(FromSecond, Vec<u8>), Ended> {
+    pub(crate) fn answered(&mut self) -> Result<(FromReplica, Vec<u8>), Ended> {
         match self.receive()? {
-            (FromSecond::HoldOn, _) => Err(Ended::HoldOn),
-            (FromSecond::Lives(began), _) => Err(Ended::Lives(began)),
-            (FromSecond::Cannot(why), _) => {
+            (FromReplica::HoldOn, _) => Err(Ended::HoldOn),
+            (FromReplica::Lives(began), _) => Err(Ended::Lives(began)),
+            (FromReplica::Cannot(why), _) => {
                 Err(Ended::said(format!("it says: {}", host::text::begin(&host::text::harmless(&why), 200))))
             }
             answer => Ok(answer),
@@ -248,7 +248,7 @@ impl Wire {
     }
 
     pub(crate) fn done(&mut self) -> Result<(), Ended> {
-        matches!(self.answered()?.0, FromSecond::Done).then_some(()).ok_or_else(Ended::nonsense)
+        matches!(self.answered()?.0, FromReplica::Done).then_some(()).ok_or_else(Ended::nonsense)
     }
 }
 
@@ -270,7 +270,7 @@ pub fn recoded(bytes: &[u8]) -> [Option<Vec<u8>>; 4] {
     let framed = frame(&mut &*bytes, LONGEST).ok();
     let framed =
         framed.and_then(|body| Some([&u32::try_from(body.len()).ok()?.to_be_bytes(), &body[..]].concat()));
-    [framed, anew::<Greeting>(bytes), anew::<FromFirst>(bytes), anew::<FromSecond>(bytes)]
+    [framed, anew::<Greeting>(bytes), anew::<FromPrimary>(bytes), anew::<FromReplica>(bytes)]
 }
 
 /// Serves each caller on a thread of its own, which nobody waits for; never returns.

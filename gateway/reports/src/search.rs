@@ -9,7 +9,7 @@ use gateway_model::{
     person::Person,
     view::{AlertKind, FhirPage, PersonView},
 };
-use gateway_store::{StoreError, View, clients::Standing, record::Sent};
+use gateway_store::{ReadTx, StoreError, clients::Standing, record::Sent};
 use protocol::{
     alert::Audience,
     id::{ClientId, PatientId},
@@ -95,7 +95,7 @@ fn enough(query: &Query) -> u32 {
 
 /// # Errors
 /// If the store fails.
-pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
+pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
     let (mut merged, whose) = (Merged::new(query), patient.as_str());
     let only = query.id.as_deref().and_then(Place::of_id).map(|(_, place)| place.source);
     let (is_asked, since) = (|source| only.is_none_or(|only| only == source), merged.since);
@@ -138,7 +138,7 @@ pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Resu
 
 /// # Errors
 /// If the store fails.
-pub fn communications(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
+pub fn communications(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
     let mut merged = Merged::new(query);
     let ids = view.alerts_up_to(merged.since, merged.up_to(id::ALERT).0.min(UnixMillis(LAST)), ALERTS)?;
     // Of the last millisecond there may be more: the next page has all of it.
@@ -155,7 +155,7 @@ pub fn communications(view: &View<'_>, patient: &PatientId, query: &Query) -> Re
 /// # Errors
 /// If the store fails.
 pub fn audit_events(
-    view: &View<'_>,
+    view: &ReadTx<'_>,
     patient: Option<&PatientId>,
     query: &Query,
     doctor: &str,
@@ -181,7 +181,7 @@ pub fn audit_events(
 ///
 /// # Errors
 /// If the store fails.
-pub fn patients(view: &View<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
+pub fn patients(view: &ReadTx<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
     let people = match patient {
         Some(patient) => Vec::from_iter(view.person(patient)?),
         None => view.people_after(query.page.as_deref().unwrap_or_default(), enough(query))?,
@@ -198,7 +198,7 @@ pub fn patients(view: &View<'_>, patient: Option<&PatientId>, query: &Query) -> 
 ///
 /// # Errors
 /// If the store fails.
-pub fn devices(view: &View<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
+pub fn devices(view: &ReadTx<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
     let paired = view.clients()?.into_iter().filter(|client| client.standing != Standing::Pending);
     let all = paired.filter(|client| matches!(client.id, ClientId::Wearable(_))).filter_map(|client| {
         let (uuid, name) = (client.id.to_string(), client.name.map(|name| name.to_string()));

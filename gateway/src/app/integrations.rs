@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use gateway_api::Api;
 #[cfg(feature = "central")]
-use gateway_integrations::central::Centre;
+use gateway_integrations::central::CentralServer;
 #[cfg(feature = "chat")]
 use gateway_integrations::channels::Channels;
 use gateway_integrations::mqtt::{Bridge, Subscriber, settings::Brokers};
@@ -20,7 +20,7 @@ pub(crate) struct Integrations {
     bridges: Vec<Arc<Bridge>>,
     subscribers: Vec<Subscriber>,
     #[cfg(feature = "central")]
-    central: Option<Centre>,
+    central: Option<CentralServer>,
     #[cfg(feature = "chat")]
     channels: Channels,
 }
@@ -39,7 +39,7 @@ impl Integrations {
             bridges: Vec::new(),
             subscribers: Vec::new(),
             #[cfg(feature = "central")]
-            central: config.central.as_ref().map(Centre::of).transpose()?,
+            central: config.central.as_ref().map(CentralServer::of).transpose()?,
             #[cfg(feature = "chat")]
             channels: Channels::of(&config.channels)?,
         };

@@ -13,7 +13,7 @@ use audit::{Head, tree::Frontier};
 use gateway_model::{
     arguments::Filter,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     request::Request,
     view::{AuditMatches, AuditPage, AuditSlot, EntryView, HeadView},
 };
@@ -21,7 +21,7 @@ use gateway_reports::{
     audit::{
         PAGE,
         file::{self, Export},
-        verify::{Judge, Verdict, Was},
+        verify::{Verdict, Verifier, Was},
     },
     proof::Fingerprint,
 };
@@ -111,7 +111,7 @@ pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatch
     let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
     while let Some((n, row)) = export.find(|row| filter.fits(row)).map_err(|error| failed(path, error))? {
         // One of a later release, or one that was made unreadable, is shown as it is.
-        let happening = serde_json::from_str(&row.text).unwrap_or_else(|_| Happening::Audited {
+        let happening = serde_json::from_str(&row.text).unwrap_or_else(|_| JournalEvent::Audited {
             what: "UNREADABLE ROW".to_owned(),
             subject: String::new(),
             source: String::new(),
@@ -164,7 +164,7 @@ impl<'a> Along<'a> {
 
 /// Gives the judge a place, and before it the numbers that only files have.
 fn judge_up_to(
-    judge: &mut Judge,
+    judge: &mut Verifier,
     files: &mut [Along<'_>],
     place: Option<&AuditSlot>,
     archived: u64,
@@ -215,7 +215,8 @@ impl Source {
         }
         // The others come with their rows.
         let archived = own.restores.into_iter().filter(|(n, _)| *n <= own.archived).collect();
-        let (mut judge, mut after) = (Judge::new(Frontier::default(), &own.head, heads).after(archived), 0);
+        let (mut judge, mut after) =
+            (Verifier::new(Frontier::default(), &own.head, heads).after(archived), 0);
         loop {
             let AuditPage { places, archived } = self.ask(Request::AuditRows { after }).await?;
             for place in &places {

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use gateway_model::{
     arguments::Filter,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     request::Request,
     text::several,
     time,
@@ -243,7 +243,7 @@ fn print_rows(
         .filter(|before| *before > 1)
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
     // An alert is one row for all to whom it went.
-    let has_receipt = |row: &EntryView| matches!(row.happening, Happening::Receipt { .. });
+    let has_receipt = |row: &EntryView| matches!(row.happening, JournalEvent::Receipt { .. });
     let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt))
         .then(|| "an alert's words, its kind and who sent it stand before its receipts in the list without --patient".to_owned());
     let overviews = filter.patient.as_ref().map(|patient| {

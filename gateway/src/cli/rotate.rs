@@ -8,11 +8,11 @@ use std::{
 use clap::{Args, Subcommand};
 use gateway_model::{
     arguments::KeyName,
-    journal::Happening,
+    journal::JournalEvent,
     settings::{DATABASE, follows},
 };
 use gateway_store::{
-    Ledger, Store,
+    Store, WriteTx,
     keyfile::{self, Guard, Password, Protection, Token},
     keys::KeyMaterial,
 };
@@ -180,13 +180,15 @@ async fn rotate(
     });
     let (data_dir, store, protection, is_chosen) = rotated.await.map_err(error::failed)??;
     let now = now();
-    let note = move |ledger: &Ledger<'_>| {
+    let note = move |ledger: &WriteTx<'_>| {
         if is_chosen {
-            ledger
-                .note(&Happening::KeyProtected { protection: protection.into(), interrupted: false }, now)?;
+            ledger.note(
+                &JournalEvent::KeyProtected { protection: protection.into(), interrupted: false },
+                now,
+            )?;
         }
         ledger.add_key(KeyName::Database, &KeyMaterial::default(), now)?;
-        ledger.note(&Happening::KeyRotated {}, now)
+        ledger.note(&JournalEvent::KeyRotated {}, now)
     };
     if let Some(store) = store {
         store.write(note).await.map_err(error::failed)?;

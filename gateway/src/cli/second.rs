@@ -10,7 +10,7 @@ use gateway_model::{
     time,
     view::{SecondState, SecondView, Status},
 };
-use gateway_replication::{TookOver, begin_following};
+use gateway_replication::{Failover, begin_following};
 use host::{
     control::Caller,
     datadir::{self, DataDir},
@@ -261,10 +261,10 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
         _ => "The first machine STILL ANSWERS. Take its place? It then serves nobody any more.".into(),
     };
     agreed(yes || is_meant, &question)?;
-    let took: TookOver = client.ask(&Request::TakeOver {}).await?;
+    let took: Failover = client.ask(&Request::TakeOver {}).await?;
     let status = running(Path::new(&view.data_dir.unwrap_or_default())).await?;
     if common.json {
-        let TookOver { since, whole_until, was_in_step, lacks, lost_files } = took;
+        let Failover { since, whole_until, was_in_step, lacks, lost_files } = took;
         let (patients, wearables) = (status.patients_listen, status.wearables_listen);
         return json(&json!({
             "since": since, "whole_until": whole_until, "was_in_step": was_in_step, "lacks": lacks,
@@ -296,7 +296,7 @@ async fn running(folder: &Path) -> Result<Status, Stop> {
     })
 }
 
-fn took_over(took: &TookOver, status: &Status) -> String {
+fn took_over(took: &Failover, status: &Status) -> String {
     let until = took.whole_until.as_deref().map_or_else(|| "a time that is not known".into(), time::exactly);
     let later = if took.was_in_step {
         "The two were in step then. If the first went on alone after that, what it took is MISSING here."

@@ -4,7 +4,7 @@ use std::{fmt::Write as _, io, time::Duration};
 
 use gateway_model::{
     event::WardEvent,
-    journal::Happening,
+    journal::JournalEvent,
     request::{Request, operations as op},
     time,
     view::WaveformAsked,
@@ -164,7 +164,7 @@ async fn show(
                     break;
                 }
             }
-            WardEvent::Happened(Happening::Disconnected { client, .. })
+            WardEvent::Happened(JournalEvent::Disconnected { client, .. })
                 if client.id.to_string() == asked.device =>
             {
                 break;

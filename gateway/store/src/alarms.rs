@@ -6,7 +6,7 @@ use rusqlite::{Params, Row, params};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, damaged, integer, optional_time, to_json},
 };
 
@@ -19,7 +19,7 @@ pub struct Episode {
     pub ended: Option<UnixMillis>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Those that have not ended, and the highest number that was ever given.
     ///
     /// # Errors
@@ -112,7 +112,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps how an alarm is, in place of how it was.
     ///
     /// # Errors

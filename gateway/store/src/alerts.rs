@@ -11,7 +11,7 @@ use protocol::{
 use rusqlite::{Params, params};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, damaged, integer, optional_time, text, to_json},
 };
 
@@ -51,7 +51,7 @@ pub struct RecipientProgress {
 /// A recipient, and the receipts as they were signed.
 pub type Signed = (PatientId, Vec<Vec<u8>>);
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The alert of this id.
     ///
     /// # Errors
@@ -220,7 +220,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Records an alert and whom it is for.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text},
     reserve,
 };
@@ -43,7 +43,7 @@ impl Upload {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn upload(&self, patient: &PatientId, message: MessageId) -> Result<Option<Upload>> {
@@ -88,7 +88,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// A file will come; `draft`: before its message, from now on. A draft ends when it is expected without that.
     ///
     /// # Errors

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use crypto::identity::VerifyingKey;
 use gateway_model::{
     arguments::{Filter, Stream},
-    journal::{Entry, Happening},
+    journal::{Entry, JournalEvent},
     view::{AuditSlot, Dispute},
 };
 use protocol::time::UnixMillis;
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, integer, json, text, time, to_json, unsigned},
     journal::{Chain, Kept, audited, entry},
 };
@@ -23,7 +23,7 @@ const SEARCHED: u64 = 20_000;
 /// Rows of a segment that are deleted in one transaction.
 const DELETED: u32 = 1_000;
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The last row that has left the disk.
     ///
     /// # Errors
@@ -78,7 +78,7 @@ impl View<'_> {
             entry(row).or_else(|_| {
                 let (what, detail) = ("UNREADABLE ROW".to_owned(), row.get("happening")?);
                 let happening =
-                    Happening::Audited { what, subject: String::new(), source: String::new(), detail };
+                    JournalEvent::Audited { what, subject: String::new(), source: String::new(), detail };
                 Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
             })
         })?;
@@ -131,7 +131,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Rows up to `last` may leave the disk. The caller notes that in the same transaction, so the journal is never empty.
     ///
     /// # Errors

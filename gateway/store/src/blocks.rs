@@ -22,7 +22,7 @@ use rand_core::Rng;
 use rusqlite::{Row, params};
 
 use crate::{
-    Ledger, Result, StoreError, View, cipher,
+    ReadTx, Result, StoreError, WriteTx, cipher,
     column::{Millis, Text, damaged, integer, text, unsigned},
     error::unavailable,
     piece::{Piece, taken},
@@ -153,13 +153,13 @@ impl Packer {
     }
 
     /// Writes the file; `None` if there is nothing to write.
-    pub(crate) fn write(self, view: &View<'_>) -> Result<Option<Packed>> {
+    pub(crate) fn write(self, view: &ReadTx<'_>) -> Result<Option<Packed>> {
         let run = self.run;
         self.write_as(view, 0, run)
     }
 
     /// The same for one that takes the place of the file of a run.
-    pub(crate) fn write_as(self, view: &View<'_>, stage: u8, run: u64) -> Result<Option<Packed>> {
+    pub(crate) fn write_as(self, view: &ReadTx<'_>, stage: u8, run: u64) -> Result<Option<Packed>> {
         let (Some(first), Some(received)) = (self.first, self.received) else { return Ok(None) };
         // A number is never used again, also after its file is gone.
         let last = view.number("SELECT seq FROM sqlite_sequence WHERE name = 'files'", [])?;
@@ -183,7 +183,7 @@ impl Packer {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The one that seals, then those before it.
     fn sample_keys(&self, patient: &PatientId) -> Result<Vec<Secret<purpose::SampleKey>>> {
         let keys =
@@ -263,7 +263,7 @@ impl Sealed {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Gives every patient a new key for the files to come; those that there are stay as they are.
     ///
     /// # Errors

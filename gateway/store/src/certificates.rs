@@ -10,7 +10,7 @@ use provision::certificate::Certificate;
 use rusqlite::{Row, params};
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, integer, text, time, unsigned},
 };
 
@@ -57,7 +57,7 @@ pub struct Issued {
     pub origin: Origin,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// A client's certificates, the newest first.
     ///
     /// # Errors
@@ -119,7 +119,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// `fresh` becomes the first key of the authority, if there is none yet.
     ///
     /// # Errors

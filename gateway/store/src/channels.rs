@@ -8,7 +8,7 @@ use protocol::time::UnixMillis;
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, text, time},
 };
 
@@ -44,7 +44,7 @@ pub struct Timetable {
     pub shift: Option<String>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn contacts(&self) -> Result<Vec<Contact>> {
@@ -85,7 +85,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// In the place of the one of its kind that they had.
     ///
     /// # Errors

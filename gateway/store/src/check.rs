@@ -17,7 +17,7 @@ use protocol::id::DoctorId;
 use rusqlite::{Connection, ErrorCode};
 use tokio::sync::watch::Sender;
 
-use crate::{Result, View, reserve, transaction::collect};
+use crate::{ReadTx, Result, reserve, transaction::collect};
 
 /// Steps of SQLite between two looks at whether to go on: some milliseconds.
 const STEPS: i32 = 10_000;
@@ -92,7 +92,7 @@ impl Check {
         demand(&self.database);
         let found = self.look(db, integrity, closing).and_then(|()| {
             // Pages of different moments may fit together, and rows be missing all the same.
-            let lost = View::new(db, doctor).in_snapshot(|view| view.lost_piece());
+            let lost = ReadTx::new(db, doctor).in_snapshot(|view| view.lost_piece());
             if lost? {
                 tracing::error!("samples are missing in the database");
                 note(integrity, Integrity::Damaged("recent".into()));

@@ -17,7 +17,7 @@ use protocol::{
 use rusqlite::{Row, params};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, client_id, damaged, optional_time, suite, text, time, to_json, unsigned},
     keys::Pins,
 };
@@ -105,7 +105,7 @@ impl EnrolledClient {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The binding of a client that may log in.
     ///
     /// # Errors
@@ -206,7 +206,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Pins a client that proved to know the code of the open offer `selector`, until its first login. An earlier
     /// pending binding of the same client gives way.
     ///

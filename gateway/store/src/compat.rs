@@ -6,11 +6,11 @@ use std::fmt;
 
 use gateway_model::{
     arguments::Filter,
-    journal::{Entry, Happening},
+    journal::{Entry, JournalEvent},
 };
 use protocol::time::UnixMillis;
 
-use crate::{Ledger, Result, StoreError, View};
+use crate::{ReadTx, Result, StoreError, WriteTx};
 
 /// Rows read at a time.
 const PAGE: u32 = 256;
@@ -85,8 +85,8 @@ pub struct AuditEntry {
 
 fn untyped(Entry { n, time, happening }: Entry) -> AuditEntry {
     let (event, subject, source, detail) = match happening {
-        Happening::Audited { what, subject, source, detail } => (what, subject, source, detail),
-        Happening::Refused { source, client, reason } => {
+        JournalEvent::Audited { what, subject, source, detail } => (what, subject, source, detail),
+        JournalEvent::Refused { source, client, reason } => {
             let subject = client.map(|client| client.to_string()).unwrap_or_default();
             (AuditEvent::Refused.to_string(), subject, source, reason)
         }
@@ -99,7 +99,7 @@ fn untyped(Entry { n, time, happening }: Entry) -> AuditEntry {
     AuditEntry { n, time, event, subject, source, detail }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The last `limit` rows, newest first.
     ///
     /// # Errors
@@ -143,7 +143,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Adds an untyped row to the journal.
     ///
     /// # Errors
@@ -158,7 +158,7 @@ impl Ledger<'_> {
         now: UnixMillis,
     ) -> Result<()> {
         let [subject, source, detail] = [subject, source, detail].map(str::to_owned);
-        self.note(&Happening::Audited { what: event.to_string(), subject, source, detail }, now)
+        self.note(&JournalEvent::Audited { what: event.to_string(), subject, source, detail }, now)
     }
 
     /// Adds a row unless the last one of this kind and subject has the same detail. May read the whole journal.

@@ -21,7 +21,7 @@ use rusqlite::{Connection, OptionalExtension, Row, params, params_from_iter, typ
 
 use self::tables::{Changes, TABLES, Table};
 use crate::{
-    Ledger, Result, Store, StoreError, View,
+    ReadTx, Result, Store, StoreError, WriteTx,
     blocks::file_and_size,
     cipher,
     cipher::Key,
@@ -86,7 +86,7 @@ pub struct Brought {
     pub bytes: u64,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The backup; `None` before the first start of a version that has it.
     ///
     /// # Errors
@@ -116,7 +116,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps how the backup is set up and stands.
     ///
     /// # Errors

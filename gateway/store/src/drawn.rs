@@ -6,7 +6,7 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::{Params, params};
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     blocks::HOUR,
     column::{Text, integer, text, unsigned},
     piece::Piece,
@@ -20,7 +20,7 @@ pub struct Undrawn {
     run: u64,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The points of a patient's hours.
     ///
     /// # Errors
@@ -80,7 +80,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps how an hour went, unless samples of it came meanwhile: then it has its turn again.
     ///
     /// # Errors

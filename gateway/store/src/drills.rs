@@ -5,7 +5,7 @@ use protocol::{id::AlertId, time::UnixMillis};
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, damaged, integer, text, time, unsigned},
 };
 
@@ -29,7 +29,7 @@ pub struct DrillRecord {
     pub file: String,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Alerts and drills whose ids begin so, and which are drills; at most some.
     ///
     /// # Errors
@@ -72,7 +72,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps a drill.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use alarms::Latch;
 use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
 
 use crate::{
-    Ledger, Result,
+    Result, WriteTx,
     column::damaged,
     wearers::{was_lost, was_unworn, worn_by},
 };
@@ -29,7 +29,7 @@ pub enum Source {
     Strip(DeviceId),
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn add_ecg(&self, source: Source, batches: &[Waveform], now: UnixMillis) -> Result<()> {

@@ -10,7 +10,7 @@ use protocol::{
 use rusqlite::{Connection, Row, params};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, integer, text, time, unsigned},
     piece::Piece,
     transaction::collect,
@@ -55,7 +55,7 @@ pub struct Erasure {
     pub is_in_backup: bool,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn erasure(&self, patient: &PatientId) -> Result<Option<Erasure>> {
@@ -128,7 +128,7 @@ struct Recent {
     emptied: Piece<'static>,
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Erases a patient. Whoever calls it keeps samples from being moved meanwhile: `Store::write_alone`.
     ///
     /// # Errors
@@ -198,7 +198,7 @@ pub(crate) fn in_copy(gateway: &Connection, copy: &Connection) -> Result<()> {
         return Ok(());
     }
     let doctor = gateway.query_row("SELECT doctor FROM identity", [], |row| text(row, "doctor"))?;
-    let copy = Ledger::new(copy, &doctor);
+    let copy = WriteTx::new(copy, &doctor);
     for Erasure { n, patient, time, alarm, .. } in erasures {
         let sql = "INSERT INTO erased VALUES (?1, ?2, ?3, ?4, 1, 0)";
         copy.execute(sql, params![integer(n), Text(&patient), Millis(time), alarm])?;

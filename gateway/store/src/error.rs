@@ -42,7 +42,7 @@ pub enum StoreError {
     /// A row of the journal is not what its chain says.
     #[error("the journal was changed at row {0}")]
     JournalBroken(u64),
-    /// The same, from the deprecated `View::verify_audit`.
+    /// The same, from the deprecated `ReadTx::verify_audit`.
     #[error("the journal was changed at row {0}")]
     AuditBroken(u64),
 

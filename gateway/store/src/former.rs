@@ -9,7 +9,7 @@ use protocol::{
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     blocks::{Packed, Packer},
     column::{Text, integer, json, optional_time, text, time, unsigned},
     piece::{Head, Piece},
@@ -23,7 +23,7 @@ const AT_ONCE: u32 = 500;
 /// Rows that go into one file.
 const IN_A_FILE: u32 = 20_000;
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Rows from this cursor on are in files already.
     fn former_end(&self) -> Result<u64> {
         Ok(self.number("SELECT first FROM files ORDER BY run LIMIT 1", [])?.unwrap_or(u64::MAX))
@@ -177,7 +177,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Counts the samples of a file for their devices, and keeps how far these had come before their rows go.
     pub(crate) fn take_over_senders(&self, packed: &Packed) -> Result<()> {
         packed

@@ -4,7 +4,7 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, optional_time, text, time},
 };
 
@@ -23,7 +23,7 @@ pub struct Grant {
     pub until: Option<UnixMillis>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn grants(&self) -> Result<Vec<Grant>> {
@@ -39,7 +39,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// False if they had it for good already.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
-    Result, View,
+    ReadTx, Result,
     blocks::{Block, HOUR, Pieces, Sealed, block},
     column::{Text, integer, text, unsigned},
     piece::{Bare, Head, Piece},
@@ -107,7 +107,7 @@ impl StoredSample {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// How many samples are stored.
     ///
     /// # Errors

@@ -14,7 +14,7 @@ use protocol::{
 use rusqlite::{Row, params};
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, optional_time, text, time},
 };
 
@@ -64,7 +64,7 @@ pub struct Marks {
     pub forgotten: Vec<Mark>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// All.
     ///
     /// # Errors
@@ -111,7 +111,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// A key that was never there.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use rusqlite::{Connection, OptionalExtension, params};
 use zeroize::Zeroizing;
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Text, damaged, text},
 };
 
@@ -39,7 +39,7 @@ pub(crate) fn check_doctor(db: &Connection, doctor: &DoctorId) -> Result<()> {
     other.map_or(Ok(()), |other| Err(StoreError::OtherDoctor(other)))
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The gateway's identity; `None` before the first start is complete.
     ///
     /// # Errors
@@ -92,7 +92,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps the gateway's identity, once and for all: a second one is refused, since every client has pinned the
     /// first.
     ///

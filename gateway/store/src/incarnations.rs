@@ -5,20 +5,20 @@ use protocol::time::UnixMillis;
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, damaged, integer, time, unsigned},
 };
 
 /// Lives of a gateway, by when they began; 0: that of one which was never restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lives {
+pub struct Incarnations {
     /// The one that is lived here.
     pub own: UnixMillis,
     /// The latest that a client has shown; it may be an earlier one.
     pub latest: UnixMillis,
 }
 
-impl Lives {
+impl Incarnations {
     /// Of a gateway that was never restored.
     pub const FIRST: Self = Self { own: UnixMillis(0), latest: UnixMillis(0) };
 
@@ -29,18 +29,18 @@ impl Lives {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The lives that are known here.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn lives(&self) -> Result<Lives> {
+    pub fn lives(&self) -> Result<Incarnations> {
         let lives = self.first(
             "SELECT life, latest_life FROM identity WHERE doctor = ?1",
             [Text(self.doctor)],
-            |row| Ok(Lives { own: time(row, "life")?, latest: time(row, "latest_life")? }),
+            |row| Ok(Incarnations { own: time(row, "life")?, latest: time(row, "latest_life")? }),
         );
-        Ok(lives?.unwrap_or(Lives::FIRST))
+        Ok(lives?.unwrap_or(Incarnations::FIRST))
     }
 
     /// The files of samples that belong to a backup.
@@ -76,7 +76,7 @@ pub struct CopiedFile {
     pub hash: [u8; 32],
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// A backup's database is a gateway's own from now on; these files of samples did not come with it.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use audit::VERSION;
 use crypto::sha256;
 use gateway_model::{
     arguments::Stream,
-    journal::{Entry, Happening},
+    journal::{Entry, JournalEvent},
 };
 use host::entropy::system_rng;
 use protocol::{id::DeviceId, time::UnixMillis};
@@ -17,14 +17,14 @@ use rand_core::Rng;
 use rusqlite::{Row, RowIndex, params};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, integer, json, time, to_json, unsigned},
 };
 
 /// Rows that are followed at once; other lists come between.
 const VERIFIED_AT_ONCE: u32 = 5_000;
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Up to `limit` rows after number `after` (0: from the first), in order.
     ///
     /// # Errors
@@ -161,12 +161,12 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Writes down what this transaction does.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note(&self, happening: &Happening, now: UnixMillis) -> Result<()> {
+    pub fn note(&self, happening: &JournalEvent, now: UnixMillis) -> Result<()> {
         let last = |row: &Row<'_>| Ok((unsigned(row, "n")?, row.get::<_, [u8; 32]>("hash")?));
         let newest = "SELECT n, hash FROM journal WHERE n = (SELECT max(n) FROM journal)";
         let last = match self.first(newest, [], last)? {
@@ -185,7 +185,7 @@ impl Ledger<'_> {
             "INSERT INTO journal VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
             params![integer(n), row.doctor, Millis(now), VERSION, row.salt, row.text, leaf, hash],
         )?;
-        if let Happening::Restored { .. } = happening {
+        if let JournalEvent::Restored { .. } = happening {
             self.execute("INSERT INTO restores VALUES (?1, ?2)", params![integer(n), Millis(now)])?;
         }
         // Otherwise the tree is still taking in the past, and comes to this row by itself.
@@ -196,8 +196,8 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note_late(&self, happening: &Happening, at: UnixMillis) -> Result<()> {
-        if let Happening::Session { session, .. } = happening {
+    pub fn note_late(&self, happening: &JournalEvent, at: UnixMillis) -> Result<()> {
+        if let JournalEvent::Session { session, .. } = happening {
             let lately = "SELECT 1 FROM journal WHERE doctor = ?1 AND n > (SELECT max(n) FROM journal) - 1000
                           AND happening ->> 'session' = ?2 LIMIT 1";
             if self.exists(lately, params![Text(self.doctor), Text(session)])? {
@@ -211,7 +211,7 @@ impl Ledger<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note_update(&self, device: DeviceId, happening: &Happening, now: UnixMillis) -> Result<()> {
+    pub fn note_update(&self, device: DeviceId, happening: &JournalEvent, now: UnixMillis) -> Result<()> {
         let sql = "SELECT * FROM journal
                    WHERE doctor = ?1 AND happening ->> 'device' = ?2 AND happening ->> 'event' = 'firmware' ORDER BY n DESC LIMIT 1";
         let last = self.first(sql, params![Text(self.doctor), Text(device)], entry)?;
@@ -256,7 +256,7 @@ pub struct Chain {
 /// A row as it lies on the disk.
 pub(crate) struct Kept {
     pub(crate) n: u64,
-    /// One of the table `audit` has the JSON of [`Happening::Audited`] as its text.
+    /// One of the table `audit` has the JSON of [`JournalEvent::Audited`] as its text.
     pub(crate) row: audit::Row,
     pub(crate) hash: [u8; 32],
     /// Whether its text does not fit the hash beside it.
@@ -294,7 +294,7 @@ pub(crate) fn entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
 }
 
 pub(crate) fn audited(row: &Row<'_>) -> rusqlite::Result<Entry> {
-    let happening = Happening::Audited {
+    let happening = JournalEvent::Audited {
         what: row.get("event")?,
         subject: row.get("subject")?,
         source: row.get("source")?,

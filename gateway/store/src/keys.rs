@@ -12,7 +12,7 @@ use rusqlite::params;
 use zeroize::Zeroizing;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, damaged, integer, optional_time, text, unsigned},
 };
 
@@ -66,7 +66,7 @@ pub struct Pins {
     pub takes_keys: bool,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// All keys but the first login keys, the oldest first.
     ///
     /// # Errors
@@ -98,7 +98,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps a key beside those before it.
     ///
     /// # Errors

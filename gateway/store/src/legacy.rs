@@ -7,7 +7,7 @@ use protocol::id::{BootId, DeviceId, Seq, WearableName};
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Text, integer, text, unsigned},
 };
 
@@ -36,7 +36,7 @@ pub struct LegacyConnection {
     pub server: SocketAddr,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// All, by name.
     ///
     /// # Errors
@@ -76,7 +76,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn keep_legacy_device(&self, device: &LegacyDevice) -> Result<()> {

@@ -2,8 +2,8 @@
 //!
 //! A caller gives [`Store::write`] a job; one writer thread runs the jobs that wait, each in its own savepoint, in
 //! one transaction, syncs once, and only then answers them all (**group commit**: persist, then answer). A job speaks
-//! to a [`Ledger`], whose methods are the domain; no SQL leaves this folder. [`Store::read`] and [`Store::list`] run beside
-//! it, each on a connection of its own, and are given a [`View`], which cannot write.
+//! to a [`WriteTx`], whose methods are the domain; no SQL leaves this folder. [`Store::read`] and [`Store::list`] run beside
+//! it, each on a connection of its own, and are given a [`ReadTx`], which cannot write.
 //!
 //! | for | file |
 //! |---|---|
@@ -36,7 +36,7 @@
 //! | what happened, and how far readers outside have come | [`journal`] |
 //! | the proofs of that; searching it, and what leaves the disk | `tree`, [`audit`] |
 //!
-//! It does not know sockets, sessions, clocks or what a value means for a patient. Next: [`Ledger`].
+//! It does not know sockets, sessions, clocks or what a value means for a patient. Next: [`WriteTx`].
 
 pub mod alarms;
 pub mod alerts;
@@ -118,7 +118,7 @@ pub use self::{
     check::Integrity,
     cipher::{fits, rekey},
     error::StoreError,
-    transaction::{Ledger, View},
+    transaction::{ReadTx, WriteTx},
 };
 
 /// Jobs that may wait for each connection; a caller who comes later waits for a place.
@@ -255,7 +255,7 @@ impl Store {
     /// committed; [`StoreError::Panicked`]; [`StoreError::Closed`].
     pub async fn write<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.submit(job, Sort::Usual, Duration::ZERO).await
@@ -267,7 +267,7 @@ impl Store {
     /// If the store fails.
     pub async fn write_here<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.submit(job, Sort::Here, Duration::ZERO).await
@@ -281,7 +281,7 @@ impl Store {
     /// As [`Self::write`].
     pub async fn write_within<T, F>(&self, patience: Duration, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         let _place = self.places.acquire().await;
@@ -295,7 +295,7 @@ impl Store {
     /// As [`Self::write`].
     pub async fn write_if_awaited<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.submit(job, Sort::IfAwaited, Duration::ZERO).await
@@ -303,14 +303,14 @@ impl Store {
 
     async fn submit<T, F>(&self, job: F, sort: Sort, patience: Duration) -> Result<T>
     where
-        F: FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());
         // A gateway that knows that it is replaced still keeps its own journal.
         let may_be_refused = sort == Sort::Samples || self.mirror.step() != Step::Refused;
         let (sender, answer) = oneshot::channel();
-        let job = Box::new(move |ledger: Result<&Ledger<'_>>| {
+        let job = Box::new(move |ledger: Result<&WriteTx<'_>>| {
             if sort == Sort::IfAwaited && sender.is_closed() {
                 return Done { kind: None, fault: None, answer: Box::new(|_| ()) };
             }
@@ -356,7 +356,7 @@ impl Store {
     /// Those of the job; [`StoreError::Panicked`]; [`StoreError::Closed`].
     pub async fn read<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&View<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&ReadTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.read_on(&self.reads, job).await
@@ -369,7 +369,7 @@ impl Store {
     /// Those of the job; [`StoreError::Panicked`]; [`StoreError::Closed`].
     pub async fn list<T, F>(&self, job: F) -> Result<T>
     where
-        F: FnOnce(&View<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&ReadTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         self.read_on(&self.lists, job).await
@@ -378,7 +378,7 @@ impl Store {
     /// Runs `job` in one snapshot on the reader thread that serves `queue`.
     async fn read_on<T, F>(&self, queue: &mpsc::Sender<Option<Read>>, job: F) -> Result<T>
     where
-        F: FnOnce(&View<'_>) -> Result<T> + Send + 'static,
+        F: FnOnce(&ReadTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());

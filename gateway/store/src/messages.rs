@@ -8,7 +8,7 @@ use protocol::{
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, integer, optional_time, text, time, unsigned},
 };
 
@@ -31,7 +31,7 @@ pub struct Message {
     pub withdrawn: Option<UnixMillis>,
 }
 
-/// What somebody has of a conversation, for [`Ledger::mark`].
+/// What somebody has of a conversation, for [`WriteTx::mark`].
 #[derive(Debug, Clone, Copy)]
 pub struct Marks<'a> {
     pub computer: &'a [u8],
@@ -41,7 +41,7 @@ pub struct Marks<'a> {
     pub read: u64,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Where a conversation ends.
     ///
     /// # Errors
@@ -167,7 +167,7 @@ impl View<'_> {
         Ok(sent?.unwrap_or_default())
     }
 
-    /// Whether [`Ledger::mark`] would change something.
+    /// Whether [`WriteTx::mark`] would change something.
     ///
     /// # Errors
     /// If the store fails.
@@ -181,7 +181,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Adds an entry that is not there, with all that follows from it; `computer`: the one that it comes from. Gives its number.
     ///
     /// # Errors

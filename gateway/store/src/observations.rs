@@ -6,7 +6,7 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, integer, optional_time, to_json},
     record::observed,
 };
@@ -31,7 +31,7 @@ pub struct Observed {
     pub withdrawn_by: Option<String>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The last of what was observed of a patient since then, in order, with their numbers. Whatever a later version wrote that cannot be read is left out.
     ///
     /// # Errors
@@ -64,7 +64,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps what somebody observed.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use protocol::{
 use rusqlite::{Params, Row, params, types::FromSqlError};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, kind, text, time},
 };
 
@@ -38,7 +38,7 @@ pub struct Offer {
     pub network: Option<NetworkCredentials>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The offers that can still be used, the oldest first.
     ///
     /// # Errors
@@ -69,7 +69,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Opens an offer. Those that have expired are closed on the way.
     ///
     /// # Errors

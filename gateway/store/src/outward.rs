@@ -2,9 +2,9 @@
 
 use rusqlite::params;
 
-use crate::{Ledger, Result, View, column::Text};
+use crate::{ReadTx, Result, WriteTx, column::Text};
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// The readers whose names begin so.
     ///
     /// # Errors
@@ -29,7 +29,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Nobody waits for this reader any more.
     ///
     /// # Errors

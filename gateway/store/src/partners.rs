@@ -4,7 +4,7 @@
 use crypto::{Secret, purpose};
 use rusqlite::params;
 
-use crate::{Ledger, Result, View};
+use crate::{ReadTx, Result, WriteTx};
 
 /// What another machine is to this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Partner {
     pub secret: Secret<purpose::PartnerKey>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn partner(&self, role: Role) -> Result<Option<Partner>> {
@@ -39,7 +39,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn keep_partner(&self, role: Role, partner: &Partner) -> Result<()> {

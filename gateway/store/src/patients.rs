@@ -13,11 +13,11 @@ use rusqlite::{Row, params};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, damaged, lenient_json, optional_time, text, time, to_json},
 };
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Those who are here, by id.
     ///
     /// # Errors
@@ -131,7 +131,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps what is known of somebody, in place of what was.
     ///
     /// # Errors

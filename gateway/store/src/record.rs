@@ -11,7 +11,7 @@ use protocol::{
 use rusqlite::{Row, params};
 
 use crate::{
-    Result, View,
+    ReadTx, Result,
     alarms::{Episode, episode},
     blocks::HOUR,
     column::{Millis, Text, client_id, integer, json, lenient_json, optional_time, text, time, unsigned},
@@ -65,7 +65,7 @@ impl Walk {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn stretch(&self, view: &View<'_>) -> Result<Stretch> {
+    pub fn stretch(&self, view: &ReadTx<'_>) -> Result<Stretch> {
         view.stretch(&self.patient, self.after)
     }
 
@@ -92,7 +92,7 @@ impl Walk {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// # Errors
     /// [`crate::StoreError::BeingMoved`] if some may be among the samples of an earlier version; [`crate::StoreError::Damaged`].
     pub fn walk(&self, patient: &PatientId, span: Span) -> Result<Walk> {

@@ -10,7 +10,7 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     blocks::{Packed, Packer},
     column::{Millis, Text, integer, text, time},
     piece::{Head, Piece},
@@ -57,7 +57,7 @@ struct Left {
     gone: BTreeMap<DeviceId, u64>,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Whose samples are on hold, and since when.
     ///
     /// # Errors
@@ -133,7 +133,7 @@ fn thin(piece: Piece<'static>, last_minute: &mut Option<u64>) -> Vec<Piece<'stat
         .collect()
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Puts in place what is left of a file; gives how many samples went.
     pub(crate) fn prune(&self, pruned: &Pruned) -> Result<u64> {
         // Whoever is on hold since then loses nothing: the file has its turn again.

@@ -7,7 +7,7 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
-    Result, View,
+    ReadTx, Result,
     column::{Millis, Text, integer, text, unsigned},
     observations::Observed,
     record::observed,
@@ -16,7 +16,7 @@ use crate::{
 /// A time and a number, up to which rows are wanted.
 type UpTo = (UnixMillis, u64);
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Observations, each with its number.
     ///
     /// # Errors

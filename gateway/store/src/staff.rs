@@ -5,7 +5,7 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, integer, optional_time, text, time, unsigned},
 };
 
@@ -60,7 +60,7 @@ pub struct Access {
     pub expires: UnixMillis,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Those who work here, by name.
     ///
     /// # Errors
@@ -111,7 +111,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps what is known of a member of the staff, in place of what was.
     ///
     /// # Errors

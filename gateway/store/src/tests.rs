@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use crypto::Secret;
 use gateway_model::{
-    journal::{Entry, Happening},
+    journal::{Entry, JournalEvent},
     storage::StoreHealth,
 };
 use protocol::{
@@ -14,7 +14,7 @@ use protocol::{
 };
 
 use super::{
-    Ledger, Store, StoreError,
+    Store, StoreError, WriteTx,
     blocks::Packer,
     piece::{Head, Piece},
     retention::Keep,
@@ -27,7 +27,7 @@ fn open(folder: &Path) -> Store {
 
 /// Room for `more` pages than there are.
 async fn allow(store: &Store, more: u32) {
-    let job = move |ledger: &Ledger<'_>| {
+    let job = move |ledger: &WriteTx<'_>| {
         let pages = ledger.first("PRAGMA page_count", [], |row| row.get::<_, u32>(0))?.unwrap();
         ledger.first(&format!("PRAGMA max_page_count = {}", pages + more), [], |_| Ok(()))
     };
@@ -35,7 +35,8 @@ async fn allow(store: &Store, more: u32) {
 }
 
 async fn note(store: &Store, source: &str) -> Result<(), StoreError> {
-    let refused = Happening::Refused { source: source.to_owned(), client: None, reason: "x".repeat(1_000) };
+    let refused =
+        JournalEvent::Refused { source: source.to_owned(), client: None, reason: "x".repeat(1_000) };
     store.write(move |ledger| ledger.note(&refused, UnixMillis(1))).await
 }
 
@@ -65,7 +66,7 @@ async fn a_full_database_refuses_loses_nothing_and_goes_on_when_there_is_space()
         open(folder.path()).read(|view| Ok((view.journal_after(0, 100)?, view.verify_journal()?))).await;
     let (entries, chain) = found.unwrap();
     let source = |entry: Entry| match entry.happening {
-        Happening::Refused { source, .. } => source,
+        JournalEvent::Refused { source, .. } => source,
         other => panic!("{other:?}"),
     };
     assert_eq!(entries.into_iter().map(source).collect::<Vec<_>>(), stored);
@@ -110,7 +111,7 @@ async fn a_hold_that_comes_while_a_file_is_thinned_keeps_all_of_it() {
         previous: Some([0; 32]),
         samples: vec![sample(1), sample(2)].into(),
     };
-    let write = move |ledger: &Ledger<'_>| {
+    let write = move |ledger: &WriteTx<'_>| {
         let mut packer = Packer::default();
         packer.add(piece)?;
         ledger.enter(&packer.write(ledger)?.unwrap())
@@ -118,7 +119,7 @@ async fn a_hold_that_comes_while_a_file_is_thinned_keeps_all_of_it() {
     store.write(write).await.unwrap();
     let later = UnixMillis(1 << 40);
     let thinned = store.list(move |view| view.prune(later, Keep::default())).await.unwrap().unwrap();
-    let hold = |ledger: &Ledger<'_>| ledger.execute("INSERT INTO holds VALUES ('P001', 2)", []);
+    let hold = |ledger: &WriteTx<'_>| ledger.execute("INSERT INTO holds VALUES ('P001', 2)", []);
     store.write(hold).await.unwrap();
     store.write(move |ledger| ledger.prune(&thinned)).await.unwrap();
     assert_eq!(store.list(|view| view.outbox_after(0, 10)).await.unwrap().len(), 2);

@@ -11,7 +11,7 @@ use protocol::{
 use rusqlite::{params, types::FromSqlError};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, client_id, suite, text, time},
 };
 
@@ -32,7 +32,7 @@ pub struct TokenRecord {
     pub abilities: Abilities,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// What the token of this hash stands for; `None` if it is unknown, used or expired.
     ///
     /// # Errors
@@ -53,7 +53,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps a token; those that have expired are deleted on the way.
     ///
     /// # Errors

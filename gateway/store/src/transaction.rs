@@ -1,4 +1,4 @@
-//! What a job holds while it runs: a [`View`] of the tables, or a [`Ledger`], which may also write. The methods are
+//! What a job holds while it runs: a [`ReadTx`] of the tables, or a [`WriteTx`], which may also write. The methods are
 //! beside their tables (`clients`, `vitals`, `alerts`, ...); here is only what they share.
 
 use std::{
@@ -15,15 +15,15 @@ use crate::{Result, StoreError, reserve};
 
 /// The tables of one doctor, for reading.
 #[derive(Debug)]
-pub struct View<'a> {
+pub struct ReadTx<'a> {
     db: &'a Connection,
     pub(crate) doctor: &'a DoctorId,
 }
 
 /// The tables of one doctor, inside a transaction that is about to be committed.
 #[derive(Debug)]
-pub struct Ledger<'a> {
-    view: View<'a>,
+pub struct WriteTx<'a> {
+    view: ReadTx<'a>,
     /// Whose samples the last job stored.
     device: Cell<Option<DeviceId>>,
     /// Whether a job deleted much, so that it is worth a look what the disk can have back.
@@ -32,7 +32,7 @@ pub struct Ledger<'a> {
     is_short: OnceCell<bool>,
 }
 
-impl<'a> View<'a> {
+impl<'a> ReadTx<'a> {
     pub(crate) const fn new(db: &'a Connection, doctor: &'a DoctorId) -> Self {
         Self { db, doctor }
     }
@@ -106,10 +106,10 @@ impl<'a> View<'a> {
     }
 }
 
-impl<'a> Ledger<'a> {
+impl<'a> WriteTx<'a> {
     pub(crate) const fn new(db: &'a Connection, doctor: &'a DoctorId) -> Self {
         Self {
-            view: View::new(db, doctor),
+            view: ReadTx::new(db, doctor),
             device: Cell::new(None),
             frees_pages: Cell::new(false),
             is_short: OnceCell::new(),
@@ -190,9 +190,9 @@ impl<'a> Ledger<'a> {
     }
 }
 
-impl<'a> Deref for Ledger<'a> {
-    type Target = View<'a>;
-    fn deref(&self) -> &View<'a> {
+impl<'a> Deref for WriteTx<'a> {
+    type Target = ReadTx<'a>;
+    fn deref(&self) -> &ReadTx<'a> {
         &self.view
     }
 }

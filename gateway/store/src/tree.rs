@@ -7,7 +7,7 @@ use audit::{
     wire,
     wire::{Entry, Reply},
 };
-use gateway_model::{arguments::Stream, journal::Happening};
+use gateway_model::{arguments::Stream, journal::JournalEvent};
 use protocol::{
     id::{GatewayId, PatientId},
     time::UnixMillis,
@@ -15,7 +15,7 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Text, integer, unsigned},
 };
 
@@ -24,7 +24,7 @@ const AT_ONCE: u32 = 500;
 /// Most numbers in a row that the tree takes in as missing: a row that was given a wild number must not fill the disk.
 const LONGEST_GAP: u64 = 10_000;
 
-impl Subtrees for View<'_> {
+impl Subtrees for ReadTx<'_> {
     type Error = StoreError;
 
     fn subtree(&self, last: u64, level: u32) -> Result<Hash> {
@@ -35,7 +35,7 @@ impl Subtrees for View<'_> {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Rows that are in the tree.
     ///
     /// # Errors
@@ -93,7 +93,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Takes row `n` into the tree, which has all before it; `None`: there is none of that number.
     pub(crate) fn plant(&self, n: u64, row: Option<&Row>, about: Option<&PatientId>) -> Result<()> {
         let (leaf, mark) = row.map(|row| (row.leaf(n), row.mark())).unwrap_or_default();
@@ -114,8 +114,8 @@ impl Ledger<'_> {
                 break;
             }
             (size + 1..kept.n).try_for_each(|missing| self.plant(missing, None, None))?;
-            let happening = serde_json::from_str::<Happening>(&kept.row.text).ok();
-            self.plant(kept.n, Some(&kept.row), happening.as_ref().and_then(Happening::shown_to))?;
+            let happening = serde_json::from_str::<JournalEvent>(&kept.row.text).ok();
+            self.plant(kept.n, Some(&kept.row), happening.as_ref().and_then(JournalEvent::shown_to))?;
             size = kept.n;
         }
         Ok(size > from)

@@ -12,7 +12,7 @@ use protocol::time::UnixMillis;
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, Store, View,
+    ReadTx, Result, Store, WriteTx,
     blocks::{Packed, Packer},
     column::{integer, time, unsigned},
     piece::Piece,
@@ -82,7 +82,7 @@ impl Store {
     /// As [`Self::write`].
     pub async fn write_alone<T: Send + 'static>(
         &self,
-        job: impl FnOnce(&Ledger<'_>) -> Result<T> + Send + 'static,
+        job: impl FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let _alone = self.alone.lock().await;
         self.write(job).await
@@ -102,7 +102,7 @@ pub struct Figures {
     pub to_take_over: u64,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub fn figures(&self, now: UnixMillis) -> Result<Figures> {
@@ -148,7 +148,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Takes out some rows that are in files; whether there were any.
     fn drop_packed(&self) -> Result<bool> {
         let sql = "DELETE FROM recent WHERE cursor <= ?1

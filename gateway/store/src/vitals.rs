@@ -19,7 +19,7 @@ use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     blocks::{Pieces, block},
     column::{Millis, Text, damaged, integer},
     piece::{Head, Piece, taken},
@@ -207,7 +207,7 @@ struct Past {
     read: usize,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// How far a device has come.
     pub(crate) fn sender(&self, device: DeviceId) -> Result<Sender> {
         let sql = "SELECT state FROM senders WHERE device = ?1";
@@ -287,7 +287,7 @@ impl Past {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Stores the samples of a batch that are not stored yet, each for the patient who wore the device when it was taken; those
     /// without a time are dated by when the device was switched on, where that is known.
     ///

@@ -11,11 +11,11 @@ use protocol::{
 use rusqlite::{Row, params, types::FromSqlError};
 
 use crate::{
-    Ledger, Result, StoreError, View,
+    ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, text, time},
 };
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// What a wearable was set to, if it was.
     ///
     /// # Errors
@@ -96,7 +96,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Keeps what a wearable is set to.
     ///
     /// # Errors

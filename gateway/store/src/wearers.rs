@@ -9,7 +9,7 @@ use protocol::{
 use rusqlite::params;
 
 use crate::{
-    Ledger, Result, View,
+    ReadTx, Result, WriteTx,
     column::{Millis, Text, optional_time, text, time},
 };
 
@@ -92,7 +92,7 @@ impl Wearers {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Notes that a device which is about to be revoked is lost.
     ///
     /// # Errors
@@ -127,7 +127,7 @@ impl Ledger<'_> {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// Loads a device's pairings.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use std::{ops::Range, sync::Arc, time::Duration};
 
 use rusqlite::params;
 
-use crate::{Ledger, Result, Store, StoreError, View, cipher, column::integer};
+use crate::{ReadTx, Result, Store, StoreError, WriteTx, cipher, column::integer};
 
 /// Tables that have more of a patient than the id.
 const TABLES: &str = r#"["sample_keys", "patients", "recent", "samples", "drawn", "observations", "withdrawals", "alarms", "alerts", "messages", "chunks"]"#;
@@ -48,7 +48,7 @@ impl Page {
     }
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     fn page(&self, number: usize) -> Result<Page> {
         let sql = "SELECT data FROM sqlite_dbpage WHERE pgno = ?1";
         Ok(Page(self.value(sql, [integer(number as u64)])?.unwrap_or_default()))
@@ -67,7 +67,7 @@ impl View<'_> {
     }
 }
 
-impl Ledger<'_> {
+impl WriteTx<'_> {
     /// Writes zeros over what is not used of these pages.
     pub(crate) fn wipe(&self, pages: &[usize]) -> Result<()> {
         for number in pages {

@@ -20,7 +20,7 @@ use rusqlite::Connection;
 use tokio::sync::{mpsc::Receiver, watch::Sender};
 
 use crate::{
-    Ledger, QUEUE, Result, StoreError, View, check, check::Integrity, cipher, error::unavailable,
+    QUEUE, ReadTx, Result, StoreError, WriteTx, check, check::Integrity, cipher, error::unavailable,
     holes::Holes, mirror::Mirror, pace::Pace, reserve,
 };
 
@@ -37,10 +37,10 @@ pub(crate) struct Write {
 }
 
 /// It is given the ledger, or the reason why its transaction is lost already.
-type Job = Box<dyn FnOnce(Result<&Ledger<'_>>) -> Done + Send>;
+type Job = Box<dyn FnOnce(Result<&WriteTx<'_>>) -> Done + Send>;
 
 /// A job for the reader.
-pub(crate) type Read = Box<dyn FnOnce(&View<'_>) + Send>;
+pub(crate) type Read = Box<dyn FnOnce(&ReadTx<'_>) + Send>;
 
 /// What a job does, and for which device if it is about samples.
 type Kind = (TypeId, Option<DeviceId>);
@@ -92,7 +92,7 @@ pub(crate) fn read(
     let mut db = open()?;
     spawn(name, move || {
         while let Some(Some(job)) = queue.blocking_recv() {
-            job(&View::new(&db, &doctor));
+            job(&ReadTx::new(&db, &doctor));
             cipher::renew_if_lost(&mut db, &open);
         }
     })
@@ -221,7 +221,7 @@ impl Writer {
     /// Runs the jobs in one transaction, commits it, and then answers them. False if nothing of it is stored.
     fn commit(&mut self, jobs: impl Iterator<Item = Write>) -> bool {
         let Self { db, doctor, vitality, committed, pace, holes, mirror, has_stored } = self;
-        let ledger = &Ledger::new(db, doctor);
+        let ledger = &WriteTx::new(db, doctor);
         let full = |error| cipher::told_full(error, db.path().unwrap_or_default().as_ref());
         let changes = db.total_changes();
         let mut fault = begin(db).err();

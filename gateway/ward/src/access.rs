@@ -4,14 +4,14 @@ use std::{collections::BTreeSet, time::Duration};
 
 use alarms::Alarm;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::{AccessStep, ConsultationStep, Happening},
+    journal::{AccessStep, ConsultationStep, JournalEvent},
     person,
     view::AccessView,
 };
 use gateway_store::{
-    Ledger, StoreError,
+    StoreError, WriteTx,
     grants::{Grant, NOBODY},
     staff::{key, token_name},
 };
@@ -35,7 +35,7 @@ const EMERGENCY: Duration = Duration::from_secs(3_600);
 const REASON: usize = 8;
 
 impl AccessService<'_> {
-    pub fn tie(self, by: &By, patient: &PatientId) -> Tie {
+    pub fn tie(self, by: &Actor, patient: &PatientId) -> Tie {
         let state = self.ward.state();
         let is_called = || state.monitor.alarms().of(patient).any(Alarm::is_called);
         state.directory.tie(by, patient, is_called, self.ward.now().wall)
@@ -80,7 +80,7 @@ impl AccessService<'_> {
         name: &str,
         patient: &PatientId,
         is_given: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<AccessView, StaffError> {
         let (name, id, by) = (name.to_owned(), patient.clone(), by.clone());
         let changed = self.ward.personnel().change_staff(move |ledger, since| {
@@ -94,7 +94,7 @@ impl AccessService<'_> {
             } else {
                 ledger.end_grant(&id, Some(&key(&who)))?.then_some(AccessStep::Revoked { who })
             };
-            Ok(((), step.map(|step| Happening::Access { patient: id, step, by })))
+            Ok(((), step.map(|step| JournalEvent::Access { patient: id, step, by })))
         });
         changed.await?;
         Ok(self.access_view(patient))
@@ -104,12 +104,15 @@ impl AccessService<'_> {
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn open_access(self, patient: &PatientId, by: &By) -> Result<AccessView, StaffError> {
+    pub async fn open_access(self, patient: &PatientId, by: &Actor) -> Result<AccessView, StaffError> {
         let (id, by) = (patient.clone(), by.clone());
         let changed = self.ward.personnel().change_staff(move |ledger, _| {
             ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
             let was_given = ledger.end_grant(&id, None)?;
-            Ok(((), was_given.then_some(Happening::Access { patient: id, step: AccessStep::Opened {}, by })))
+            Ok((
+                (),
+                was_given.then_some(JournalEvent::Access { patient: id, step: AccessStep::Opened {}, by }),
+            ))
         });
         changed.await?;
         Ok(self.access_view(patient))
@@ -124,7 +127,7 @@ impl AccessService<'_> {
         self,
         patient: &PatientId,
         reason: &str,
-        by: &By,
+        by: &Actor,
     ) -> Result<AccessView, ConsultError> {
         let reason = person::name(reason, "reason").ok().filter(|reason| reason.chars().count() >= REASON);
         let reason = reason.ok_or(ConsultError::Reason)?;
@@ -143,7 +146,7 @@ impl AccessService<'_> {
             until: Some(until),
         };
         let step = AccessStep::Emergency { reason, until: rfc3339(until) };
-        let told = Happening::Access { patient: patient.clone(), step, by: by.clone() };
+        let told = JournalEvent::Access { patient: patient.clone(), step, by: by.clone() };
         let taken = EmergencyAccess { grant, entry, by: by.clone() };
         match self.keep_emergency(taken.clone(), Some(told.clone())).await {
             Err(error) if error.is_of_the_disk() => {
@@ -158,14 +161,14 @@ impl AccessService<'_> {
     async fn keep_emergency(
         self,
         EmergencyAccess { grant, entry, by }: EmergencyAccess,
-        told: Option<Happening>,
+        told: Option<JournalEvent>,
     ) -> Result<(), StoreError> {
         let patient = grant.patient.clone();
         let kept = self.ward.messaging().change_conversation(&patient, move |ledger, patient, now| {
             ledger.keep_grant(&grant)?;
             let message = ledger.add_message(patient, &entry, None, now)?;
             let step = ConsultationStep::Notified { message };
-            let written = Happening::Consultation { patient: patient.clone(), step, by: Some(by) };
+            let written = JournalEvent::Consultation { patient: patient.clone(), step, by: Some(by) };
             Ok(((), told.into_iter().chain([written]).collect()))
         });
         kept.await?;
@@ -185,7 +188,7 @@ impl AccessService<'_> {
 }
 
 /// What the journal calls a member of the staff, or the token `token 3`.
-fn holder(ledger: &Ledger<'_>, name: &str) -> Result<String, StaffError> {
+fn holder(ledger: &WriteTx<'_>, name: &str) -> Result<String, StaffError> {
     let number =
         key(name.trim()).strip_prefix("token ").and_then(|rest| rest.split(' ').next()?.parse().ok());
     let Some(number) = number else { return Ok(known(ledger, name)?.name) };

@@ -4,9 +4,9 @@
 use std::{sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
-use gateway_model::journal::{Client, Happening, Step};
+use gateway_model::journal::{Client, JournalEvent, Step};
 use gateway_store::{
-    Ledger, StoreError,
+    StoreError, WriteTx,
     clients::{EnrolledClient, Standing},
     keys::Pins,
     offers::Offer,
@@ -266,7 +266,7 @@ impl SessionService<'_> {
         };
         let came = {
             let (id, session, source) = (client.clone(), session.id(), arrival.source.clone());
-            move |patient| Happening::Session {
+            move |patient| JournalEvent::Session {
                 client: Client { id: id.clone(), patient },
                 session,
                 resumed,
@@ -396,7 +396,7 @@ impl SessionService<'_> {
         token: [u8; 16],
         arrival: &Arrival,
         now: UnixMillis,
-        came: impl Fn(PatientId) -> Happening + Clone + Send + 'static,
+        came: impl Fn(PatientId) -> JournalEvent + Clone + Send + 'static,
     ) -> Result<(EnrolledClient, bool), Fault> {
         let (client, key, resumes) = (record.client.clone(), record.key_id, arrival.token.is_some());
         let commit = self.commit_login(record, token, arrival.clone(), now, came.clone());
@@ -431,8 +431,8 @@ impl SessionService<'_> {
         token: [u8; 16],
         arrival: Arrival,
         now: UnixMillis,
-        came: impl Fn(PatientId) -> Happening + Send + 'static,
-    ) -> Result<(EnrolledClient, Vec<Happening>), StoreError> {
+        came: impl Fn(PatientId) -> JournalEvent + Send + 'static,
+    ) -> Result<(EnrolledClient, Vec<JournalEvent>), StoreError> {
         let newest = self.ward.keyring().newest.n;
         let committed = self.ward.store.write_if_awaited(move |ledger| {
             let (id, key, resumed_with) = (&record.client, record.key_id, arrival.token);
@@ -466,7 +466,7 @@ impl SessionService<'_> {
             ledger.delete_tokens(id)?;
             ledger.save_token(&token_hash(&token), &record, now)?;
             if first_login {
-                paired.push(Happening::Pairing {
+                paired.push(JournalEvent::Pairing {
                     step: Step::Enrolled { client: Some(id.clone()), key: Some(key), source: arrival.source },
                     kind: id.kind(),
                     patient: enrolled.patient.clone(),
@@ -525,7 +525,7 @@ impl SessionService<'_> {
 
 /// What a wearable was set to for one patient, here or at another gateway, is not carried over to the next: a new pairing begins with
 /// the default, or as the one that it replaces. The device, which may have kept other intervals, is told so after each login.
-fn begin_intervals(ledger: &Ledger<'_>, client: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
+fn begin_intervals(ledger: &WriteTx<'_>, client: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
     let ClientId::Wearable(device) = client else { return Ok(()) };
     let before = ledger.settings(*device)?.unwrap_or(Settings::LIVE);
     let settings = ledger.settings_of_replaced(*device)?.unwrap_or(Settings::LIVE);
@@ -534,11 +534,11 @@ fn begin_intervals(ledger: &Ledger<'_>, client: &ClientId, now: UnixMillis) -> R
         return Ok(());
     }
     let Cadence { sample_ms, upload_ms } = settings.cadence();
-    ledger.note(&Happening::Settings { device: *device, sample_ms, upload_ms, by: None }, now)
+    ledger.note(&JournalEvent::Settings { device: *device, sample_ms, upload_ms, by: None }, now)
 }
 
-fn disconnected(LeavingSession { client, patient, .. }: &LeavingSession, end: &SessionEnd) -> Happening {
-    Happening::Disconnected {
+fn disconnected(LeavingSession { client, patient, .. }: &LeavingSession, end: &SessionEnd) -> JournalEvent {
+    JournalEvent::Disconnected {
         client: Client { id: client.clone(), patient: patient.clone() },
         reason: end.to_string(),
         on_purpose: matches!(end, SessionEnd::ByClient(Farewell::EndedByPatient)),

@@ -7,8 +7,8 @@ mod report;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
-use gateway_model::{actor::By, errors::ErrorCode, journal::Happening, time::millis, view::AlertKind};
-use gateway_store::{Ledger, StoreError, alerts::ReceiptOutcome};
+use gateway_model::{actor::Actor, errors::ErrorCode, journal::JournalEvent, time::millis, view::AlertKind};
+use gateway_store::{StoreError, WriteTx, alerts::ReceiptOutcome};
 use host::entropy::random_bytes;
 use protocol::{
     alert::{Alert, Audience, Draft, NoReceipt, Priority, UnverifiedReceipt},
@@ -43,7 +43,7 @@ pub struct AlertRequest {
     /// The alert that it calls off.
     pub cancels: Option<AlertId>,
     /// Who asked.
-    pub by: By,
+    pub by: Actor,
 }
 
 /// Why an alert was not raised.
@@ -280,7 +280,7 @@ impl BroadcastService<'_> {
                 .map_err(|_| AlertError::Seal)?
         };
         let mut told = raised(&alert, recipients.len(), by);
-        if let Happening::Alert { epoch: in_epoch, sent: to, recorded, .. } = &mut told {
+        if let JournalEvent::Alert { epoch: in_epoch, sent: to, recorded, .. } = &mut told {
             (*in_epoch, *to, *recorded) =
                 (epoch.map(|epoch| epoch.to_string()), Some(sent.len()), is_recorded);
         }
@@ -333,7 +333,7 @@ impl BroadcastService<'_> {
         };
         // It was delivered before this start, or long ago.
         let after_ms = millis(after.unwrap_or_else(|| now.wall.since(alert.made())));
-        let happening = Happening::Receipt { alert, patient: patient.clone(), stage, after_ms };
+        let happening = JournalEvent::Receipt { alert, patient: patient.clone(), stage, after_ms };
         let received = Received { receipt, at: now.wall, happenings: vec![happening.clone()] };
         let stored = match is_unwritten {
             Some(true) => Err(StoreError::Reserved),
@@ -376,8 +376,8 @@ impl BroadcastService<'_> {
 }
 
 /// That an alert was raised, before it is sent.
-fn raised(alert: &Alert, recipients: usize, by: Option<By>) -> Happening {
-    Happening::Alert {
+fn raised(alert: &Alert, recipients: usize, by: Option<Actor>) -> JournalEvent {
+    JournalEvent::Alert {
         alert: alert.id(),
         text: alert.text().to_owned(),
         epoch: None,
@@ -391,7 +391,7 @@ fn raised(alert: &Alert, recipients: usize, by: Option<By>) -> Happening {
 }
 
 fn record_receipt(
-    ledger: &Ledger<'_>,
+    ledger: &WriteTx<'_>,
     patient: &PatientId,
     Received { receipt, at, happenings }: &Received,
 ) -> Result<ReceiptOutcome, StoreError> {

@@ -4,15 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use alarms::{Limits, NotTaken, Profile, Range, Reminders, Senseless, Sign, Standing, Times};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::ErrorCode,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     time::millis,
     view::{AlarmList, AlarmView, EpisodeView, StepView},
 };
 use gateway_reports::ecg;
-use gateway_store::{StoreError, View, alarms::Episode, staff::key};
+use gateway_store::{ReadTx, StoreError, alarms::Episode, staff::key};
 use protocol::id::PatientId;
 use thiserror::Error;
 
@@ -75,7 +75,7 @@ pub(crate) struct Whole {
 }
 
 impl Whole {
-    pub(crate) fn read(view: &View<'_>, episode: Episode) -> Result<Self, StoreError> {
+    pub(crate) fn read(view: &ReadTx<'_>, episode: Episode) -> Result<Self, StoreError> {
         Ok(Self {
             is_mistake: view.follows_mistake(&episode.alarm)?,
             ecg: view.ecg(episode.alarm.number)?,
@@ -123,7 +123,7 @@ impl MonitoringService<'_> {
     /// The views of the stored alarms that `select` returns.
     pub(crate) async fn episode_views(
         self,
-        select: impl FnOnce(&View<'_>) -> Result<Vec<Episode>, StoreError> + Send + 'static,
+        select: impl FnOnce(&ReadTx<'_>) -> Result<Vec<Episode>, StoreError> + Send + 'static,
     ) -> Result<Vec<AlarmView>, StoreError> {
         let read = self.ward.store.list(move |view| {
             select(view)?.into_iter().map(|one| Ok((view.follows_mistake(&one.alarm)?, one))).collect()
@@ -162,7 +162,7 @@ impl MonitoringService<'_> {
     }
 
     /// Who answers: a member of the staff who has shown that it is they, or who is asked at this moment.
-    fn answers(self, number: u64, by: &By, name: Option<&str>) -> Result<String, AlarmError> {
+    fn answers(self, number: u64, by: &Actor, name: Option<&str>) -> Result<String, AlarmError> {
         let now = self.ward.now().mono;
         let state = self.ward.state();
         let all = state.directory.clinicians();
@@ -192,7 +192,12 @@ impl MonitoringService<'_> {
     ///
     /// # Errors
     /// [`AlarmError`].
-    pub async fn take_alarm(self, number: u64, by: &By, name: Option<&str>) -> Result<AlarmView, AlarmError> {
+    pub async fn take_alarm(
+        self,
+        number: u64,
+        by: &Actor,
+        name: Option<&str>,
+    ) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
         let view = self.ward.with_monitor(|monitor, cx, now| monitor.accept(cx, number, &name, now))?;
         self.ward.await_journal().await;
@@ -203,7 +208,12 @@ impl MonitoringService<'_> {
     ///
     /// # Errors
     /// [`AlarmError`].
-    pub async fn pass_alarm(self, number: u64, by: &By, name: Option<&str>) -> Result<AlarmView, AlarmError> {
+    pub async fn pass_alarm(
+        self,
+        number: u64,
+        by: &Actor,
+        name: Option<&str>,
+    ) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
         self.ward.with_alarms(|state, now| state.monitor.pass(number, &name, now))?;
         self.ward.await_journal().await;
@@ -214,10 +224,10 @@ impl MonitoringService<'_> {
     }
 
     /// No sound for a while; for how long.
-    pub fn silence(self, time: Duration, by: &By) -> Duration {
+    pub fn silence(self, time: Duration, by: &Actor) -> Duration {
         let time = self.ward.with_alarms(|state, now| state.monitor.silence(time, now.mono));
         let seconds = time.as_secs();
-        self.ward.happened(Happening::Silenced { seconds, by: by.clone() });
+        self.ward.happened(JournalEvent::Silenced { seconds, by: by.clone() });
         time
     }
 
@@ -230,7 +240,7 @@ impl MonitoringService<'_> {
         patient: &PatientId,
         profile: Option<Profile>,
         own: BTreeMap<Sign, Option<Range>>,
-        by: &By,
+        by: &Actor,
     ) -> Result<Limits, AlarmError> {
         for (sign, range) in &own {
             range.map_or(Ok(()), |range| range.check(*sign))?;
@@ -251,11 +261,15 @@ impl MonitoringService<'_> {
     ///
     /// # Errors
     /// [`AlarmError::Reminders`], [`AlarmError::People`].
-    pub async fn set_alarm_reminders(self, reminders: Reminders, by: &By) -> Result<Reminders, AlarmError> {
+    pub async fn set_alarm_reminders(
+        self,
+        reminders: Reminders,
+        by: &Actor,
+    ) -> Result<Reminders, AlarmError> {
         if !reminders.are_valid() {
             return Err(AlarmError::Reminders);
         }
-        let (event, now) = (Happening::AlarmReminders { reminders, by: by.clone() }, self.ward.now().wall);
+        let (event, now) = (JournalEvent::AlarmReminders { reminders, by: by.clone() }, self.ward.now().wall);
         let saved = self.ward.record(&event, now, move |ledger| ledger.save_alarm_reminders(&reminders));
         saved.await.map_err(PeopleError::from)?;
         self.ward.with_alarms(|state, _| state.monitor.set_reminders(reminders));
@@ -273,11 +287,11 @@ impl MonitoringService<'_> {
     ///
     /// # Errors
     /// [`AlarmError::Times`], [`AlarmError::People`].
-    pub async fn set_alarm_times(self, times: Times, by: &By) -> Result<Times, AlarmError> {
+    pub async fn set_alarm_times(self, times: Times, by: &Actor) -> Result<Times, AlarmError> {
         if !times.are_in_order() {
             return Err(AlarmError::Times);
         }
-        let (event, now) = (Happening::AlarmTimes { times, by: by.clone() }, self.ward.now().wall);
+        let (event, now) = (JournalEvent::AlarmTimes { times, by: by.clone() }, self.ward.now().wall);
         let saved = self.ward.record(&event, now, move |ledger| ledger.keep_alarm_times(&times));
         saved.await.map_err(PeopleError::from)?;
         self.ward.with_alarms(|state, _| state.monitor.set_times(times));

@@ -11,14 +11,14 @@ use audit::{
 };
 use crypto::identity::SigningKey;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     arguments::Stream,
     event::rfc3339,
-    journal::{AuditStep, Happening, Shown},
+    journal::{AuditStep, JournalEvent, Shown},
     view::{Dispute, EntryView, JournalProof, Row},
 };
 use gateway_reports::audit::signer;
-use gateway_store::{Ledger, StoreError, journal::Chain};
+use gateway_store::{StoreError, WriteTx, journal::Chain};
 use protocol::{
     consult::Private,
     error::Fault,
@@ -47,14 +47,14 @@ pub enum ArchiveError {
 
 impl AuditService<'_> {
     /// Journals that somebody was shown something. It waits for no disk.
-    pub fn was_read(self, patient: Option<PatientId>, what: Shown, by: &By) {
+    pub fn was_read(self, patient: Option<PatientId>, what: Shown, by: &Actor) {
         if !self.reads_again(patient.clone(), Reading::Data(what), by) {
-            self.ward.happened(Happening::Read { patient, what, by: by.clone() });
+            self.ward.happened(JournalEvent::Read { patient, what, by: by.clone() });
         }
     }
 
     /// Whether the journal has this reading already, of the last hour. If not, the caller writes it there.
-    pub(crate) fn reads_again(self, patient: Option<PatientId>, what: Reading, by: &By) -> bool {
+    pub(crate) fn reads_again(self, patient: Option<PatientId>, what: Reading, by: &Actor) -> bool {
         self.ward.state().audit.reads_again(patient, what, by, self.ward.now().mono)
     }
 
@@ -128,7 +128,7 @@ impl AuditService<'_> {
                 signed: rfc3339(head.time),
                 restored,
             };
-            let happening = Happening::Audit { step };
+            let happening = JournalEvent::Audit { step };
             ledger.note(&happening, shown)?;
             Ok(Some((happening, restored)))
         });
@@ -150,7 +150,7 @@ impl AuditService<'_> {
         last: u64,
         root: [u8; 32],
         even_unread: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<(), ArchiveError> {
         let (by, now) = (by.clone(), self.ward.now().wall);
         let closed = self.ward.store.write(move |ledger| {
@@ -162,7 +162,7 @@ impl AuditService<'_> {
                 return Ok(Err(ArchiveError::Unread(unread)));
             }
             ledger.close_segment(last)?;
-            let happening = Happening::Audit { step: AuditStep::Archived { first, last, by } };
+            let happening = JournalEvent::Audit { step: AuditStep::Archived { first, last, by } };
             ledger.note(&happening, now)?;
             Ok(Ok(happening))
         });
@@ -200,7 +200,7 @@ impl AuditService<'_> {
     }
 
     /// Does a job until it has nothing left to do. Half of the time is the ward's.
-    async fn in_parts(self, job: fn(&Ledger<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
+    async fn in_parts(self, job: fn(&WriteTx<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
         loop {
             let began = self.ward.now().mono;
             if !self.ward.store.write_alone(job).await? {

@@ -159,7 +159,7 @@ impl Both {
 /// Hears what is stored of a patient since a time.
 ///
 /// # Errors
-/// Those of `View::came_after` and `Stretch::read`.
+/// Those of `ReadTx::came_after` and `Stretch::read`.
 pub async fn rehearse(store: &Store, bed: Bed, since: UnixMillis) -> Result<Rehearsed, StoreError> {
     let _place = PLACES.acquire().await;
     let patient = bed.patient.clone();

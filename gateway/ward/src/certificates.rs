@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crypto::identity::{SigningKey, VerifyingKey};
-use gateway_model::{actor::By, event::rfc3339, journal::Happening, view::CertificateView};
+use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent, view::CertificateView};
 use gateway_store::{
     StoreError,
     certificates::{Issued, Stage},
@@ -180,7 +180,7 @@ impl ProvisioningService<'_> {
         self.ward.store.write(move |ledger| ledger.forget_certificates(over)).await
     }
 
-    async fn renew(self, client: &ClientId, by: Option<By>) -> Result<(), ProvisionError> {
+    async fn renew(self, client: &ClientId, by: Option<Actor>) -> Result<(), ProvisionError> {
         let is_computer = matches!(client, ClientId::Patient(_));
         let renewal = Renewal { at: self.ward.now().mono, by, awaits_request: is_computer };
         link_for_orders(&mut self.ward.state().sessions, client)?.renewal = Some(renewal);
@@ -217,7 +217,7 @@ impl ProvisioningService<'_> {
         let installed = self.ward.store.write(move |ledger| {
             let Some(installed) = ledger.install_certificate(&id, Some(serial))? else { return Ok(None) };
             let renewed =
-                Happening::CertificateRenewed { client: id, expires: rfc3339(installed.expires), by };
+                JournalEvent::CertificateRenewed { client: id, expires: rfc3339(installed.expires), by };
             ledger.note(&renewed, now).map(|()| Some(renewed))
         });
         if let Some(renewed) = installed.await? {
@@ -250,10 +250,10 @@ impl ProvisioningService<'_> {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn rotate_certificate(self, name: &str, by: &By) -> Result<CertificateView, ProvisionError> {
+    pub async fn rotate_certificate(self, name: &str, by: &Actor) -> Result<CertificateView, ProvisionError> {
         let device = self.find_device(name).await?;
         self.installed(&device.id).await?;
-        let renewed = self.ward.next_happening(|happening| matches!(happening, Happening::CertificateRenewed { client, .. } if *client == device.id));
+        let renewed = self.ward.next_happening(|happening| matches!(happening, JournalEvent::CertificateRenewed { client, .. } if *client == device.id));
         self.renew(&device.id, Some(by.clone())).await?;
         timeout(ANSWER_LIMIT, renewed).await.map_err(|_| ProvisionError::NoAnswer)?;
         let installed = self.installed(&device.id).await?;

@@ -2,8 +2,8 @@
 
 use alarms::Step;
 use gateway_model::{
-    actor::By,
-    journal::{ChannelStep, Happening},
+    actor::Actor,
+    journal::{ChannelStep, JournalEvent},
     view::{ChannelKind, ChannelView},
 };
 use gateway_store::{channels::Contact, staff::key};
@@ -33,7 +33,7 @@ impl NotificationService<'_> {
         name: &str,
         (kind, address): (ChannelKind, String),
         names: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<(), StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let added = self.ward.personnel().change_staff(move |ledger, added| {
@@ -46,14 +46,14 @@ impl NotificationService<'_> {
                     ledger.end_contact(&other.member, kind)?;
                     let channel = called(&known(ledger, &other.member)?.name, kind);
                     ledger.note(
-                        &Happening::Channel { channel, step: ChannelStep::Removed { by: by.clone() } },
+                        &JournalEvent::Channel { channel, step: ChannelStep::Removed { by: by.clone() } },
                         added,
                     )?;
                 }
             }
             ledger.keep_contact(&contact)?;
             let (channel, step) = (called(&who, kind), ChannelStep::Added { names, by });
-            Ok((channel.clone(), Some(Happening::Channel { channel, step })))
+            Ok((channel.clone(), Some(JournalEvent::Channel { channel, step })))
         });
         let channel = added.await?;
         self.ward.state().health.reset_channel(&channel);
@@ -64,12 +64,13 @@ impl NotificationService<'_> {
     ///
     /// # Errors
     /// [`StaffError`] names the cause.
-    pub async fn remove_contact(self, name: &str, kind: ChannelKind, by: &By) -> Result<bool, StaffError> {
+    pub async fn remove_contact(self, name: &str, kind: ChannelKind, by: &Actor) -> Result<bool, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.ward.personnel().change_staff(move |ledger, _| {
             let who = known(ledger, &name)?.name;
             let was_there = ledger.end_contact(&key(&who), kind)?;
-            let told = Happening::Channel { channel: called(&who, kind), step: ChannelStep::Removed { by } };
+            let told =
+                JournalEvent::Channel { channel: called(&who, kind), step: ChannelStep::Removed { by } };
             Ok((was_there, was_there.then_some(told)))
         });
         removed.await

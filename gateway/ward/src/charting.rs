@@ -2,9 +2,9 @@
 
 use alarms::Latch;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     news2::{Risk, Total},
     observation::BadObservation,
     person::Person,
@@ -62,7 +62,7 @@ impl ObservationService<'_> {
         self,
         patient: &PatientId,
         number: u64,
-        by: &By,
+        by: &Actor,
     ) -> Result<News2View, PeopleError> {
         self.news2(Some(patient))?;
         let (id, author, since, now) =
@@ -74,7 +74,7 @@ impl ObservationService<'_> {
             };
             ledger.withdraw_observed(&id, number, &author.to_string(), now)?;
             let left = ledger.observed_since(&id, since)?;
-            let happening = Happening::ObservationWithdrawn {
+            let happening = JournalEvent::ObservationWithdrawn {
                 patient: id,
                 number,
                 observation: wrong.observation.clone(),

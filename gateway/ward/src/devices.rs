@@ -6,9 +6,9 @@ use std::{
 };
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     text::several,
     view::{DeviceView, ResetView},
 };
@@ -81,7 +81,7 @@ impl ProvisioningService<'_> {
         self,
         name: &str,
         confirmed: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<ResetView, ProvisionError> {
         let device = self.find_device(name).await?;
         if !confirmed {
@@ -103,7 +103,7 @@ impl ProvisioningService<'_> {
         self,
         name: &str,
         confirmed: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<ResetView, ProvisionError> {
         let device = self.find_device(name).await.map_err(|error| match error {
             ProvisionError::NoDevice(name) => ProvisionError::NoneToErase(name),
@@ -122,7 +122,7 @@ impl ProvisioningService<'_> {
         }
         // First: a device may erase itself and not be heard.
         let (client, patient) = (device.id.clone(), Some(device.patient.clone()));
-        self.ward.note_now(Happening::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
+        self.ward.note_now(JournalEvent::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
         let (tell, told) = oneshot::channel();
         self.ward.state().sessions.link_mut(&device.id).erasing = Some(tell);
         self.order(&device.id, &Order::Erase)?;

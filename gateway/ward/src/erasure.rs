@@ -1,13 +1,13 @@
 //! Erases the record of a patient who has left: who may be erased, and what the ward forgets with the store.
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     person::Person,
     view::{Amounts, ErasureView},
 };
-use gateway_store::{StoreError, View};
+use gateway_store::{ReadTx, StoreError};
 use protocol::id::PatientId;
 use thiserror::Error;
 
@@ -39,7 +39,7 @@ impl From<StoreError> for EraseError {
 }
 
 /// Who may be erased.
-fn erasable(view: &View<'_>, patient: &PatientId) -> Result<Person, EraseError> {
+fn erasable(view: &ReadTx<'_>, patient: &PatientId) -> Result<Person, EraseError> {
     let person = view.person(patient)?.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
     if person.discharged.is_none() {
         return Err(EraseError::Here(person.patient));
@@ -83,7 +83,7 @@ impl RecordService<'_> {
     ///
     /// # Errors
     /// [`EraseError`], and nothing was erased.
-    pub async fn erase(self, patient: &PatientId, by: &By) -> Result<Amounts, EraseError> {
+    pub async fn erase(self, patient: &PatientId, by: &Actor) -> Result<Amounts, EraseError> {
         // What waits for the disk must not bring anything back. An alarm may end while it is looked at.
         self.ward.broadcasts().write_pending().await;
         self.ward.grants().write_emergencies().await;
@@ -92,7 +92,7 @@ impl RecordService<'_> {
         if erased.is_none() {
             self.ward.write_journal().await?;
             let (id, now) = (patient.clone(), self.ward.now().wall);
-            let happening = Happening::PatientErased { patient: id.clone(), by: by.clone() };
+            let happening = JournalEvent::PatientErased { patient: id.clone(), by: by.clone() };
             let noted = happening.clone();
             let erased = self.ward.store.write_alone(move |ledger| {
                 if let Err(refusal) = erasable(ledger, &id) {

@@ -2,9 +2,9 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     time,
     view::{Computer, LimitsView},
 };
@@ -13,7 +13,7 @@ use gateway_reports::{
     search::alert_entry,
 };
 use gateway_store::{
-    Store, StoreError, View,
+    ReadTx, Store, StoreError,
     record::{Had, Span, Walk},
 };
 use protocol::{
@@ -77,7 +77,7 @@ impl RecordService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`]: nothing leaves that the journal cannot tell of.
-    pub async fn export(self, wanted: Wanted, by: &By) -> Result<(Export, Part), PeopleError> {
+    pub async fn export(self, wanted: Wanted, by: &Actor) -> Result<(Export, Part), PeopleError> {
         self.ward.await_journal().await;
         let Wanted { patient, span, conversation, .. } = wanted.clone();
         let (id, of) = (patient.clone(), span.clone());
@@ -102,7 +102,7 @@ impl RecordService<'_> {
             since: since.clone(),
             until: until.clone(),
         };
-        let happening = Happening::RecordExported { patient, since, until, conversation, by: by.clone() };
+        let happening = JournalEvent::RecordExported { patient, since, until, conversation, by: by.clone() };
         self.ward.note_now(happening).await?;
         let came = had.iter().map(|had| had.since).chain(time::parsed(&person.admitted)).min();
         let was_here = restored > span.start && came.is_some_and(|came| came < restored);
@@ -207,7 +207,7 @@ async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
 }
 
 /// The next of what the store alone knows.
-fn entries(view: &View<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, Next), StoreError> {
+fn entries(view: &ReadTx<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, Next), StoreError> {
     let Wanted { patient, span, .. } = wanted;
     Ok(match next {
         Next::Events(after) => {
@@ -252,7 +252,7 @@ fn entries(view: &View<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, 
 }
 
 /// The next messages, up to one whose file follows. Nobody has read them by that.
-fn messages(view: &View<'_>, wanted: &Wanted, after: u64) -> Result<(Vec<Entry>, Next), StoreError> {
+fn messages(view: &ReadTx<'_>, wanted: &Wanted, after: u64) -> Result<(Vec<Entry>, Next), StoreError> {
     let mut entries = Vec::new();
     for number in after + 1..=after + MESSAGES {
         let Some(message) = view.message(&wanted.patient, number)? else {

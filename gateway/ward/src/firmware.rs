@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crypto::identity::VerifyingKey;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     view::{ImageView, UpdateView, wearables::PublishedImage},
 };
 use gateway_store::StoreError;
@@ -142,7 +142,7 @@ impl UpdateService<'_> {
         file: &[u8],
         maker: Option<&VerifyingKey>,
         only: &[String],
-        by: &By,
+        by: &Actor,
     ) -> Result<ImageView, WearableError> {
         let (header, body) = image::split(file).map_err(WearableError::Image)?;
         header.check_body(body).map_err(WearableError::Image)?;
@@ -201,8 +201,8 @@ impl UpdateService<'_> {
         body: Vec<u8>,
         verified: bool,
         only: &BTreeSet<DeviceId>,
-        by: &By,
-    ) -> Result<(PublishedImage, Happening), WearableError> {
+        by: &Actor,
+    ) -> Result<(PublishedImage, JournalEvent), WearableError> {
         let (now, by, only) = (self.ward.now().wall, by.clone(), only.iter().copied().collect::<Vec<_>>());
         if !only.is_empty() {
             let is_it = |kept: &PublishedImage| {
@@ -218,7 +218,7 @@ impl UpdateService<'_> {
             if !only.is_empty() {
                 ledger.withdraw_firmware(image)?;
             }
-            let told = Happening::FirmwarePublished { image, hardware, version, verified, only, by };
+            let told = JournalEvent::FirmwarePublished { image, hardware, version, verified, only, by };
             ledger.note(&told, now)?;
             Ok((published, told))
         });
@@ -241,9 +241,9 @@ impl UpdateService<'_> {
     ///
     /// # Errors
     /// [`WearableError::NoSuchImage`], [`WearableError::People`].
-    pub async fn withdraw_firmware(self, image: u32, by: &By) -> Result<u32, WearableError> {
+    pub async fn withdraw_firmware(self, image: u32, by: &Actor) -> Result<u32, WearableError> {
         let now = self.ward.now().wall;
-        let told = Happening::FirmwareWithdrawn { image, by: by.clone() };
+        let told = JournalEvent::FirmwareWithdrawn { image, by: by.clone() };
         let gone =
             self.firmware().await?.into_iter().find(|known| known.image == image && known.behind.is_none());
         let was_tried = self.ward.state().trials.withdraw(image);
@@ -266,8 +266,8 @@ impl UpdateService<'_> {
     }
 }
 
-fn updated(device: DeviceId, update: FirmwareStatus) -> Happening {
-    Happening::Firmware { device, update: UpdateView::new(update) }
+fn updated(device: DeviceId, update: FirmwareStatus) -> JournalEvent {
+    JournalEvent::Firmware { device, update: UpdateView::new(update) }
 }
 
 fn image_view(image: &PublishedImage, only: &BTreeSet<DeviceId>, for_all: &[PublishedImage]) -> ImageView {

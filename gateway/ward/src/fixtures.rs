@@ -13,11 +13,11 @@ use std::{
 use alarms::{Condition, Finding, Priority};
 use crypto::Secret;
 use gateway_model::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     pin::Hash,
     view::{Coverage, HoursKind},
 };
-use gateway_store::{Ledger, Store, offers::Offer, unrecorded::Left};
+use gateway_store::{Store, WriteTx, offers::Offer, unrecorded::Left};
 use host::{Clock, clock::TimeSource, entropy::system_rng};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient},
@@ -51,7 +51,7 @@ impl Ward {
         let (begin, begun) = tokio::sync::oneshot::channel();
         let store = self.store.clone();
         tokio::spawn(async move {
-            let job = move |_: &gateway_store::View<'_>| {
+            let job = move |_: &gateway_store::ReadTx<'_>| {
                 begin.send(()).unwrap();
                 // Ends when the other end is dropped.
                 assert!(held.recv().is_err());
@@ -70,7 +70,7 @@ pub async fn hold_disk(ward: &Ward) -> std::sync::mpsc::Sender<()> {
     let (begin, begun) = tokio::sync::oneshot::channel();
     let store = ward.store.clone();
     tokio::spawn(async move {
-        let job = move |_: &Ledger<'_>| {
+        let job = move |_: &WriteTx<'_>| {
             begin.send(()).unwrap();
             // Ends when the other end is dropped.
             assert!(held.recv().is_err());
@@ -180,8 +180,8 @@ pub(crate) async fn restarted(ward: &Ward) -> Arc<Ward> {
     ward
 }
 
-pub(crate) fn by() -> By {
-    By::program("a test")
+pub(crate) fn by() -> Actor {
+    Actor::program("a test")
 }
 
 /// Seconds since a local midnight.

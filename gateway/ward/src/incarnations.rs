@@ -2,8 +2,8 @@
 //! copy with the latest life and show that life to the other, which then is the gateway no more.
 
 use crypto::identity::SigningKey;
-use gateway_model::{actor::By, event::rfc3339, journal::Happening};
-use gateway_store::{StoreError, incarnations::Lives};
+use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent};
+use gateway_store::{StoreError, incarnations::Incarnations};
 use protocol::{error::Fault, life::Life, time::UnixMillis};
 
 use crate::services::FailoverService;
@@ -44,7 +44,7 @@ impl FailoverService<'_> {
         if !self.ward.state().sessions.yield_to(began) {
             return;
         }
-        let replaced = Happening::Replaced { since: rfc3339(began) };
+        let replaced = JournalEvent::Replaced { since: rfc3339(began) };
         self.ward.publish(replaced.clone());
         let kept = self.ward.record(&replaced, self.ward.now().wall, move |ledger| ledger.hear_life(began));
         if let Err(error) = kept.await {
@@ -57,11 +57,11 @@ impl FailoverService<'_> {
     ///
     /// # Errors
     /// The store's; then nothing has changed.
-    pub async fn begin_life(self, by: &By) -> Result<String, StoreError> {
-        let (took_over, now) = (Happening::TookOver { by: by.clone() }, self.ward.now().wall);
+    pub async fn begin_life(self, by: &Actor) -> Result<String, StoreError> {
+        let (took_over, now) = (JournalEvent::TookOver { by: by.clone() }, self.ward.now().wall);
         let began = self.ward.record(&took_over, now, move |ledger| ledger.begin_life(now)).await?;
         let sessions = &mut self.ward.state().sessions;
-        sessions.set_lives(Lives { own: began, ..sessions.lives() });
+        sessions.set_lives(Incarnations { own: began, ..sessions.lives() });
         self.ward.publish(took_over);
         Ok(rfc3339(began))
     }

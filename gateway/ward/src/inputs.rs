@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-use gateway_model::journal::{Client, Happening};
-use gateway_store::{Ledger, StoreError};
+use gateway_model::journal::{Client, JournalEvent};
+use gateway_store::{StoreError, WriteTx};
 use host::{entropy::random_bytes, lock};
 use protocol::{
     cadence::Cadence,
@@ -106,7 +106,7 @@ impl Feed {
         &self,
         samples: &[Sample],
         delay: Duration,
-        own_rows: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Clone + Send + 'static,
+        own_rows: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Clone + Send + 'static,
     ) -> Result<(), Fault> {
         // A hash chain would only prove what this gateway says itself.
         let batch = |samples: &[Sample]| VitalsBatch { previous: [0; 32], samples: samples.into() };
@@ -153,8 +153,8 @@ impl InputService<'_> {
         device: DeviceId,
         name: &WearableName,
         patient: &PatientId,
-        event: Happening,
-        own_rows: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+        event: JournalEvent,
+        own_rows: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), PeopleError> {
         self.ward.pairing().write_revocations().await?;
         let (called, to, now) = (name.clone(), patient.clone(), self.ward.now().wall);
@@ -231,7 +231,7 @@ impl InputService<'_> {
             (Arc::new(seat), known.counter(enrolled.key_id, next))
         };
         self.ward.sessions().refuse_if_ended_meanwhile(&client, enrolled.key_id).await?;
-        self.ward.happened(Happening::Session {
+        self.ward.happened(JournalEvent::Session {
             client: Client { id: client, patient: enrolled.patient },
             session,
             resumed: false,

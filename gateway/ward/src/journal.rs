@@ -3,8 +3,8 @@
 
 use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
-use gateway_model::{arguments::Stream, journal::Happening};
-use gateway_store::{Ledger, StoreError};
+use gateway_model::{arguments::Stream, journal::JournalEvent};
+use gateway_store::{StoreError, WriteTx};
 use protocol::time::UnixMillis;
 use tokio::{sync::watch, time::timeout};
 
@@ -17,7 +17,7 @@ pub(crate) const DISK_LIMIT: Duration = Duration::from_millis(400);
 
 impl Ward {
     /// Something happened that goes with no other change.
-    pub fn happened(&self, happening: Happening) {
+    pub fn happened(&self, happening: JournalEvent) {
         self.publish(happening.clone());
         self.note_later(happening);
     }
@@ -26,16 +26,16 @@ impl Ward {
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn note_now(&self, happening: Happening) -> Result<(), StoreError> {
+    pub async fn note_now(&self, happening: JournalEvent) -> Result<(), StoreError> {
         self.commit(happening, self.now().wall, |_| Ok(())).await
     }
 
     /// Stores a change and its journal event in one transaction. The caller applies the change, and then publishes the event.
     pub(crate) async fn record<T: Send + 'static>(
         &self,
-        event: &Happening,
+        event: &JournalEvent,
         at: UnixMillis,
-        change: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        change: impl FnOnce(&WriteTx<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let event = event.clone();
         let recorded = self.store.write(move |ledger| {
@@ -48,9 +48,9 @@ impl Ward {
     /// Stores a change and its journal event in one transaction, and publishes the event.
     pub(crate) async fn commit(
         &self,
-        event: Happening,
+        event: JournalEvent,
         at: UnixMillis,
-        change: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+        change: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
         self.record(&event, at, change).await.map(|()| self.publish(event))
     }
@@ -59,7 +59,7 @@ impl Ward {
     pub(crate) async fn commit_if_changed(
         &self,
         at: UnixMillis,
-        change: impl FnOnce(&Ledger<'_>) -> Result<Option<Happening>, StoreError> + Send + 'static,
+        change: impl FnOnce(&WriteTx<'_>) -> Result<Option<JournalEvent>, StoreError> + Send + 'static,
     ) -> Result<bool, StoreError> {
         let event = self.store.write(move |ledger| {
             let Some(event) = change(ledger)? else { return Ok(None) };
@@ -69,7 +69,7 @@ impl Ward {
     }
 
     /// The disk did not take it together with what it tells; whoever watches was told.
-    pub(crate) fn note_later(&self, happening: Happening) {
+    pub(crate) fn note_later(&self, happening: JournalEvent) {
         let now = self.now().wall;
         self.state().journal.note(now, happening);
         self.events.wake_writer();
@@ -113,7 +113,7 @@ impl Ward {
                 version.store(ledger.alarms_version()?, Ordering::SeqCst);
                 batch.events.iter().try_for_each(|event| event.write(ledger))?;
                 if batch.dropped > 0 {
-                    ledger.note(&Happening::NotKept { count: batch.dropped }, now)?;
+                    ledger.note(&JournalEvent::NotKept { count: batch.dropped }, now)?;
                 }
                 Ok(batch)
             });
@@ -147,17 +147,17 @@ pub(crate) async fn while_committing<T>(
 }
 
 impl Queued {
-    fn is_stored(&self, ledger: &Ledger<'_>) -> Result<bool, StoreError> {
+    fn is_stored(&self, ledger: &WriteTx<'_>) -> Result<bool, StoreError> {
         let Some(before) = self.row.load(Ordering::Relaxed).checked_sub(1) else { return Ok(false) };
         let found = ledger.journal_after(before, 1)?;
         Ok(found.iter().any(|entry| entry.time == self.at && entry.happening == self.happening))
     }
 
     /// Writes it once, whether the queue or the transaction of its samples comes first.
-    pub(crate) fn write(&self, ledger: &Ledger<'_>) -> Result<(), StoreError> {
+    pub(crate) fn write(&self, ledger: &WriteTx<'_>) -> Result<(), StoreError> {
         if !self.is_stored(ledger)? {
             ledger.note_late(&self.happening, self.at)?;
-            if matches!(self.happening, Happening::Alarm { .. }) {
+            if matches!(self.happening, JournalEvent::Alarm { .. }) {
                 self.row.store(ledger.end_of(Stream::Journal)?, Ordering::Relaxed);
             }
         }

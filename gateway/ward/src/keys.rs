@@ -5,15 +5,15 @@ use std::sync::{Arc, PoisonError};
 
 use crypto::identity::SigningKey;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     arguments::KeyName,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     view::{Holder, KeyState, OwnKeyView},
 };
 use gateway_reports::proof::Fingerprint;
 use gateway_store::{
-    StoreError, View,
+    ReadTx, StoreError,
     certificates::Stage,
     clients::{EnrolledClient, Standing},
     keys::KeyMaterial,
@@ -36,7 +36,7 @@ use crate::{
 const HANDED_AT_ONCE: usize = 50;
 
 /// Those who may log in.
-fn pinning(view: &View<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
+fn pinning(view: &ReadTx<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
     let mut clients = view.clients()?;
     clients.retain(|client| !client.only_sends() && !matches!(client.standing, Standing::Revoked(_)));
     Ok(clients)
@@ -71,7 +71,7 @@ impl KeyService<'_> {
     pub async fn rotate_own_keys<T>(
         self,
         names: &[KeyName],
-        by: &By,
+        by: &Actor,
         backed_up: impl Future<Output = T>,
     ) -> Result<T, StoreError> {
         let _alone = self.ward.rotating.lock().await;
@@ -82,7 +82,7 @@ impl KeyService<'_> {
         let names: Vec<KeyName> = KeyName::ALL.into_iter().filter(is_wanted).collect();
         let fresh = names.iter().map(|name| Ok((*name, self.fresh_key(*name)?)));
         let fresh = fresh.collect::<Result<Vec<_>, StoreError>>()?;
-        let rotated = Happening::OwnKeysRotated { keys: names.clone(), by: by.clone() };
+        let rotated = JournalEvent::OwnKeysRotated { keys: names.clone(), by: by.clone() };
         let now = self.ward.now();
         let kept = self.ward.commit(rotated, now.wall, move |ledger| {
             for (name, key) in &fresh {

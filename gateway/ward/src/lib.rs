@@ -61,7 +61,7 @@ use std::{
 
 use gateway_model::{
     event::WardEvent,
-    journal::Happening,
+    journal::JournalEvent,
     settings::Profile,
     storage::{StoreHealth, Unrecorded},
     time::millis,
@@ -196,12 +196,12 @@ impl Ward {
     }
 
     /// What happens from now on, without samples and signals.
-    pub fn happenings(&self) -> broadcast::Receiver<Happening> {
+    pub fn happenings(&self) -> broadcast::Receiver<JournalEvent> {
         self.events.subscribe_to_journal()
     }
 
     /// Waits for something that happens after this call.
-    pub fn next_happening(&self, mut is_it: impl FnMut(&Happening) -> bool) -> impl Future<Output = ()> {
+    pub fn next_happening(&self, mut is_it: impl FnMut(&JournalEvent) -> bool) -> impl Future<Output = ()> {
         let mut happenings = self.happenings();
         // The ward outlives this wait, so the only error is that some were missed.
         async move { while !happenings.recv().await.is_ok_and(|happening| is_it(&happening)) {} }

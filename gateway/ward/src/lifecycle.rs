@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gateway_model::{actor::By, event::rfc3339, journal::Happening, text::replaced};
+use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent, text::replaced};
 use gateway_store::{clients::EnrolledClient, unrecorded::Left};
 use host::entropy::system_rng;
 use protocol::message::Farewell;
@@ -119,7 +119,7 @@ impl Ward {
 
     fn publish_storage(&self) {
         let (health, damaged) = self.storage();
-        self.happened(Happening::Storage { health, damaged });
+        self.happened(JournalEvent::Storage { health, damaged });
     }
 
     pub(crate) async fn each_minute(&self) {
@@ -130,7 +130,7 @@ impl Ward {
         }
         let count = self.state().refusals.take_untold();
         if count > 0 {
-            self.happened(Happening::MoreRefused { count });
+            self.happened(JournalEvent::MoreRefused { count });
         }
         self.updates().offer_again(now.mono).await;
         if let Err(error) = self.keys().load_keys().await {
@@ -161,8 +161,8 @@ impl Ward {
     }
 
     /// Ends all sessions because this program ends; clients reconnect by themselves.
-    pub fn shut_down(&self, by: Option<By>) -> usize {
-        self.happened(Happening::Stopping { by });
+    pub fn shut_down(&self, by: Option<Actor>) -> usize {
+        self.happened(JournalEvent::Stopping { by });
         self.state().sessions.stop();
         self.mqtt().publish_drops();
         self.state().sessions.roster_mut().end_all(Farewell::Shutdown, |_| true)

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alarms::{Condition, Sign};
-use gateway_model::{actor::By, journal::Happening, storage::StoreHealth};
+use gateway_model::{actor::Actor, journal::JournalEvent, storage::StoreHealth};
 use gateway_store::StoreError;
 use protocol::{
     help::Help,
@@ -131,10 +131,15 @@ impl MonitoringService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`].
-    pub async fn unmonitor(self, patient: &PatientId, sign: Sign, by: &By) -> Result<Vec<Sign>, PeopleError> {
+    pub async fn unmonitor(
+        self,
+        patient: &PatientId,
+        sign: Sign,
+        by: &Actor,
+    ) -> Result<Vec<Sign>, PeopleError> {
         self.ward.admissions().known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
         let stop = |sign| {
-            self.ward.happened(Happening::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
+            self.ward.happened(JournalEvent::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
             self.ward.with_monitor(|monitor, cx, now| monitor.unmonitor(cx, patient, sign, by, now))
         };
         // Respiration is derived from the oximeter's pulse wave, and is lost with it.

@@ -2,8 +2,8 @@
 //! is due again by the score. A sign that is missing never makes the shown score lower: it counts as it was known last.
 
 use gateway_model::{
-    actor::By,
-    journal::Happening,
+    actor::Actor,
+    journal::JournalEvent,
     observation::{BadObservation, Observation},
     person::{Order, Person},
     view::News2View,
@@ -43,7 +43,7 @@ impl ObservationService<'_> {
         self,
         patient: &PatientId,
         observation: Observation,
-        by: &By,
+        by: &Actor,
     ) -> Result<News2View, PeopleError> {
         observation.signs()?;
         self.ward.admissions().known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
@@ -58,7 +58,8 @@ impl ObservationService<'_> {
         };
         observed.score = self.ward.read_monitor(|monitor, cx| monitor.score_with(cx, &observed, now));
         let news2 = observed.score.map(|score| score.points);
-        let happening = Happening::Observed { patient: patient.clone(), observation, news2, by: by.clone() };
+        let happening =
+            JournalEvent::Observed { patient: patient.clone(), observation, news2, by: by.clone() };
         let row = observed.clone();
         self.ward.record(&happening, now.wall, move |ledger| ledger.keep_observed(&row)).await?;
         self.ward.change_monitor(|monitor, cx| monitor.observe(cx, &observed, now));
@@ -75,13 +76,13 @@ impl ObservationService<'_> {
         self,
         patient: &PatientId,
         is_low: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<News2View, PeopleError> {
         let name = by.to_string();
         let order =
             move |person: &mut Person, at| person.low_oxygen = is_low.then_some(Order { by: name, at });
         let scale = if is_low { 2 } else { 1 };
-        let event = Happening::OxygenScale { patient: patient.clone(), scale, by: by.clone() };
+        let event = JournalEvent::OxygenScale { patient: patient.clone(), scale, by: by.clone() };
         self.ward.admissions().change(patient, event, by, false, order).await?;
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }

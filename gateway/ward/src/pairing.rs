@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::ErrorCode,
     event::rfc3339,
-    journal::{Happening, Step},
+    journal::{JournalEvent, Step},
     observation::BadObservation,
     view::OfferView,
 };
@@ -52,7 +52,7 @@ pub struct Invitation {
     /// The network that a wearable is given with its grant.
     pub network: Option<NetworkCredentials>,
     /// Who asked.
-    pub by: By,
+    pub by: Actor,
     /// For how long the code works.
     pub lifetime: Duration,
 }
@@ -209,7 +209,7 @@ impl PairingService<'_> {
             };
             let network = network.as_ref().map(|network| network.ssid().to_owned());
             let step = Step::Offered { by: Some(by.clone()), network };
-            let offered = Happening::Pairing { step, kind, patient: patient.clone() };
+            let offered = JournalEvent::Pairing { step, kind, patient: patient.clone() };
             let (kept, noted) = (offer.clone(), offered.clone());
             let created = self.ward.store.write(move |ledger| {
                 match ledger.person(&kept.patient)? {
@@ -256,11 +256,11 @@ impl PairingService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::Store`].
-    pub async fn cancel_offer(self, selector: Selector, by: &By) -> Result<bool, PeopleError> {
+    pub async fn cancel_offer(self, selector: Selector, by: &Actor) -> Result<bool, PeopleError> {
         let (now, step) = (self.ward.now().wall, Step::Cancelled { by: by.clone() });
         let cancelled = self.ward.commit_if_changed(now, move |ledger| {
             let closed = ledger.cancel_offer(selector, now)?;
-            Ok(closed.map(|(kind, patient)| Happening::Pairing { step, kind, patient }))
+            Ok(closed.map(|(kind, patient)| JournalEvent::Pairing { step, kind, patient }))
         });
         Ok(cancelled.await?)
     }
@@ -271,7 +271,7 @@ impl PairingService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::NoSuchClient`], [`PeopleError::Ambiguous`], [`PeopleError::Store`]; [`PeopleError::NotRecorded`]: it holds.
-    pub async fn revoke(self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
+    pub async fn revoke(self, kind: ClientKind, name: &str, by: &Actor) -> Result<ClientId, PeopleError> {
         self.revoke_client(self.find(kind, name).await?, false, by).await
     }
 
@@ -279,7 +279,12 @@ impl PairingService<'_> {
     ///
     /// # Errors
     /// [`PeopleError`] names the cause.
-    pub async fn revoke_lost(self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
+    pub async fn revoke_lost(
+        self,
+        kind: ClientKind,
+        name: &str,
+        by: &Actor,
+    ) -> Result<ClientId, PeopleError> {
         self.revoke_client(self.find(kind, name).await?, true, by).await
     }
 
@@ -287,7 +292,7 @@ impl PairingService<'_> {
         self,
         client: EnrolledClient,
         is_lost: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<ClientId, PeopleError> {
         let EnrolledClient { id, patient, key_id: key, .. } = client;
         let now = self.ward.now();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use gateway_model::{
     arguments::Filter,
     event::SampleView,
-    journal::Happening,
+    journal::JournalEvent,
     view::{AlarmView, EntryView, EpisodeView},
 };
 use gateway_store::{StoreError, alarms::Episode, vitals::StoredSample};
@@ -83,7 +83,7 @@ impl RecordService<'_> {
     pub async fn recent_events(
         self,
         limit: u32,
-        is_wanted: impl Fn(&Happening) -> bool,
+        is_wanted: impl Fn(&JournalEvent) -> bool,
     ) -> Result<Vec<EntryView>, StoreError> {
         let (mut found, mut before, limit) = (Vec::new(), u64::MAX, limit as usize);
         for _ in 0..SEARCHED / PAGE {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use crypto::{AeadKey, Prk, purpose::StorageKey};
-use gateway_model::actor::By;
+use gateway_model::actor::Actor;
 use gateway_store::{StoreError, alarms::Episode, unrecorded::reserved::Reserved};
 use host::{datadir::DataDir, lock};
 use protocol::{alert::UnverifiedAlert, id::PatientId, time::UnixMillis};
@@ -34,7 +34,12 @@ struct Saved<T> {
 #[serde(rename_all = "snake_case")]
 enum Item<E> {
     Alarm(E),
-    Alert { signed: Vec<u8>, recipients: BTreeSet<PatientId>, without: BTreeSet<PatientId>, by: Option<By> },
+    Alert {
+        signed: Vec<u8>,
+        recipients: BTreeSet<PatientId>,
+        without: BTreeSet<PatientId>,
+        by: Option<Actor>,
+    },
 }
 
 /// The pending writes at one moment.

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use alarms::{Limits, Profile, Range, Sign};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::{Happening, Stay, Step},
+    journal::{JournalEvent, Stay, Step},
     person,
     person::{Details, LONGEST_STANDBY, Person, Unfit},
     view::{ClinicView, PersonView},
 };
-use gateway_store::{Ledger, StoreError, clients::Standing};
+use gateway_store::{StoreError, WriteTx, clients::Standing};
 use protocol::{
     id::{ClientId, PatientId},
     time::{Readable, UnixMillis},
@@ -134,7 +134,7 @@ impl PatientService<'_> {
     pub(crate) async fn refresh_by(
         self,
         patient: &PatientId,
-        by: Option<&By>,
+        by: Option<&Actor>,
     ) -> Result<PersonView, PeopleError> {
         let _alone = self.ward.refreshing.lock().await;
         let id = patient.clone();
@@ -189,7 +189,7 @@ impl PatientService<'_> {
         self,
         patient: Option<PatientId>,
         details: Details,
-        by: &By,
+        by: &Actor,
     ) -> Result<PersonView, PeopleError> {
         let now = self.ward.now().wall;
         let (details, by) = (details.tidied(now).map_err(StayError::from)?, by.clone());
@@ -218,7 +218,7 @@ impl PatientService<'_> {
         });
         let (person, by) = admitted.await??;
         let view = self.refresh(&person.patient).await?;
-        self.ward.publish(Happening::Patient { step: Stay::Admitted {}, patient: person.patient, by });
+        self.ward.publish(JournalEvent::Patient { step: Stay::Admitted {}, patient: person.patient, by });
         Ok(view)
     }
 
@@ -230,7 +230,7 @@ impl PatientService<'_> {
         self,
         patient: &PatientId,
         details: Details,
-        by: &By,
+        by: &Actor,
     ) -> Result<PersonView, PeopleError> {
         let details = details.tidied(self.ward.now().wall).map_err(StayError::from)?;
         let moves =
@@ -248,7 +248,7 @@ impl PatientService<'_> {
         self,
         patient: &PatientId,
         until: Option<UnixMillis>,
-        by: &By,
+        by: &Actor,
     ) -> Result<PersonView, PeopleError> {
         let now = self.ward.now().wall;
         if until.is_some_and(|until| until <= now || until > now + LONGEST_STANDBY) {
@@ -263,8 +263,8 @@ impl PatientService<'_> {
     pub(crate) async fn change(
         self,
         patient: &PatientId,
-        event: Happening,
-        by: &By,
+        event: JournalEvent,
+        by: &Actor,
         also_gone: bool,
         change: impl FnOnce(&mut Person, UnixMillis) + Send + 'static,
     ) -> Result<PersonView, PeopleError> {
@@ -289,7 +289,7 @@ impl PatientService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
-    pub async fn discharge(self, patient: &PatientId, by: &By) -> Result<PersonView, PeopleError> {
+    pub async fn discharge(self, patient: &PatientId, by: &Actor) -> Result<PersonView, PeopleError> {
         let (id, now, author) = (patient.clone(), self.ward.now().wall, by.clone());
         let discharged = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
@@ -300,7 +300,7 @@ impl PatientService<'_> {
             ledger.keep_person(&person)?;
             ledger.end_duties_for(&id)?;
             let (gone, mut happened) = shut_out(ledger, &id, &author, now)?;
-            happened.push(Happening::Patient { step: Stay::Discharged {}, patient: id, by: author });
+            happened.push(JournalEvent::Patient { step: Stay::Discharged {}, patient: id, by: author });
             happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
             Ok(Ok((gone, happened)))
         });
@@ -329,14 +329,14 @@ impl PatientService<'_> {
         patient: &PatientId,
         profile: Option<Profile>,
         own: BTreeMap<Sign, Option<Range>>,
-        by: &By,
+        by: &Actor,
     ) -> Result<Limits, PeopleError> {
         let (id, now, author) = (patient.clone(), self.ward.now().wall, by.clone());
         let changed = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             person.limits = person.limits.changed(profile, &own);
             ledger.keep_person(&person)?;
-            let happening = Happening::Limits { patient: id, limits: person.limits.clone(), by: author };
+            let happening = JournalEvent::Limits { patient: id, limits: person.limits.clone(), by: author };
             ledger.note(&happening, now)?;
             Ok((person.limits, happening))
         });
@@ -360,12 +360,12 @@ impl PatientService<'_> {
         self,
         name: Option<String>,
         phone: Option<String>,
-        by: &By,
+        by: &Actor,
     ) -> Result<ClinicView, PeopleError> {
         let tidied = |text: Option<String>, what| text.map(|text| person::name(&text, what)).transpose();
         let name = tidied(name, "name").map_err(StayError::from)?;
         let phone = tidied(phone, "telephone number").map_err(StayError::from)?;
-        let (now, happening) = (self.ward.now().wall, Happening::ClinicNamed { by: by.clone() });
+        let (now, happening) = (self.ward.now().wall, JournalEvent::ClinicNamed { by: by.clone() });
         let _alone = self.ward.refreshing.lock().await;
         let named = self.ward.record(&happening, now, move |ledger| {
             let (before, number) = ledger.clinic()?;
@@ -395,8 +395,8 @@ impl PatientService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::Store`].
-    pub async fn let_network_in(self, on_network: bool, by: &By) -> Result<(), PeopleError> {
-        let (now, happening) = (self.ward.now().wall, Happening::Pages { on_network, by: by.clone() });
+    pub async fn let_network_in(self, on_network: bool, by: &Actor) -> Result<(), PeopleError> {
+        let (now, happening) = (self.ward.now().wall, JournalEvent::Pages { on_network, by: by.clone() });
         let kept = self.ward.commit_if_changed(now, move |ledger| {
             if ledger.is_on_network()? == Some(on_network) {
                 return Ok(None);
@@ -410,16 +410,16 @@ impl PatientService<'_> {
 
 /// Takes back the right to connect of everything that is a patient's.
 fn shut_out(
-    ledger: &Ledger<'_>,
+    ledger: &WriteTx<'_>,
     patient: &PatientId,
-    by: &By,
+    by: &Actor,
     now: UnixMillis,
-) -> Result<(Vec<ClientId>, Vec<Happening>), StoreError> {
+) -> Result<(Vec<ClientId>, Vec<JournalEvent>), StoreError> {
     let (mut gone, mut happened) = (Vec::new(), Vec::new());
     for client in ledger.clients()?.into_iter().filter(|client| client.patient == *patient) {
         if client.standing == Standing::Active {
             let step = Step::Revoked { client: Some(client.id.clone()), by: Some(by.clone()), lost: false };
-            happened.push(Happening::Pairing { step, kind: client.id.kind(), patient: patient.clone() });
+            happened.push(JournalEvent::Pairing { step, kind: client.id.kind(), patient: patient.clone() });
         }
         if !matches!(client.standing, Standing::Revoked(_)) {
             ledger.revoke(&client.id, now)?;
@@ -430,6 +430,6 @@ fn shut_out(
     Ok((gone, happened))
 }
 
-pub(crate) fn stay_event(step: Stay, patient: &PatientId, by: &By) -> Happening {
-    Happening::Patient { step, patient: patient.clone(), by: by.clone() }
+pub(crate) fn stay_event(step: Stay, patient: &PatientId, by: &Actor) -> JournalEvent {
+    JournalEvent::Patient { step, patient: patient.clone(), by: by.clone() }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gateway_model::{actor::By, event, journal::Happening, view::RefusalView};
+use gateway_model::{actor::Actor, event, journal::JournalEvent, view::RefusalView};
 use protocol::{
     error::{Fault, Refusal},
     handshake::Established,
@@ -114,7 +114,7 @@ impl SessionService<'_> {
             self.ward.state().refusals.came_early(source, at);
         }
         if self.ward.state().refusals.note(view, fault) {
-            self.ward.happened(Happening::Refused {
+            self.ward.happened(JournalEvent::Refused {
                 source: source.to_owned(),
                 client: client.cloned(),
                 reason,
@@ -129,8 +129,8 @@ impl SessionService<'_> {
     }
 
     /// Ends the sessions of all patients; their clients stay out until their people ask to return. Wearables go on.
-    pub fn disconnect_all(self, by: &By) -> usize {
-        self.ward.happened(Happening::SessionsEnded { by: by.clone() });
+    pub fn disconnect_all(self, by: &Actor) -> usize {
+        self.ward.happened(JournalEvent::SessionsEnded { by: by.clone() });
         let is_patient = |client: &ClientId| matches!(client, ClientId::Patient(_));
         self.ward.state().sessions.roster_mut().end_all(Farewell::EndedByDoctor, is_patient)
     }

@@ -8,9 +8,9 @@ use std::{
 
 use crypto::identity::VerifyingKey;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     view::{DrillView, Missing, reach::PROVED_FOR},
 };
 use gateway_reports::{
@@ -111,7 +111,7 @@ impl BroadcastService<'_> {
     ///
     /// # Errors
     /// [`AlertError::Seal`].
-    pub async fn drill(self, wait: Duration, by: &By) -> Result<DrillView, AlertError> {
+    pub async fn drill(self, wait: Duration, by: &Actor) -> Result<DrillView, AlertError> {
         let Addressed { recipients, without, .. } = self.address(None, None).await?;
         let (probe, answered) = self.begin_drill(self.ward.now()).ok_or(AlertError::Seal)?;
         // Late or complete, the result says which.
@@ -153,7 +153,7 @@ impl BroadcastService<'_> {
         let why = missing.iter().map(|one| (one.patient.clone(), one.reason.clone())).collect();
         let keys = computers.clone().unwrap_or_default();
         let file = self.write_proof(probe.clone(), receipts, why, keys, now).await?;
-        let happening = Happening::Drill { drill: probe.id(), recipients, reached, by: by.clone() };
+        let happening = JournalEvent::Drill { drill: probe.id(), recipients, reached, by: by.clone() };
         let record = DrillRecord { drill: probe.id(), held: probe.created(), recipients, reached, file };
         let keep = || self.ward.record(&happening, now, move |ledger| ledger.keep_drill(&record));
         // Without the patients' keys it would prove nothing.

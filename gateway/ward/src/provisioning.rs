@@ -2,12 +2,12 @@
 //! first login decides, in `admission`. The call itself is `net::station`.
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::ErrorCode,
-    journal::{Happening, Provisioning, ProvisioningStep},
+    journal::{JournalEvent, Provisioning, ProvisioningStep},
     view::ManifestView,
 };
-use gateway_store::{Ledger, StoreError, View, certificates::Origin, offers::Offer};
+use gateway_store::{ReadTx, StoreError, WriteTx, certificates::Origin, offers::Offer};
 use host::entropy::system_rng;
 use protocol::{
     credential::ClientKind,
@@ -208,7 +208,7 @@ impl ProvisioningService<'_> {
 
     fn enrol_applicant(
         self,
-        ledger: &Ledger<'_>,
+        ledger: &WriteTx<'_>,
         applicant: &Applicant,
         code: PairingCode,
         plan: Plan,
@@ -298,11 +298,11 @@ impl ProvisioningService<'_> {
         self,
         manifest: Manifest,
         verified: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<ManifestView, ProvisionError> {
         let (serial, device, now) =
             (manifest.serial.as_str().to_owned(), manifest.device, self.ward.now().wall);
-        let imported = Happening::ManifestImported {
+        let imported = JournalEvent::ManifestImported {
             serial: serial.clone(),
             client: ClientId::Wearable(device),
             verified,
@@ -330,7 +330,7 @@ impl ProvisioningService<'_> {
 
 /// Who a device is, and whose.
 fn decide(
-    view: &View<'_>,
+    view: &ReadTx<'_>,
     applicant: &Applicant,
     plan: &Plan,
 ) -> Result<(ClientId, PatientId), ProvisionError> {
@@ -375,12 +375,12 @@ fn decide(
 
 /// With a first login: if the client was provisioned, its certificate is installed, and these steps are done. The gateway may have
 /// started again since the call.
-pub(crate) fn complete(ledger: &Ledger<'_>, client: &ClientId) -> Result<Vec<Happening>, StoreError> {
+pub(crate) fn complete(ledger: &WriteTx<'_>, client: &ClientId) -> Result<Vec<JournalEvent>, StoreError> {
     use ProvisioningStep::{ConfigurationApplied, ConnectionTested, ProvisioningCompleted};
     let Some(installed) = ledger.install_certificate(client, None)? else { return Ok(Vec::new()) };
     let done = |step| {
         let configuration_hash = Some(installed.origin.configuration.clone());
-        Happening::Provisioning(Provisioning {
+        JournalEvent::Provisioning(Provisioning {
             device: client.to_string(),
             configuration_hash,
             ..Provisioning::new(step, None)

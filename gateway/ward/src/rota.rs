@@ -1,10 +1,10 @@
 //! Rotas, which put people on and off duty by themselves, and quiet hours.
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
     hours::Hours,
-    journal::Happening,
+    journal::JournalEvent,
     view::{HoursKind, HoursView},
 };
 use gateway_store::{channels::Timetable, staff::key};
@@ -48,7 +48,7 @@ impl StaffService<'_> {
         name: &str,
         kind: HoursKind,
         hours: Option<Hours>,
-        by: &By,
+        by: &Actor,
     ) -> Result<(), StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let changed = self.change_staff(move |ledger, changed| {
@@ -68,7 +68,7 @@ impl StaffService<'_> {
                     ledger.keep_timetable(&Timetable { member, kind, hours, changed, changed_by, shift })?;
                 }
             }
-            Ok(((), Some(Happening::Hours { who: known.name, kind, hours: said, by })))
+            Ok(((), Some(JournalEvent::Hours { who: known.name, kind, hours: said, by })))
         });
         changed.await?;
         self.follow_rotas().await;
@@ -89,7 +89,7 @@ impl StaffService<'_> {
         due.sort_by_key(|(_, shift)| shift.is_none());
         for (member, shift) in due {
             // A disk that takes nothing is an alarm of its own, and is tried again in a second.
-            if self.set_duty(&member, shift.is_some(), None, &By::program("the rota")).await.is_ok() {
+            if self.set_duty(&member, shift.is_some(), None, &Actor::program("the rota")).await.is_ok() {
                 let kept = self
                     .change_staff(move |ledger, _| Ok((ledger.keep_shift(&member, shift.as_deref())?, None)));
                 kept.await.ok();

@@ -4,17 +4,17 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     errors::ErrorCode,
     event::rfc3339,
-    journal::{Happening, StaffStep},
+    journal::{JournalEvent, StaffStep},
     person,
     person::Unfit,
     pin::Hash,
     view::{DutyView, MemberView, TokenView},
 };
 use gateway_store::{
-    Ledger, StoreError,
+    StoreError, WriteTx,
     staff::{Access, Duty, Member, key, token_name},
 };
 use protocol::{
@@ -148,7 +148,9 @@ impl StaffService<'_> {
     /// Does a change and tells of it, on the disk in one piece; then memory follows.
     pub(crate) async fn change_staff<T: Send + 'static>(
         self,
-        job: impl FnOnce(&Ledger<'_>, UnixMillis) -> Result<(T, Option<Happening>), StaffError> + Send + 'static,
+        job: impl FnOnce(&WriteTx<'_>, UnixMillis) -> Result<(T, Option<JournalEvent>), StaffError>
+        + Send
+        + 'static,
     ) -> Result<T, StaffError> {
         let now = self.ward.now().wall;
         let changed = self.ward.store.write(move |ledger| match job(ledger, now) {
@@ -177,13 +179,13 @@ impl StaffService<'_> {
         role: Role,
         pin: Hash,
         again: bool,
-        by: &By,
+        by: &Actor,
     ) -> Result<MemberView, StaffError> {
         let (name, by) = (person::name(name, "name")?, by.clone());
         if name.is_empty() {
             return Err(StaffError::Nameless);
         }
-        if By::is_taken(&name) {
+        if Actor::is_taken(&name) {
             return Err(StaffError::Taken(name));
         }
         let added = self.change_staff(move |ledger, now| {
@@ -194,7 +196,7 @@ impl StaffService<'_> {
             }
             let member = Member { name: name.clone(), role, pin: Some(pin), added: now, removed: None };
             ledger.keep_member(&member)?;
-            Ok((member, Some(Happening::Staff { step: StaffStep::Added { role }, who: name, by })))
+            Ok((member, Some(JournalEvent::Staff { step: StaffStep::Added { role }, who: name, by })))
         });
         let member = added.await?;
         if member.role.is_clinical() {
@@ -207,13 +209,13 @@ impl StaffService<'_> {
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn change_pin(self, name: &str, pin: Hash, by: &By) -> Result<MemberView, StaffError> {
+    pub async fn change_pin(self, name: &str, pin: Hash, by: &Actor) -> Result<MemberView, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let changed = self.change_staff(move |ledger, _| {
             let member = Member { pin: Some(pin), ..known(ledger, &name)? };
             ledger.keep_member(&member)?;
             let who = member.name.clone();
-            Ok((member, Some(Happening::Staff { step: StaffStep::PinChanged {}, who, by })))
+            Ok((member, Some(JournalEvent::Staff { step: StaffStep::PinChanged {}, who, by })))
         });
         let member = changed.await?;
         Ok(self.ward.state().directory.member_view(&member))
@@ -223,7 +225,7 @@ impl StaffService<'_> {
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn remove_member(self, name: &str, by: &By) -> Result<String, StaffError> {
+    pub async fn remove_member(self, name: &str, by: &Actor) -> Result<String, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.change_staff(move |ledger, now| {
             let member = Member { pin: None, removed: Some(now), ..known(ledger, &name)? };
@@ -232,7 +234,7 @@ impl StaffService<'_> {
             ledger.end_grants_of(&key(&member.name))?;
             ledger.end_channels_of(&key(&member.name))?;
             let who = member.name.clone();
-            Ok((member.name, Some(Happening::Staff { step: StaffStep::Removed {}, who, by })))
+            Ok((member.name, Some(JournalEvent::Staff { step: StaffStep::Removed {}, who, by })))
         });
         let name = removed.await?;
         self.ward.with_monitor(|monitor, cx, now| monitor.release(cx, &name, now));
@@ -248,7 +250,7 @@ impl StaffService<'_> {
         name: &str,
         on: bool,
         patient: Option<PatientId>,
-        by: &By,
+        by: &Actor,
     ) -> Result<DutyView, StaffError> {
         let (called, whose, by) = (name.to_owned(), patient.clone(), by.clone());
         let set = self.change_staff(move |ledger, now| {
@@ -266,7 +268,7 @@ impl StaffService<'_> {
             } else {
                 ledger.end_duty(&member.name, whose.as_ref())?
             };
-            let told = Happening::Duty { who: member.name, on, patient: whose, by };
+            let told = JournalEvent::Duty { who: member.name, on, patient: whose, by };
             Ok(((), has_changed.then_some(told)))
         });
         set.await?;
@@ -293,7 +295,7 @@ impl StaffService<'_> {
         role: Role,
         valid: Duration,
         label: Option<String>,
-        by: &By,
+        by: &Actor,
     ) -> Result<TokenView, StaffError> {
         if valid.is_zero() || valid > LONGEST_TOKEN {
             return Err(StaffError::Life);
@@ -305,7 +307,7 @@ impl StaffService<'_> {
             let access = Access { number: 0, hash, role, label, made: now, made_by, expires };
             let access = ledger.keep_access(access)?;
             let step = StaffStep::TokenMade { role, expires: rfc3339(expires) };
-            let told = Happening::Staff { step, who: token_name(&access), by };
+            let told = JournalEvent::Staff { step, who: token_name(&access), by };
             Ok((access, Some(told)))
         });
         Ok(token_view(&created.await?))
@@ -315,21 +317,21 @@ impl StaffService<'_> {
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn revoke_token(self, number: u64, by: &By) -> Result<u64, StaffError> {
+    pub async fn revoke_token(self, number: u64, by: &Actor) -> Result<u64, StaffError> {
         let by = by.clone();
         let revoked = self.change_staff(move |ledger, _| {
             let access = ledger.access()?.into_iter().find(|access| access.number == number);
             let access = access.ok_or(StaffError::NoToken(number))?;
             ledger.end_access(number)?;
             let step = StaffStep::TokenRevoked {};
-            Ok((number, Some(Happening::Staff { step, who: token_name(&access), by })))
+            Ok((number, Some(JournalEvent::Staff { step, who: token_name(&access), by })))
         });
         revoked.await
     }
 }
 
 /// Who has this name and works here.
-pub(crate) fn known(ledger: &Ledger<'_>, name: &str) -> Result<Member, StaffError> {
+pub(crate) fn known(ledger: &WriteTx<'_>, name: &str) -> Result<Member, StaffError> {
     let member = ledger.member(name.trim())?.filter(|member| member.removed.is_none());
     member.ok_or_else(|| StaffError::Unknown(name.to_owned()))
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::Happening,
+    journal::JournalEvent,
     view::{Compacted, HoldView},
 };
 use gateway_store::{StoreError, upkeep::Figures};
@@ -81,7 +81,7 @@ impl MaintenanceService<'_> {
             tokio::task::yield_now().await;
         }
         if samples > 0 {
-            self.ward.happened(Happening::Pruned { samples });
+            self.ward.happened(JournalEvent::Pruned { samples });
         }
         Ok(())
     }
@@ -131,9 +131,14 @@ impl MaintenanceService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::NoSuchClient`], [`PeopleError::Store`].
-    pub async fn hold(self, patient: &PatientId, held: bool, by: &By) -> Result<Vec<HoldView>, PeopleError> {
+    pub async fn hold(
+        self,
+        patient: &PatientId,
+        held: bool,
+        by: &Actor,
+    ) -> Result<Vec<HoldView>, PeopleError> {
         let (id, now) = (patient.clone(), self.ward.now().wall);
-        let happening = Happening::Hold { patient: id.clone(), held, by: by.clone() };
+        let happening = JournalEvent::Hold { patient: id.clone(), held, by: by.clone() };
         let done = self.ward.commit(happening, now, move |ledger| ledger.hold(&id, held, now));
         done.await.map_err(|error| PeopleError::of_patient(error, patient))?;
         Ok(self.holds().await?)

@@ -9,10 +9,10 @@ use std::{
 
 use gateway_model::{
     event::{SampleView, WardEvent, rfc3339},
-    journal::Happening,
+    journal::JournalEvent,
     view::RefusalView,
 };
-use gateway_store::{Ledger, StoreError, alarms::Episode, vitals::Appended};
+use gateway_store::{StoreError, WriteTx, alarms::Episode, vitals::Appended};
 use host::{Clock, lock};
 use protocol::{
     error::Fault,
@@ -62,7 +62,7 @@ fn evaluate_assigned(
 
 /// Adds a patient's alarms, their events and the spot readings to the transaction of their samples. A device never resends
 /// acknowledged samples, so a crash between two transactions would lose the alarm of an episode that is over.
-fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &Ledger<'_>) -> Result<(), StoreError> {
+fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &WriteTx<'_>) -> Result<(), StoreError> {
     let (alarms, events, monitoring, version) = {
         let State { monitor, journal, .. } = &*lock(state);
         let ended =
@@ -111,7 +111,7 @@ impl Ward {
         device: DeviceId,
         batches: Arc<Vec<VitalsBatch>>,
         patience: Duration,
-        with_them: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+        with_them: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<Option<Seq>, Fault> {
         let now = self.now();
         let (switched_on, has_unsaved_spot, has_pending_alarm) = {
@@ -184,7 +184,7 @@ impl Ward {
             if let Some(mistake) = mistake(&remark) {
                 self.remark(device, mistake, now);
             }
-            if let Happening::Gap { patient, .. } = &remark {
+            if let JournalEvent::Gap { patient, .. } = &remark {
                 self.state().monitor.record_gap(patient, now.mono);
             }
             self.publish(remark);
@@ -212,12 +212,12 @@ impl Ward {
 }
 
 /// What whoever makes the device may have done wrong.
-const fn mistake(remark: &Happening) -> Option<&'static str> {
+const fn mistake(remark: &JournalEvent) -> Option<&'static str> {
     match remark {
-        Happening::Renumbered { .. } => {
+        JournalEvent::Renumbered { .. } => {
             Some("samples taken, but their numbers began again: a device keeps its number over resets")
         }
-        Happening::BrokenChain { .. } => {
+        JournalEvent::BrokenChain { .. } => {
             Some("samples taken, but VITALS does not name the batch before by its hash")
         }
         _ => None,
@@ -225,27 +225,27 @@ const fn mistake(remark: &Happening) -> Option<&'static str> {
 }
 
 /// What is to be said of a batch besides its samples.
-fn remarks(device: DeviceId, appended: &Appended) -> Vec<Happening> {
+fn remarks(device: DeviceId, appended: &Appended) -> Vec<JournalEvent> {
     let patient = || appended.patient.clone();
     let mut remarks = Vec::new();
     if appended.is_new && !appended.chain_ok {
-        remarks.push(Happening::BrokenChain { patient: patient(), device });
+        remarks.push(JournalEvent::BrokenChain { patient: patient(), device });
     }
     if appended.counted_anew > 0 {
-        remarks.push(Happening::Renumbered { patient: patient(), device, count: appended.counted_anew });
+        remarks.push(JournalEvent::Renumbered { patient: patient(), device, count: appended.counted_anew });
     }
     if appended.nobodys > 0 {
-        remarks.push(Happening::NobodysSamples { patient: patient(), device, count: appended.nobodys });
+        remarks.push(JournalEvent::NobodysSamples { patient: patient(), device, count: appended.nobodys });
     }
     if appended.unworn > 0 {
-        remarks.push(Happening::UnwornSamples { device, count: appended.unworn });
+        remarks.push(JournalEvent::UnwornSamples { device, count: appended.unworn });
     }
     for (patient, count) in &appended.earlier {
-        remarks.push(Happening::LateSamples { patient: patient.clone(), device, count: *count });
+        remarks.push(JournalEvent::LateSamples { patient: patient.clone(), device, count: *count });
     }
     for (first, last) in &appended.gaps {
         let between = appended.gap_times.get(first).map(|times| times.map(rfc3339));
-        remarks.push(Happening::Gap { patient: patient(), device, first: first.0, last: last.0, between });
+        remarks.push(JournalEvent::Gap { patient: patient(), device, first: first.0, last: last.0, between });
     }
     remarks
 }

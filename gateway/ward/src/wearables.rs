@@ -1,10 +1,10 @@
 //! A wearable's status, intervals, clock and waveforms.
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::ErrorCode,
     event::{WardEvent, rfc3339},
-    journal::Happening,
+    journal::JournalEvent,
     text::own_clock,
     view::{ClockSet, SettingsView, WaveformAsked},
 };
@@ -138,11 +138,16 @@ impl DeviceService<'_> {
     ///
     /// # Errors
     /// [`WearableError::People`].
-    pub async fn set(self, name: &str, settings: Settings, by: &By) -> Result<SettingsView, WearableError> {
+    pub async fn set(
+        self,
+        name: &str,
+        settings: Settings,
+        by: &Actor,
+    ) -> Result<SettingsView, WearableError> {
         let device = self.controllable(name).await?;
         let now = self.ward.now().wall;
         let Cadence { sample_ms, upload_ms } = settings.cadence();
-        let told = Happening::Settings { device, sample_ms, upload_ms, by: Some(by.clone()) };
+        let told = JournalEvent::Settings { device, sample_ms, upload_ms, by: Some(by.clone()) };
         let _in_order = self.ward.setting.lock().await;
         self.ward.commit(told, now, move |ledger| ledger.set(device, settings)).await?;
         let effective = self.effective_settings(device, Some(settings)).unwrap_or(settings);
@@ -157,7 +162,7 @@ impl DeviceService<'_> {
     /// # Errors
     /// [`WearableError::NotConnected`], [`WearableError::KeepsItsTime`], [`WearableError::OwnClock`],
     /// [`WearableError::People`].
-    pub async fn set_clock(self, name: Option<&str>, by: &By) -> Result<Vec<ClockSet>, WearableError> {
+    pub async fn set_clock(self, name: Option<&str>, by: &Actor) -> Result<Vec<ClockSet>, WearableError> {
         let chosen = match name {
             Some(name) => Some((name.to_owned(), self.find(name).await?)),
             None => None,
@@ -186,7 +191,7 @@ impl DeviceService<'_> {
         drop(state);
         let time = rfc3339(now.wall);
         for &device in &devices {
-            self.ward.happened(Happening::ClockSet { device, set_to: time.clone(), by: by.clone() });
+            self.ward.happened(JournalEvent::ClockSet { device, set_to: time.clone(), by: by.clone() });
         }
         Ok(devices.iter().map(|id| ClockSet { wearable: id.to_string(), time: time.clone() }).collect())
     }
@@ -200,7 +205,7 @@ impl DeviceService<'_> {
         name: &str,
         signal: Signal,
         seconds: u16,
-        by: &By,
+        by: &Actor,
     ) -> Result<WaveformAsked, WearableError> {
         let (device, EnrolledClient { patient, .. }) = self.find(name).await?;
         if !self.ward.state().devices.capabilities(device).sends_waveforms {
@@ -225,7 +230,7 @@ impl DeviceService<'_> {
         let signal = signal.to_string();
         // A page that is open for a day asks again and again: it gets a row an hour.
         if !(goes_on && again) {
-            self.ward.happened(Happening::WaveformAsked {
+            self.ward.happened(JournalEvent::WaveformAsked {
                 patient: Some(patient),
                 again,
                 device,
@@ -267,7 +272,7 @@ impl DeviceService<'_> {
             devices.newly_overdue(sessions, now)
         };
         for device in overdue {
-            self.ward.happened(Happening::Overdue { device });
+            self.ward.happened(JournalEvent::Overdue { device });
         }
     }
 

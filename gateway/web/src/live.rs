@@ -7,7 +7,7 @@ use futures_util::{Stream, StreamExt, stream};
 use gateway_api::{Values, Viewer};
 use gateway_model::{
     event::{Latest, WardEvent},
-    journal::Happening,
+    journal::JournalEvent,
     text::Tone,
 };
 use serde_json::{Value, json};
@@ -85,7 +85,7 @@ fn text(event: &WardEvent) -> Option<String> {
 }
 
 /// Adds to what happened how people say it, and how loudly; `care`: as nurses do, if it concerns them.
-pub(crate) fn say(happening: &Happening, told: &mut Value) {
+pub(crate) fn say(happening: &JournalEvent, told: &mut Value) {
     let (tone, said) = happening.sentence(ToString::to_string);
     let tone = match tone {
         Tone::Plain => "plain",

@@ -15,7 +15,7 @@ use axum::{
 };
 use gateway_api::{Api, Entry, Session};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::{ErrorCode, summary, usage},
     request::Request,
     view::EntryView,
@@ -48,7 +48,7 @@ pub(crate) struct Visitor {
 
 impl Visitor {
     /// Who they are, if they still are.
-    pub(crate) fn by(&self) -> Option<By> {
+    pub(crate) fn by(&self) -> Option<Actor> {
         self.api.visitor(&self.session, self.ends.source)
     }
 

@@ -15,7 +15,7 @@ use axum::{
 };
 use gateway_api::fixtures::api;
 use gateway_model::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     permission::Whose,
     request::{Description, Request as Asked, describe},
 };
@@ -80,7 +80,7 @@ impl Browser {
 
 async fn do_it(api: &Api, request: Value) -> Value {
     let request: Asked = serde_json::from_value(request).unwrap();
-    api.carry_out(request, &By::program("a test")).await.unwrap()
+    api.carry_out(request, &Actor::program("a test")).await.unwrap()
 }
 
 /// A ward with a patient and one of each role, all of whom have the PIN 4071; nurses and doctors are on duty.

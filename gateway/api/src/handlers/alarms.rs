@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use alarms::{Reminders, Sign, Times};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     journal::Shown,
     request::{Handle, operations as op},
     time::millis,
@@ -17,7 +17,11 @@ use super::Reply;
 use crate::{Api, MOST_ROWS};
 
 impl Handle<op::Alarms> for Api {
-    async fn handle(&self, op::Alarms { past, patient }: op::Alarms, by: &By) -> Reply<Vec<view::AlarmView>> {
+    async fn handle(
+        &self,
+        op::Alarms { past, patient }: op::Alarms,
+        by: &Actor,
+    ) -> Reply<Vec<view::AlarmView>> {
         if past.is_none() && patient.is_none() {
             self.ward.monitoring().check_all();
             return Ok(self.seen(by, self.ward.monitoring().alarms(), |alarm| alarm.patient.as_deref()));
@@ -33,7 +37,7 @@ impl Handle<op::Alarms> for Api {
 }
 
 impl Handle<op::Alarm> for Api {
-    async fn handle(&self, op::Alarm { alarm }: op::Alarm, by: &By) -> Reply<view::EpisodeView> {
+    async fn handle(&self, op::Alarm { alarm }: op::Alarm, by: &Actor) -> Reply<view::EpisodeView> {
         let episode = self.ward.monitoring().alarm(alarm).await?;
         episode.alarm.patient.iter().try_for_each(|patient| self.must_see(by, patient))?;
         self.has_shown(episode.alarm.patient.clone().map(|id| (Shown::Alarms, Some(id))), by).await;
@@ -42,26 +46,34 @@ impl Handle<op::Alarm> for Api {
 }
 
 impl Handle<op::TakeAlarm> for Api {
-    async fn handle(&self, op::TakeAlarm { alarm, name }: op::TakeAlarm, by: &By) -> Reply<view::AlarmView> {
+    async fn handle(
+        &self,
+        op::TakeAlarm { alarm, name }: op::TakeAlarm,
+        by: &Actor,
+    ) -> Reply<view::AlarmView> {
         Ok(self.ward.monitoring().take_alarm(alarm, by, name.as_deref()).await?)
     }
 }
 
 impl Handle<op::PassAlarm> for Api {
-    async fn handle(&self, op::PassAlarm { alarm, name }: op::PassAlarm, by: &By) -> Reply<view::AlarmView> {
+    async fn handle(
+        &self,
+        op::PassAlarm { alarm, name }: op::PassAlarm,
+        by: &Actor,
+    ) -> Reply<view::AlarmView> {
         Ok(self.ward.monitoring().pass_alarm(alarm, by, name.as_deref()).await?)
     }
 }
 
 impl Handle<op::Silence> for Api {
-    async fn handle(&self, op::Silence { time_ms }: op::Silence, by: &By) -> Reply<u64> {
+    async fn handle(&self, op::Silence { time_ms }: op::Silence, by: &Actor) -> Reply<u64> {
         let time = self.ward.monitoring().silence(Duration::from_millis(time_ms), by);
         Ok(millis(time))
     }
 }
 
 impl Handle<op::Limits> for Api {
-    async fn handle(&self, op: op::Limits, by: &By) -> Reply<view::LimitsView> {
+    async fn handle(&self, op: op::Limits, by: &Actor) -> Reply<view::LimitsView> {
         let patient = self.named(&op.patient).await?;
         let own = op.own.unwrap_or_default();
         Ok(view::LimitsView::new(&self.ward.monitoring().limit(&patient, op.profile, own, by).await?))
@@ -69,7 +81,7 @@ impl Handle<op::Limits> for Api {
 }
 
 impl Handle<op::PreviewLimits> for Api {
-    async fn handle(&self, op: op::PreviewLimits, by: &By) -> Reply<view::LimitsView> {
+    async fn handle(&self, op: op::PreviewLimits, by: &Actor) -> Reply<view::LimitsView> {
         let op::PreviewLimits { patient, profile, own } = op;
         for (sign, range) in &own {
             range.map_or(Ok(()), |range| range.check(*sign)).map_err(AlarmError::from)?;
@@ -80,7 +92,7 @@ impl Handle<op::PreviewLimits> for Api {
 }
 
 impl Handle<op::Rehearse> for Api {
-    async fn handle(&self, op: op::Rehearse, by: &By) -> Reply<Vec<view::RehearsalView>> {
+    async fn handle(&self, op: op::Rehearse, by: &Actor) -> Reply<Vec<view::RehearsalView>> {
         let mut whose = Vec::with_capacity(op.patients.len());
         for patient in op.patients {
             let patient = self.named(&patient).await?;
@@ -95,28 +107,28 @@ impl Handle<op::Rehearse> for Api {
 }
 
 impl Handle<op::Shifts> for Api {
-    async fn handle(&self, _: op::Shifts, by: &By) -> Reply<view::ShiftsView> {
+    async fn handle(&self, _: op::Shifts, by: &Actor) -> Reply<view::ShiftsView> {
         let shifts = self.ward.records().shifts().await?;
         Ok(view::ShiftsView { beds: self.seen(by, shifts.beds, |bed| Some(&bed.patient)), ..shifts })
     }
 }
 
 impl Handle<op::AlarmTimes> for Api {
-    async fn handle(&self, op::AlarmTimes { times }: op::AlarmTimes, by: &By) -> Reply<Times> {
+    async fn handle(&self, op::AlarmTimes { times }: op::AlarmTimes, by: &Actor) -> Reply<Times> {
         let Some(times) = times else { return Ok(self.ward.monitoring().alarm_times()) };
         Ok(self.ward.monitoring().set_alarm_times(times, by).await?)
     }
 }
 
 impl Handle<op::AlarmReminders> for Api {
-    async fn handle(&self, op: op::AlarmReminders, by: &By) -> Reply<Reminders> {
+    async fn handle(&self, op: op::AlarmReminders, by: &Actor) -> Reply<Reminders> {
         let Some(reminders) = op.reminders else { return Ok(self.ward.monitoring().alarm_reminders()) };
         Ok(self.ward.monitoring().set_alarm_reminders(reminders, by).await?)
     }
 }
 
 impl Handle<op::Unmonitor> for Api {
-    async fn handle(&self, op::Unmonitor { patient, sign }: op::Unmonitor, by: &By) -> Reply<Vec<Sign>> {
+    async fn handle(&self, op::Unmonitor { patient, sign }: op::Unmonitor, by: &Actor) -> Reply<Vec<Sign>> {
         Ok(self.ward.monitoring().unmonitor(&self.named(&patient).await?, sign, by).await?)
     }
 }

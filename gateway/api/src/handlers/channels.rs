@@ -1,12 +1,12 @@
 //! Notification channels, rotas and quiet hours.
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::{ErrorCode, usage},
     event::rfc3339,
     hours::Hours,
-    journal::{ChannelStep, Happening},
-    permission::{Right, Whose},
+    journal::{ChannelStep, JournalEvent},
+    permission::{Permission, Whose},
     request::{Handle, operations as op},
     view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
@@ -22,13 +22,13 @@ use crate::{
 };
 
 impl Handle<op::Channels> for Api {
-    async fn handle(&self, _: op::Channels, by: &By) -> Reply<Vec<ChannelView>> {
+    async fn handle(&self, _: op::Channels, by: &Actor) -> Reply<Vec<ChannelView>> {
         Ok(channels(self, by))
     }
 }
 
 impl Handle<op::AddChannel> for Api {
-    async fn handle(&self, op: op::AddChannel, by: &By) -> Reply<AddedChannel> {
+    async fn handle(&self, op: op::AddChannel, by: &Actor) -> Reply<AddedChannel> {
         let op::AddChannel { name, kind, address, names } = op;
         let member = editable_member(self, &name, by)?;
         let who = &member.name;
@@ -71,8 +71,10 @@ impl Handle<op::AddChannel> for Api {
             );
         }
         let now = self.ward.now();
-        let offered =
-            Happening::Channel { channel: called(who, kind), step: ChannelStep::Offered { by: by.clone() } };
+        let offered = JournalEvent::Channel {
+            channel: called(who, kind),
+            step: ChannelStep::Offered { by: by.clone() },
+        };
         self.ward.note_now(offered).await?;
         let code = self.chats.issue_code(&member, names, now.mono);
         added.link = self.chats.bot_name.get().map(|bot| format!("https://t.me/{bot}?start={code}"));
@@ -81,7 +83,7 @@ impl Handle<op::AddChannel> for Api {
 }
 
 impl Handle<op::RemoveChannel> for Api {
-    async fn handle(&self, op::RemoveChannel { name, kind }: op::RemoveChannel, by: &By) -> Reply<String> {
+    async fn handle(&self, op::RemoveChannel { name, kind }: op::RemoveChannel, by: &Actor) -> Reply<String> {
         let who = editable_member(self, &name, by)?.name;
         let had_code = kind == ChannelKind::Telegram && self.chats.revoke_code(&who);
         if self.ward.notifications().remove_contact(&who, kind, by).await? || had_code {
@@ -92,7 +94,7 @@ impl Handle<op::RemoveChannel> for Api {
 }
 
 impl Handle<op::TestChannel> for Api {
-    async fn handle(&self, op::TestChannel { name }: op::TestChannel, by: &By) -> Reply<Vec<ChannelTest>> {
+    async fn handle(&self, op::TestChannel { name }: op::TestChannel, by: &Actor) -> Reply<Vec<ChannelTest>> {
         let is_it = |view: &ChannelView| {
             let names = [view.who.as_deref(), Some(&view.channel), view.channel.strip_prefix("webhook ")];
             names.into_iter().flatten().any(|known| key(known) == key(name.trim()))
@@ -108,7 +110,7 @@ impl Handle<op::TestChannel> for Api {
         for view in views {
             match &view.who {
                 Some(who) if !is_for(by, who) => return Err(not_theirs(who)),
-                None if !by.role().may(Right::Maintain, Whose::Other) => {
+                None if !by.role().may(Permission::Maintain, Whose::Other) => {
                     return Err(ErrorCode::NotAllowed
                         .error("not done: a server is tested by a doctor, technician or administrator"));
                 }
@@ -124,7 +126,7 @@ impl Handle<op::TestChannel> for Api {
             let answered = answered.await.unwrap_or_else(|_| Err(busy()));
             let (confirmed, channel) = (answered.is_ok(), view.channel);
             let step = ChannelStep::Tested { confirmed, by: by.clone() };
-            self.ward.happened(Happening::Channel { channel: channel.clone(), step });
+            self.ward.happened(JournalEvent::Channel { channel: channel.clone(), step });
             let after_ms = gateway_ward::elapsed_ms(self.ward.now().mono, began);
             let answer = answered.unwrap_or_else(|why| why);
             tests.push(ChannelTest { channel, confirmed, answer, after_ms });
@@ -134,35 +136,41 @@ impl Handle<op::TestChannel> for Api {
 }
 
 impl Handle<op::Hours> for Api {
-    async fn handle(&self, op::Hours { kind }: op::Hours, _: &By) -> Reply<Vec<HoursView>> {
+    async fn handle(&self, op::Hours { kind }: op::Hours, _: &Actor) -> Reply<Vec<HoursView>> {
         Ok(self.ward.personnel().timetables().into_iter().filter(|one| one.kind == kind).collect())
     }
 }
 
 impl Handle<op::Rota> for Api {
-    async fn handle(&self, op::Rota { name, hours }: op::Rota, by: &By) -> Reply<Option<HoursView>> {
+    async fn handle(&self, op::Rota { name, hours }: op::Rota, by: &Actor) -> Reply<Option<HoursView>> {
         set_hours(self, &name, HoursKind::Rota, &hours, by).await
     }
 }
 
 impl Handle<op::QuietHours> for Api {
-    async fn handle(&self, op: op::QuietHours, by: &By) -> Reply<Option<HoursView>> {
+    async fn handle(&self, op: op::QuietHours, by: &Actor) -> Reply<Option<HoursView>> {
         editable_member(self, &op.name, by)?;
         set_hours(self, &op.name, HoursKind::Quiet, &op.hours, by).await
     }
 }
 
-fn channels(api: &Api, by: &By) -> Vec<ChannelView> {
+fn channels(api: &Api, by: &Actor) -> Vec<ChannelView> {
     api.ward.notifications().channels(|name| is_for(by, name))
 }
 
 /// The named member, if the caller may change their channels and quiet hours.
-fn editable_member(api: &Api, name: &str, by: &By) -> Reply<Member> {
+fn editable_member(api: &Api, name: &str, by: &Actor) -> Reply<Member> {
     let member = api.ward.personnel().member(name).ok_or_else(|| StaffError::Unknown(name.into()))?;
     if is_for(by, &member.name) { Ok(member) } else { Err(not_theirs(&member.name)) }
 }
 
-async fn set_hours(api: &Api, name: &str, kind: HoursKind, typed: &str, by: &By) -> Reply<Option<HoursView>> {
+async fn set_hours(
+    api: &Api,
+    name: &str,
+    kind: HoursKind,
+    typed: &str,
+    by: &Actor,
+) -> Reply<Option<HoursView>> {
     let hours = (!typed.trim().eq_ignore_ascii_case("off")).then(|| typed.parse::<Hours>());
     api.ward.personnel().set_hours(name, kind, hours.transpose().map_err(usage)?, by).await?;
     let timetables = api.ward.personnel().timetables();
@@ -170,8 +178,8 @@ async fn set_hours(api: &Api, name: &str, kind: HoursKind, typed: &str, by: &By)
 }
 
 /// A phone answers in its member's name, so it is a matter for them and for who gives out PINs.
-fn is_for(by: &By, name: &str) -> bool {
-    by.is_member() && by.to_string() == name || by.role().may(Right::Staff, Whose::Other)
+fn is_for(by: &Actor, name: &str) -> bool {
+    by.is_member() && by.to_string() == name || by.role().may(Permission::Staff, Whose::Other)
 }
 
 fn not_theirs(name: &str) -> Stop {

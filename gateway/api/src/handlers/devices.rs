@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::{no_code, usage},
     request::{Handle, operations as op},
     view,
@@ -23,26 +23,26 @@ use super::Reply;
 use crate::{Api, maker_key};
 
 impl Handle<op::Wearables> for Api {
-    async fn handle(&self, _: op::Wearables, _: &By) -> Reply<Vec<view::WearableView>> {
+    async fn handle(&self, _: op::Wearables, _: &Actor) -> Reply<Vec<view::WearableView>> {
         // Not filtered: the list has ids, but no patient names or values.
         Ok(self.ward.overview().wearables().await?)
     }
 }
 
 impl Handle<op::DeviceNames> for Api {
-    async fn handle(&self, _: op::DeviceNames, _: &By) -> Reply<BTreeMap<String, String>> {
+    async fn handle(&self, _: op::DeviceNames, _: &Actor) -> Reply<BTreeMap<String, String>> {
         Ok(self.ward.store().list(|view| view.device_names()).await?)
     }
 }
 
 impl Handle<op::Refusals> for Api {
-    async fn handle(&self, op::Refusals { limit }: op::Refusals, _: &By) -> Reply<Vec<view::RefusalView>> {
+    async fn handle(&self, op::Refusals { limit }: op::Refusals, _: &Actor) -> Reply<Vec<view::RefusalView>> {
         Ok(self.ward.sessions().refusals(limit))
     }
 }
 
 impl Handle<op::Offers> for Api {
-    async fn handle(&self, op::Offers { patient }: op::Offers, by: &By) -> Reply<Vec<view::OfferView>> {
+    async fn handle(&self, op::Offers { patient }: op::Offers, by: &Actor) -> Reply<Vec<view::OfferView>> {
         let mut offers = self.ward.pairing().offers().await?;
         offers.retain(|offer| self.may_pair(by, &offer.patient));
         if let Some(patient) = patient {
@@ -54,13 +54,13 @@ impl Handle<op::Offers> for Api {
 }
 
 impl Handle<op::DisconnectAll> for Api {
-    async fn handle(&self, _: op::DisconnectAll, by: &By) -> Reply<usize> {
+    async fn handle(&self, _: op::DisconnectAll, by: &Actor) -> Reply<usize> {
         Ok(self.ward.sessions().disconnect_all(by))
     }
 }
 
 impl Handle<op::Pair> for Api {
-    async fn handle(&self, op: op::Pair, by: &By) -> Reply<view::OfferView> {
+    async fn handle(&self, op: op::Pair, by: &Actor) -> Reply<view::OfferView> {
         let op::Pair { kind, patient, replace, code, network, valid_ms } = op;
         let lifetime = valid_ms.map_or(OFFER_LIFETIME, Duration::from_millis);
         if lifetime > LONGEST_OFFER {
@@ -81,14 +81,14 @@ impl Handle<op::Pair> for Api {
 }
 
 impl Handle<op::CancelOffer> for Api {
-    async fn handle(&self, op::CancelOffer { code }: op::CancelOffer, by: &By) -> Reply<bool> {
+    async fn handle(&self, op::CancelOffer { code }: op::CancelOffer, by: &Actor) -> Reply<bool> {
         let code: PairingCode = code.parse().map_err(no_code)?;
         Ok(self.ward.pairing().cancel_offer(code.selector, by).await?)
     }
 }
 
 impl Handle<op::Revoke> for Api {
-    async fn handle(&self, op::Revoke { kind, name, lost }: op::Revoke, by: &By) -> Reply<String> {
+    async fn handle(&self, op::Revoke { kind, name, lost }: op::Revoke, by: &Actor) -> Reply<String> {
         let kind = kind.parse().map_err(usage)?;
         let id = if lost {
             self.ward.pairing().revoke_lost(kind, &name, by).await
@@ -100,7 +100,7 @@ impl Handle<op::Revoke> for Api {
 }
 
 impl Handle<op::Settings> for Api {
-    async fn handle(&self, op: op::Settings, by: &By) -> Reply<view::SettingsView> {
+    async fn handle(&self, op: op::Settings, by: &Actor) -> Reply<view::SettingsView> {
         let interval = |ms: u32| Interval::try_from(ms).map_err(usage);
         let settings = Settings::new(interval(op.sample_ms)?, interval(op.upload_ms)?).map_err(usage)?;
         Ok(self.ward.devices().set(&op.name, settings, by).await?)
@@ -108,13 +108,13 @@ impl Handle<op::Settings> for Api {
 }
 
 impl Handle<op::SetClock> for Api {
-    async fn handle(&self, op::SetClock { name }: op::SetClock, by: &By) -> Reply<Vec<view::ClockSet>> {
+    async fn handle(&self, op::SetClock { name }: op::SetClock, by: &Actor) -> Reply<Vec<view::ClockSet>> {
         Ok(self.ward.devices().set_clock(name.as_deref(), by).await?)
     }
 }
 
 impl Handle<op::Waveform> for Api {
-    async fn handle(&self, op: op::Waveform, by: &By) -> Reply<view::WaveformAsked> {
+    async fn handle(&self, op: op::Waveform, by: &Actor) -> Reply<view::WaveformAsked> {
         let op::Waveform { name, signal, seconds } = op;
         let known = Signal::ALL.iter().find(|known| known.to_string() == signal);
         let signal = *known.ok_or_else(|| usage("there is no signal of this name"))?;
@@ -126,7 +126,7 @@ impl Handle<op::Waveform> for Api {
 }
 
 impl Handle<op::PublishFirmware> for Api {
-    async fn handle(&self, op: op::PublishFirmware, by: &By) -> Reply<view::ImageView> {
+    async fn handle(&self, op: op::PublishFirmware, by: &Actor) -> Reply<view::ImageView> {
         let file = hex::decode(op.image).map_err(usage)?;
         let key = op.key.map(|key| maker_key(&key)).transpose()?;
         Ok(self.ward.updates().publish_firmware(&file, key.as_ref(), &op.only, by).await?)
@@ -134,39 +134,43 @@ impl Handle<op::PublishFirmware> for Api {
 }
 
 impl Handle<op::Firmware> for Api {
-    async fn handle(&self, _: op::Firmware, _: &By) -> Reply<Vec<view::ImageView>> {
+    async fn handle(&self, _: op::Firmware, _: &Actor) -> Reply<Vec<view::ImageView>> {
         Ok(self.ward.updates().firmware().await?)
     }
 }
 
 impl Handle<op::WithdrawFirmware> for Api {
-    async fn handle(&self, op::WithdrawFirmware { image }: op::WithdrawFirmware, by: &By) -> Reply<u32> {
+    async fn handle(&self, op::WithdrawFirmware { image }: op::WithdrawFirmware, by: &Actor) -> Reply<u32> {
         Ok(self.ward.updates().withdraw_firmware(image, by).await?)
     }
 }
 
 impl Handle<op::Legacy> for Api {
-    async fn handle(&self, _: op::Legacy, _: &By) -> Reply<view::LegacyList> {
+    async fn handle(&self, _: op::Legacy, _: &Actor) -> Reply<view::LegacyList> {
         Ok(self.ward.legacy().legacy_devices().await?)
     }
 }
 
 impl Handle<op::LegacyImport> for Api {
-    async fn handle(&self, op::LegacyImport { keys }: op::LegacyImport, by: &By) -> Reply<view::ImportView> {
+    async fn handle(
+        &self,
+        op::LegacyImport { keys }: op::LegacyImport,
+        by: &Actor,
+    ) -> Reply<view::ImportView> {
         let keys = pico::key::parse_file(&Zeroizing::new(keys)).map_err(LegacyError::from)?;
         Ok(self.ward.legacy().import_legacy(keys, BTreeMap::new(), by).await?)
     }
 }
 
 impl Handle<op::LegacyAssign> for Api {
-    async fn handle(&self, op: op::LegacyAssign, by: &By) -> Reply<view::LegacyDeviceView> {
+    async fn handle(&self, op: op::LegacyAssign, by: &Actor) -> Reply<view::LegacyDeviceView> {
         let patient = self.named(&op.patient).await?;
         Ok(self.ward.legacy().assign_legacy(&op.name, &patient, by).await?)
     }
 }
 
 impl Handle<op::LegacyRemove> for Api {
-    async fn handle(&self, op::LegacyRemove { name }: op::LegacyRemove, by: &By) -> Reply<String> {
+    async fn handle(&self, op::LegacyRemove { name }: op::LegacyRemove, by: &Actor) -> Reply<String> {
         Ok(self.ward.legacy().remove_legacy(&name, by).await?.to_string())
     }
 }

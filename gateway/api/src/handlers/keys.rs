@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     arguments::KeyName,
     certificate::fingerprint,
     errors::{ErrorCode, usage},
@@ -20,26 +20,34 @@ use super::Reply;
 use crate::{Api, LONGEST_WAIT};
 
 impl Handle<op::Keys> for Api {
-    async fn handle(&self, op::Keys { device }: op::Keys, _: &By) -> Reply<Vec<view::KeyView>> {
+    async fn handle(&self, op::Keys { device }: op::Keys, _: &Actor) -> Reply<Vec<view::KeyView>> {
         Ok(self.ward.mqtt().keys(device.as_deref()).await?)
     }
 }
 
 impl Handle<op::KeysProvision> for Api {
-    async fn handle(&self, op::KeysProvision { devices }: op::KeysProvision, by: &By) -> Reply<KeyFile> {
+    async fn handle(&self, op::KeysProvision { devices }: op::KeysProvision, by: &Actor) -> Reply<KeyFile> {
         file(self.ward.mqtt().change_keys(&devices, KeyChange::Provision, by).await)
     }
 }
 
 impl Handle<op::KeysRotate> for Api {
-    async fn handle(&self, op::KeysRotate { devices, grace_ms }: op::KeysRotate, by: &By) -> Reply<KeyFile> {
+    async fn handle(
+        &self,
+        op::KeysRotate { devices, grace_ms }: op::KeysRotate,
+        by: &Actor,
+    ) -> Reply<KeyFile> {
         let grace = grace_ms.map_or(GRACE, Duration::from_millis);
         file(self.ward.mqtt().change_keys(&devices, KeyChange::Rotate { grace }, by).await)
     }
 }
 
 impl Handle<op::KeysRevoke> for Api {
-    async fn handle(&self, op::KeysRevoke { devices }: op::KeysRevoke, by: &By) -> Reply<Vec<view::KeyView>> {
+    async fn handle(
+        &self,
+        op::KeysRevoke { devices }: op::KeysRevoke,
+        by: &Actor,
+    ) -> Reply<Vec<view::KeyView>> {
         let revoked = self.ward.mqtt().change_keys(&devices, KeyChange::Revoke, by).await?;
         let mut all = self.ward.mqtt().keys(None).await?;
         all.retain(|key| key.device.parse().is_ok_and(|name| revoked.contains_key(&name)));
@@ -48,27 +56,31 @@ impl Handle<op::KeysRevoke> for Api {
 }
 
 impl Handle<op::KeysImport> for Api {
-    async fn handle(&self, op::KeysImport { keys }: op::KeysImport, by: &By) -> Reply<view::KeyImportView> {
+    async fn handle(
+        &self,
+        op::KeysImport { keys }: op::KeysImport,
+        by: &Actor,
+    ) -> Reply<view::KeyImportView> {
         let read = keyfile::parse(&Zeroizing::new(keys)).map_err(KeyError::from)?;
         Ok(self.ward.mqtt().import_keys(read, by).await?)
     }
 }
 
 impl Handle<op::KeysExport> for Api {
-    async fn handle(&self, op::KeysExport { devices }: op::KeysExport, by: &By) -> Reply<KeyFile> {
+    async fn handle(&self, op::KeysExport { devices }: op::KeysExport, by: &Actor) -> Reply<KeyFile> {
         file(self.ward.mqtt().export_keys(&devices, by).await)
     }
 }
 
 impl Handle<op::KeysAssign> for Api {
-    async fn handle(&self, op: op::KeysAssign, by: &By) -> Reply<Vec<view::KeyView>> {
+    async fn handle(&self, op: op::KeysAssign, by: &Actor) -> Reply<Vec<view::KeyView>> {
         let patient = self.named(&op.patient).await?;
         Ok(self.ward.mqtt().assign_device(&op.device, &patient, by).await?)
     }
 }
 
 impl Handle<op::OwnKeys> for Api {
-    async fn handle(&self, _: op::OwnKeys, _: &By) -> Reply<Vec<OwnKeyView>> {
+    async fn handle(&self, _: op::OwnKeys, _: &Actor) -> Reply<Vec<OwnKeyView>> {
         let mut all = self.ward.keys().own_keys().await?;
         let read = self.ward.store().read(|view| Ok((view.backup()?, view.own_keys()?)));
         let (backup, kept) = read.await?;
@@ -93,7 +105,7 @@ impl Handle<op::OwnKeys> for Api {
 }
 
 impl Handle<op::RotateOwnKeys> for Api {
-    async fn handle(&self, op: op::RotateOwnKeys, by: &By) -> Reply<RotationView> {
+    async fn handle(&self, op: op::RotateOwnKeys, by: &Actor) -> Reply<RotationView> {
         let (names, without_backup) = (&op.keys, op.without_backup);
         if names.is_empty() || names.contains(&KeyName::Database) {
             return Err(usage(

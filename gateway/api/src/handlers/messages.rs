@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     arguments::PIECE,
     errors::usage,
     request::{Handle, operations as op},
@@ -18,35 +18,35 @@ use super::Reply;
 use crate::{Api, LONGEST_WAIT};
 
 impl Handle<op::Alerts> for Api {
-    async fn handle(&self, op::Alerts { limit }: op::Alerts, by: &By) -> Reply<Vec<view::AlertReport>> {
+    async fn handle(&self, op::Alerts { limit }: op::Alerts, by: &Actor) -> Reply<Vec<view::AlertReport>> {
         let reports = self.ward.broadcasts().alerts(limit).await?;
         Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
     }
 }
 
 impl Handle<op::ValidAlerts> for Api {
-    async fn handle(&self, _: op::ValidAlerts, by: &By) -> Reply<Vec<view::AlertReport>> {
+    async fn handle(&self, _: op::ValidAlerts, by: &Actor) -> Reply<Vec<view::AlertReport>> {
         let reports = self.ward.broadcasts().valid_alerts().await?;
         Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
     }
 }
 
 impl Handle<op::Proof> for Api {
-    async fn handle(&self, op::Proof { alert }: op::Proof, by: &By) -> Reply<String> {
+    async fn handle(&self, op::Proof { alert }: op::Proof, by: &Actor) -> Reply<String> {
         self.must_see_all(by)?;
         Ok(self.ward.broadcasts().proof(&alert).await?)
     }
 }
 
 impl Handle<op::Drill> for Api {
-    async fn handle(&self, op::Drill { wait_ms }: op::Drill, by: &By) -> Reply<view::DrillView> {
+    async fn handle(&self, op::Drill { wait_ms }: op::Drill, by: &Actor) -> Reply<view::DrillView> {
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
         Ok(self.ward.broadcasts().drill(wait, by).await?)
     }
 }
 
 impl Handle<op::Alert> for Api {
-    async fn handle(&self, op: op::Alert, by: &By) -> Reply<view::AlertReport> {
+    async fn handle(&self, op: op::Alert, by: &Actor) -> Reply<view::AlertReport> {
         let op::Alert { text, to, wait_ms, expires_ms, cancels, message } = op;
         let to = match to {
             None => None,
@@ -73,7 +73,7 @@ impl Handle<op::Alert> for Api {
 }
 
 impl Handle<op::Conversations> for Api {
-    async fn handle(&self, _: op::Conversations, by: &By) -> Reply<Vec<view::ConversationView>> {
+    async fn handle(&self, _: op::Conversations, by: &Actor) -> Reply<Vec<view::ConversationView>> {
         let mut patients = self.ward.messaging().correspondents();
         patients.retain(|patient| self.may(by, patient).conversation);
         Ok(self.ward.messaging().conversations(patients).await?)
@@ -81,13 +81,13 @@ impl Handle<op::Conversations> for Api {
 }
 
 impl Handle<op::Messages> for Api {
-    async fn handle(&self, op: op::Messages, by: &By) -> Reply<view::ConversationView> {
+    async fn handle(&self, op: op::Messages, by: &Actor) -> Reply<view::ConversationView> {
         Ok(self.ward.messaging().messages(&self.named(&op.patient).await?, op.last, op.before, by).await?)
     }
 }
 
 impl Handle<op::Message> for Api {
-    async fn handle(&self, op: op::Message, by: &By) -> Reply<view::MessageView> {
+    async fn handle(&self, op: op::Message, by: &Actor) -> Reply<view::MessageView> {
         let op::Message { patient, text, id, attachment, wait_ms } = op;
         let (patient, wait) = (self.named(&patient).await?, Duration::from_millis(wait_ms).min(LONGEST_WAIT));
         let sent =
@@ -97,27 +97,31 @@ impl Handle<op::Message> for Api {
 }
 
 impl Handle<op::Attach> for Api {
-    async fn handle(&self, op::Attach { patient, id, size, offset, data }: op::Attach, _: &By) -> Reply<u32> {
+    async fn handle(
+        &self,
+        op::Attach { patient, id, size, offset, data }: op::Attach,
+        _: &Actor,
+    ) -> Reply<u32> {
         let patient = self.named(&patient).await?;
         Ok(self.ward.messaging().attach(&patient, message_id(&id)?, size, offset, piece(&data)?).await?)
     }
 }
 
 impl Handle<op::Attachment> for Api {
-    async fn handle(&self, op: op::Attachment, by: &By) -> Reply<view::PieceView> {
+    async fn handle(&self, op: op::Attachment, by: &Actor) -> Reply<view::PieceView> {
         let patient = self.named(&op.patient).await?;
         Ok(self.ward.messaging().attachment(&patient, op.message, op.offset, by).await?)
     }
 }
 
 impl Handle<op::Withdraw> for Api {
-    async fn handle(&self, op: op::Withdraw, by: &By) -> Reply<view::MessageView> {
+    async fn handle(&self, op: op::Withdraw, by: &Actor) -> Reply<view::MessageView> {
         Ok(self.ward.messaging().withdraw(&self.named(&op.patient).await?, op.message, by).await?)
     }
 }
 
 impl Handle<op::NeedsNoAnswer> for Api {
-    async fn handle(&self, op::NeedsNoAnswer { patient }: op::NeedsNoAnswer, by: &By) -> Reply<usize> {
+    async fn handle(&self, op::NeedsNoAnswer { patient }: op::NeedsNoAnswer, by: &Actor) -> Reply<usize> {
         Ok(self.ward.messaging().needs_no_answer(&self.named(&patient).await?, by).await?)
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     discharge,
     errors::{ErrorCode, usage},
     event::SampleView,
@@ -20,47 +20,47 @@ use super::Reply;
 use crate::Api;
 
 impl Handle<op::Patients> for Api {
-    async fn handle(&self, _: op::Patients, by: &By) -> Reply<Vec<view::PatientView>> {
+    async fn handle(&self, _: op::Patients, by: &Actor) -> Reply<Vec<view::PatientView>> {
         Ok(self.seen(by, self.ward.overview().patients().await?, |bed| Some(&bed.id)))
     }
 }
 
 impl Handle<op::People> for Api {
-    async fn handle(&self, op::People { all }: op::People, by: &By) -> Reply<Vec<view::PersonView>> {
+    async fn handle(&self, op::People { all }: op::People, by: &Actor) -> Reply<Vec<view::PersonView>> {
         Ok(self.seen(by, self.ward.admissions().people(all).await?, |person| Some(&person.id)))
     }
 }
 
 impl Handle<op::Person> for Api {
-    async fn handle(&self, op::Person { patient }: op::Person, _: &By) -> Reply<view::PersonView> {
+    async fn handle(&self, op::Person { patient }: op::Person, _: &Actor) -> Reply<view::PersonView> {
         let patient = self.named(&patient).await?;
         Ok(self.ward.admissions().refresh(&patient).await?)
     }
 }
 
 impl Handle<op::Admit> for Api {
-    async fn handle(&self, op::Admit { patient, person }: op::Admit, by: &By) -> Reply<view::PersonView> {
+    async fn handle(&self, op::Admit { patient, person }: op::Admit, by: &Actor) -> Reply<view::PersonView> {
         let patient = self.named_if_any(patient).await?;
         Ok(self.ward.admissions().admit_person(patient, person, by).await?)
     }
 }
 
 impl Handle<op::EditPatient> for Api {
-    async fn handle(&self, op: op::EditPatient, by: &By) -> Reply<view::PersonView> {
+    async fn handle(&self, op: op::EditPatient, by: &Actor) -> Reply<view::PersonView> {
         let patient = self.named(&op.patient).await?;
         Ok(self.ward.admissions().edit_person(&patient, op.person, by).await?)
     }
 }
 
 impl Handle<op::Standby> for Api {
-    async fn handle(&self, op: op::Standby, by: &By) -> Reply<view::PersonView> {
+    async fn handle(&self, op: op::Standby, by: &Actor) -> Reply<view::PersonView> {
         let patient = self.named(&op.patient).await?;
         Ok(self.ward.admissions().standby(&patient, op.until_ms.map(UnixMillis), by).await?)
     }
 }
 
 impl Handle<op::PreviewDischarge> for Api {
-    async fn handle(&self, op: op::PreviewDischarge, _: &By) -> Reply<Vec<Message>> {
+    async fn handle(&self, op: op::PreviewDischarge, _: &Actor) -> Reply<Vec<Message>> {
         let (patient, overview) = (self.named(&op.patient).await?, self.ward.overview());
         let paired = overview.paired().await?;
         let alerts = self.ward.broadcasts().valid_alerts().await?;
@@ -71,7 +71,7 @@ impl Handle<op::PreviewDischarge> for Api {
 }
 
 impl Handle<op::Discharge> for Api {
-    async fn handle(&self, op::Discharge { patient }: op::Discharge, by: &By) -> Reply<view::PersonView> {
+    async fn handle(&self, op::Discharge { patient }: op::Discharge, by: &Actor) -> Reply<view::PersonView> {
         let patient = self.named(&patient).await?;
         // It would outlast their stay, with no name or telephone number beside it.
         if self.ward.monitoring().has_unanswered_call(&patient) {
@@ -85,7 +85,7 @@ impl Handle<op::Discharge> for Api {
 }
 
 impl Handle<op::Trend> for Api {
-    async fn handle(&self, op: op::Trend, _: &By) -> Reply<view::TrendView> {
+    async fn handle(&self, op: op::Trend, _: &Actor) -> Reply<view::TrendView> {
         let patient = self.named(&op.patient).await?;
         let (since, until) = (UnixMillis(op.since_ms), UnixMillis(op.until_ms));
         let step = Duration::from_millis(op.step_ms);
@@ -94,7 +94,7 @@ impl Handle<op::Trend> for Api {
 }
 
 impl Handle<op::Vitals> for Api {
-    async fn handle(&self, op: op::Vitals, _: &By) -> Reply<Vec<SampleView>> {
+    async fn handle(&self, op: op::Vitals, _: &Actor) -> Reply<Vec<SampleView>> {
         let op::Vitals { patient, last, before, since_ms, until_ms } = op;
         let patient = self.named(&patient).await?;
         if since_ms.is_none() && until_ms.is_none() {
@@ -107,7 +107,7 @@ impl Handle<op::Vitals> for Api {
 }
 
 impl Handle<op::News2> for Api {
-    async fn handle(&self, op::News2 { patient }: op::News2, by: &By) -> Reply<Vec<view::News2View>> {
+    async fn handle(&self, op::News2 { patient }: op::News2, by: &Actor) -> Reply<Vec<view::News2View>> {
         let patient = self.named_if_any(patient).await?;
         let mut scores = self.ward.observations().news2(patient.as_ref())?;
         if let (Some(patient), [score]) = (&patient, &mut scores[..]) {
@@ -118,21 +118,21 @@ impl Handle<op::News2> for Api {
 }
 
 impl Handle<op::Observe> for Api {
-    async fn handle(&self, op: op::Observe, by: &By) -> Reply<view::News2View> {
+    async fn handle(&self, op: op::Observe, by: &Actor) -> Reply<view::News2View> {
         let patient = self.named(&op.patient).await?;
         Ok(self.ward.observations().observe(&patient, op.observation, by).await?)
     }
 }
 
 impl Handle<op::WithdrawObservation> for Api {
-    async fn handle(&self, op: op::WithdrawObservation, by: &By) -> Reply<view::News2View> {
+    async fn handle(&self, op: op::WithdrawObservation, by: &Actor) -> Reply<view::News2View> {
         let patient = self.named(&op.patient).await?;
         Ok(self.ward.observations().withdraw_observation(&patient, op.number, by).await?)
     }
 }
 
 impl Handle<op::OxygenScale> for Api {
-    async fn handle(&self, op: op::OxygenScale, by: &By) -> Reply<view::News2View> {
+    async fn handle(&self, op: op::OxygenScale, by: &Actor) -> Reply<view::News2View> {
         let op::OxygenScale { patient, scale } = op;
         let patient = self.named(&patient).await?;
         if !matches!(scale, 1 | 2) {
@@ -143,7 +143,7 @@ impl Handle<op::OxygenScale> for Api {
 }
 
 impl Handle<op::Handover> for Api {
-    async fn handle(&self, op::Handover { since_ms, german }: op::Handover, by: &By) -> Reply<String> {
+    async fn handle(&self, op::Handover { since_ms, german }: op::Handover, by: &Actor) -> Reply<String> {
         let sees = |patient: &str| self.shows(patient, Shown::Handover, by);
         let language = Language::german_if(german);
         Ok(handover::page(&self.ward, sees, UnixMillis(since_ms), language, Style::Within).await?)

@@ -2,7 +2,7 @@
 
 use gateway_ingest::station::Target;
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     arguments::Assignment,
     errors::{ErrorCode, no_code, usage},
     request::{Handle, operations as op},
@@ -22,56 +22,56 @@ use super::Reply;
 use crate::{Api, maker_key};
 
 impl Handle<op::Devices> for Api {
-    async fn handle(&self, _: op::Devices, _: &By) -> Reply<Vec<view::DeviceView>> {
+    async fn handle(&self, _: op::Devices, _: &Actor) -> Reply<Vec<view::DeviceView>> {
         Ok(self.ward.provisioning().devices().await?)
     }
 }
 
 impl Handle<op::Provisioning> for Api {
-    async fn handle(&self, _: op::Provisioning, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, _: op::Provisioning, by: &Actor) -> Reply<view::JobView> {
         Ok(self.station.view(by))
     }
 }
 
 impl Handle<op::ProvisionStart> for Api {
-    async fn handle(&self, op: op::ProvisionStart, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, op: op::ProvisionStart, by: &Actor) -> Reply<view::JobView> {
         Ok(self.station.start(plan(self, op.assignment).await?, by).await?)
     }
 }
 
 impl Handle<op::ProvisionScan> for Api {
-    async fn handle(&self, op: op::ProvisionScan, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, op: op::ProvisionScan, by: &Actor) -> Reply<view::JobView> {
         provision(self, scanned(self, Scan::parse(&op.text), by)?, op.start, by).await
     }
 }
 
 impl Handle<op::ProvisionPair> for Api {
-    async fn handle(&self, op: op::ProvisionPair, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, op: op::ProvisionPair, by: &Actor) -> Reply<view::JobView> {
         let target = scanned(self, Scan::of(&op.device_id, &op.pairing_code, &op.pairing_token), by)?;
         provision(self, target, Some(Assignment::default()), by).await
     }
 }
 
 impl Handle<op::ProvisionEnter> for Api {
-    async fn handle(&self, op: op::ProvisionEnter, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, op: op::ProvisionEnter, by: &Actor) -> Reply<view::JobView> {
         provision(self, typed(&op.code, op.address.as_deref(), op.serial)?, op.start, by).await
     }
 }
 
 impl Handle<op::ProvisionRetry> for Api {
-    async fn handle(&self, _: op::ProvisionRetry, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, _: op::ProvisionRetry, by: &Actor) -> Reply<view::JobView> {
         Ok(self.station.retry(by).await?)
     }
 }
 
 impl Handle<op::ProvisionCancel> for Api {
-    async fn handle(&self, _: op::ProvisionCancel, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, _: op::ProvisionCancel, by: &Actor) -> Reply<view::JobView> {
         Ok(self.station.cancel(by).await?)
     }
 }
 
 impl Handle<op::ProvisionSimulate> for Api {
-    async fn handle(&self, _: op::ProvisionSimulate, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, _: op::ProvisionSimulate, by: &Actor) -> Reply<view::JobView> {
         let Some(simulate) = self.simulator.filter(|_| self.facts.profile == Some(Profile::Development))
         else {
             let said =
@@ -83,26 +83,26 @@ impl Handle<op::ProvisionSimulate> for Api {
 }
 
 impl Handle<op::Reprovision> for Api {
-    async fn handle(&self, op: op::Reprovision, by: &By) -> Reply<view::JobView> {
+    async fn handle(&self, op: op::Reprovision, by: &Actor) -> Reply<view::JobView> {
         let plan = plan(self, op.assignment).await?;
         Ok(self.station.reprovision(&op.device, plan, op.confirmed, by).await?)
     }
 }
 
 impl Handle<op::ProvisionReset> for Api {
-    async fn handle(&self, op: op::ProvisionReset, by: &By) -> Reply<view::ResetView> {
+    async fn handle(&self, op: op::ProvisionReset, by: &Actor) -> Reply<view::ResetView> {
         Ok(self.ward.provisioning().reset_device(&op.device, op.confirmed, by).await?)
     }
 }
 
 impl Handle<op::FactoryReset> for Api {
-    async fn handle(&self, op: op::FactoryReset, by: &By) -> Reply<view::ResetView> {
+    async fn handle(&self, op: op::FactoryReset, by: &Actor) -> Reply<view::ResetView> {
         Ok(self.ward.provisioning().factory_reset(&op.device, op.confirmed, by).await?)
     }
 }
 
 impl Handle<op::ImportManifest> for Api {
-    async fn handle(&self, op: op::ImportManifest, by: &By) -> Reply<view::ManifestView> {
+    async fn handle(&self, op: op::ImportManifest, by: &Actor) -> Reply<view::ManifestView> {
         let file = op.manifest.as_bytes();
         let refused = |why| usage(format!("the file {why}"));
         let given = op.key.map(|key| maker_key(&key)).transpose()?;
@@ -114,13 +114,13 @@ impl Handle<op::ImportManifest> for Api {
 }
 
 impl Handle<op::Certificates> for Api {
-    async fn handle(&self, _: op::Certificates, _: &By) -> Reply<Vec<view::CertificateView>> {
+    async fn handle(&self, _: op::Certificates, _: &Actor) -> Reply<Vec<view::CertificateView>> {
         Ok(self.ward.provisioning().certificates().await?)
     }
 }
 
 impl Handle<op::RotateCertificate> for Api {
-    async fn handle(&self, op: op::RotateCertificate, by: &By) -> Reply<view::CertificateView> {
+    async fn handle(&self, op: op::RotateCertificate, by: &Actor) -> Reply<view::CertificateView> {
         Ok(self.ward.provisioning().rotate_certificate(&op.device, by).await?)
     }
 }
@@ -134,7 +134,7 @@ async fn plan(api: &Api, Assignment { patient, network }: Assignment) -> Reply<P
     Ok(Plan { patient, network: network.transpose().map_err(usage)?, replaces: None })
 }
 
-async fn provision(api: &Api, target: Target, start: Option<Assignment>, by: &By) -> Reply<view::JobView> {
+async fn provision(api: &Api, target: Target, start: Option<Assignment>, by: &Actor) -> Reply<view::JobView> {
     let plan = match start {
         Some(assignment) => Some(plan(api, assignment).await?),
         None => None,
@@ -142,7 +142,7 @@ async fn provision(api: &Api, target: Target, start: Option<Assignment>, by: &By
     Ok(api.station.provision(target, plan, by).await?)
 }
 
-fn scanned(api: &Api, scan: Result<Scan, BadScan>, by: &By) -> Reply<Target> {
+fn scanned(api: &Api, scan: Result<Scan, BadScan>, by: &Actor) -> Reply<Target> {
     match scan {
         Ok(scan) => Ok(scan.into()),
         Err(BadScan::Forged) => Err(api.station.forged(by).into()),

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     arguments::RECENT_EVENTS,
     errors::{ErrorCode, usage},
-    journal::Happening,
+    journal::JournalEvent,
     request::{Handle, Request, operations as op},
     view,
     view::{AuditMatches, AuditPage, ErasureView, ExportPart, FhirPage, HeadView},
@@ -19,49 +19,53 @@ use super::Reply;
 use crate::{Api, LONGEST_WAIT, MAX_READER, MOST_ROWS, value};
 
 impl Handle<op::Export> for Api {
-    async fn handle(&self, op: op::Export, by: &By) -> Reply<ExportPart> {
+    async fn handle(&self, op: op::Export, by: &Actor) -> Reply<ExportPart> {
         convert(&self.export(&op.patient, [op.since_ms, op.until_ms], op.files, by).await?)
     }
 }
 
 impl Handle<op::ExportMore> for Api {
-    async fn handle(&self, op::ExportMore { patient, export }: op::ExportMore, by: &By) -> Reply<ExportPart> {
+    async fn handle(
+        &self,
+        op::ExportMore { patient, export }: op::ExportMore,
+        by: &Actor,
+    ) -> Reply<ExportPart> {
         convert(&self.export_more(&patient, export, by).await?)
     }
 }
 
 impl Handle<op::Fhir> for Api {
-    async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &By) -> Reply<FhirPage> {
+    async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &Actor) -> Reply<FhirPage> {
         crate::fhir::search(self, kind, patient, &parameters, by).await
     }
 }
 
 impl Handle<op::Erase> for Api {
-    async fn handle(&self, op::Erase { patient, confirmed }: op::Erase, by: &By) -> Reply<ErasureView> {
+    async fn handle(&self, op::Erase { patient, confirmed }: op::Erase, by: &Actor) -> Reply<ErasureView> {
         self.erase(&patient, confirmed, by).await
     }
 }
 
 impl Handle<op::Compact> for Api {
-    async fn handle(&self, _: op::Compact, _: &By) -> Reply<view::Compacted> {
+    async fn handle(&self, _: op::Compact, _: &Actor) -> Reply<view::Compacted> {
         Ok(self.ward.maintenance().compact().await?)
     }
 }
 
 impl Handle<op::Holds> for Api {
-    async fn handle(&self, _: op::Holds, _: &By) -> Reply<Vec<view::HoldView>> {
+    async fn handle(&self, _: op::Holds, _: &Actor) -> Reply<Vec<view::HoldView>> {
         Ok(self.ward.maintenance().holds().await?)
     }
 }
 
 impl Handle<op::Hold> for Api {
-    async fn handle(&self, op::Hold { patient, held }: op::Hold, by: &By) -> Reply<Vec<view::HoldView>> {
+    async fn handle(&self, op::Hold { patient, held }: op::Hold, by: &Actor) -> Reply<Vec<view::HoldView>> {
         Ok(self.ward.maintenance().hold(&self.named(&patient).await?, held, by).await?)
     }
 }
 
 impl Handle<op::Journal> for Api {
-    async fn handle(&self, op::Journal { last }: op::Journal, _: &By) -> Reply<Vec<view::EntryView>> {
+    async fn handle(&self, op::Journal { last }: op::Journal, _: &Actor) -> Reply<Vec<view::EntryView>> {
         if last > MOST_ROWS {
             return Err(usage(format!(
                 "at most {MOST_ROWS} rows at once; all of them: gateway follow --reader NAME --after 0 --once"
@@ -72,13 +76,13 @@ impl Handle<op::Journal> for Api {
 }
 
 impl Handle<op::RecentEvents> for Api {
-    async fn handle(&self, _: op::RecentEvents, _: &By) -> Reply<Vec<view::EntryView>> {
-        Ok(self.ward.records().recent_events(RECENT_EVENTS, Happening::is_for_ward).await?)
+    async fn handle(&self, _: op::RecentEvents, _: &Actor) -> Reply<Vec<view::EntryView>> {
+        Ok(self.ward.records().recent_events(RECENT_EVENTS, JournalEvent::is_for_ward).await?)
     }
 }
 
 impl Handle<op::VerifyJournal> for Api {
-    async fn handle(&self, _: op::VerifyJournal, _: &By) -> Reply<view::JournalProof> {
+    async fn handle(&self, _: op::VerifyJournal, _: &Actor) -> Reply<view::JournalProof> {
         Ok(self.ward.audit().verify_journal().await?)
     }
 }
@@ -87,26 +91,26 @@ impl Handle<op::AuditList> for Api {
     async fn handle(
         &self,
         op::AuditList { filter, before, last }: op::AuditList,
-        _: &By,
+        _: &Actor,
     ) -> Reply<AuditMatches> {
         convert(&self.read_audit(Request::AuditList { filter, before, last }).await?)
     }
 }
 
 impl Handle<op::AuditRows> for Api {
-    async fn handle(&self, op::AuditRows { after }: op::AuditRows, _: &By) -> Reply<AuditPage> {
+    async fn handle(&self, op::AuditRows { after }: op::AuditRows, _: &Actor) -> Reply<AuditPage> {
         convert(&self.read_audit(Request::AuditRows { after }).await?)
     }
 }
 
 impl Handle<op::AuditHead> for Api {
-    async fn handle(&self, op::AuditHead { size }: op::AuditHead, _: &By) -> Reply<HeadView> {
+    async fn handle(&self, op::AuditHead { size }: op::AuditHead, _: &Actor) -> Reply<HeadView> {
         convert(&self.read_audit(Request::AuditHead { size }).await?)
     }
 }
 
 impl Handle<op::AuditArchive> for Api {
-    async fn handle(&self, op: op::AuditArchive, by: &By) -> Reply<()> {
+    async fn handle(&self, op: op::AuditArchive, by: &Actor) -> Reply<()> {
         let op::AuditArchive { last, root, even_unread } = op;
         let mut hash = [0; 32];
         hex::decode_to_slice(root, &mut hash).map_err(|_| usage("a root has 64 hexadecimal digits"))?;
@@ -122,7 +126,7 @@ impl Handle<op::AuditArchive> for Api {
 }
 
 impl Handle<op::Follow> for Api {
-    async fn handle(&self, op: op::Follow, _: &By) -> Reply<Vec<view::Row>> {
+    async fn handle(&self, op: op::Follow, _: &Actor) -> Reply<Vec<view::Row>> {
         let op::Follow { reader, stream, done, limit, wait_ms } = op;
         let is_name = !reader.trim().is_empty() && !reader.contains(char::is_control);
         if !is_name || reader.len() > MAX_READER {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     errors::usage,
     pin::{Hash, Pin},
     request::{Handle, operations as op},
@@ -18,13 +18,13 @@ use super::Reply;
 use crate::{Api, login::new_token};
 
 impl Handle<op::Staff> for Api {
-    async fn handle(&self, _: op::Staff, _: &By) -> Reply<Vec<MemberView>> {
+    async fn handle(&self, _: op::Staff, _: &Actor) -> Reply<Vec<MemberView>> {
         Ok(self.ward.personnel().staff())
     }
 }
 
 impl Handle<op::AddStaff> for Api {
-    async fn handle(&self, op: op::AddStaff, by: &By) -> Reply<MemberView> {
+    async fn handle(&self, op: op::AddStaff, by: &Actor) -> Reply<MemberView> {
         let role = op.role.parse().map_err(usage)?;
         let (hash, pin) = hashed(op.pin).await?;
         let member = self.ward.personnel().add_member(&op.name, role, hash, op.again, by).await?;
@@ -33,13 +33,13 @@ impl Handle<op::AddStaff> for Api {
 }
 
 impl Handle<op::RemoveStaff> for Api {
-    async fn handle(&self, op::RemoveStaff { name }: op::RemoveStaff, by: &By) -> Reply<String> {
+    async fn handle(&self, op::RemoveStaff { name }: op::RemoveStaff, by: &Actor) -> Reply<String> {
         Ok(self.ward.personnel().remove_member(&name, by).await?)
     }
 }
 
 impl Handle<op::ChangePin> for Api {
-    async fn handle(&self, op::ChangePin { name, pin }: op::ChangePin, by: &By) -> Reply<MemberView> {
+    async fn handle(&self, op::ChangePin { name, pin }: op::ChangePin, by: &Actor) -> Reply<MemberView> {
         let (hash, pin) = hashed(pin).await?;
         let member = self.ward.personnel().change_pin(&name, hash, by).await?;
         self.tries.lock().await.forgive(&member.name);
@@ -48,20 +48,20 @@ impl Handle<op::ChangePin> for Api {
 }
 
 impl Handle<op::Duty> for Api {
-    async fn handle(&self, op::Duty { name, on, patient }: op::Duty, by: &By) -> Reply<view::DutyView> {
+    async fn handle(&self, op::Duty { name, on, patient }: op::Duty, by: &Actor) -> Reply<view::DutyView> {
         let patient = self.named_if_any(patient).await?;
         Ok(self.ward.personnel().set_duty(&name, on, patient, by).await?)
     }
 }
 
 impl Handle<op::Tokens> for Api {
-    async fn handle(&self, _: op::Tokens, _: &By) -> Reply<Vec<TokenView>> {
+    async fn handle(&self, _: op::Tokens, _: &Actor) -> Reply<Vec<TokenView>> {
         Ok(self.ward.personnel().tokens())
     }
 }
 
 impl Handle<op::CreateToken> for Api {
-    async fn handle(&self, op: op::CreateToken, by: &By) -> Reply<TokenView> {
+    async fn handle(&self, op: op::CreateToken, by: &Actor) -> Reply<TokenView> {
         let (role, valid) = (Role::of_token(&op.role).map_err(usage)?, Duration::from_millis(op.valid_ms));
         let (token, hash) = if role == Role::Scorer { self.new_scorer(valid)? } else { new_token() };
         let view = self.ward.personnel().create_token(hash, role, valid, op.label, by).await?;
@@ -70,19 +70,19 @@ impl Handle<op::CreateToken> for Api {
 }
 
 impl Handle<op::RevokeToken> for Api {
-    async fn handle(&self, op::RevokeToken { number }: op::RevokeToken, by: &By) -> Reply<u64> {
+    async fn handle(&self, op::RevokeToken { number }: op::RevokeToken, by: &Actor) -> Reply<u64> {
         Ok(self.ward.personnel().revoke_token(number, by).await?)
     }
 }
 
 impl Handle<op::Access> for Api {
-    async fn handle(&self, _: op::Access, by: &By) -> Reply<Vec<view::AccessView>> {
+    async fn handle(&self, _: op::Access, by: &Actor) -> Reply<Vec<view::AccessView>> {
         Ok(self.ward.grants().access_list().into_iter().map(|one| self.told(by, one)).collect::<Vec<_>>())
     }
 }
 
 impl Handle<op::GrantAccess> for Api {
-    async fn handle(&self, op: op::GrantAccess, by: &By) -> Reply<view::AccessView> {
+    async fn handle(&self, op: op::GrantAccess, by: &Actor) -> Reply<view::AccessView> {
         let (patient, grants) = (self.named(&op.patient).await?, self.ward.grants());
         let is_sharing = by.role() == Role::Doctor && grants.tie(by, &patient) == Tie::Ward;
         let mut access = grants.grant(&op.name, &patient, true, by).await?;
@@ -95,21 +95,25 @@ impl Handle<op::GrantAccess> for Api {
 }
 
 impl Handle<op::RevokeAccess> for Api {
-    async fn handle(&self, op: op::RevokeAccess, by: &By) -> Reply<view::AccessView> {
+    async fn handle(&self, op: op::RevokeAccess, by: &Actor) -> Reply<view::AccessView> {
         let patient = self.named(&op.patient).await?;
         Ok(self.told(by, self.ward.grants().grant(&op.name, &patient, false, by).await?))
     }
 }
 
 impl Handle<op::OpenAccess> for Api {
-    async fn handle(&self, op::OpenAccess { patient }: op::OpenAccess, by: &By) -> Reply<view::AccessView> {
+    async fn handle(
+        &self,
+        op::OpenAccess { patient }: op::OpenAccess,
+        by: &Actor,
+    ) -> Reply<view::AccessView> {
         let patient = self.named(&patient).await?;
         Ok(self.told(by, self.ward.grants().open_access(&patient, by).await?))
     }
 }
 
 impl Handle<op::EmergencyAccess> for Api {
-    async fn handle(&self, op: op::EmergencyAccess, by: &By) -> Reply<view::AccessView> {
+    async fn handle(&self, op: op::EmergencyAccess, by: &Actor) -> Reply<view::AccessView> {
         Ok(self.ward.grants().take_emergency_access(&self.named(&op.patient).await?, &op.reason, by).await?)
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::ErrorCode,
     event::rfc3339,
     request::{Handle, operations as op},
@@ -18,14 +18,14 @@ use crate::{Api, LONGEST_WAIT, Served};
 const OPENING: Duration = Duration::from_secs(5);
 
 impl Handle<op::Status> for Api {
-    async fn handle(&self, _: op::Status, _: &By) -> Reply<view::Status> {
+    async fn handle(&self, _: op::Status, _: &Actor) -> Reply<view::Status> {
         self.ward.maintenance().measure_store().await;
         Ok(self.status(&self.ward.overview().paired().await?))
     }
 }
 
 impl Handle<op::Clinic> for Api {
-    async fn handle(&self, op::Clinic { name, phone }: op::Clinic, by: &By) -> Reply<view::ClinicView> {
+    async fn handle(&self, op::Clinic { name, phone }: op::Clinic, by: &Actor) -> Reply<view::ClinicView> {
         if name.is_none() && phone.is_none() {
             return Ok(self.ward.admissions().clinic());
         }
@@ -34,7 +34,7 @@ impl Handle<op::Clinic> for Api {
 }
 
 impl Handle<op::TakeOver> for Api {
-    async fn handle(&self, _: op::TakeOver, by: &By) -> Reply<String> {
+    async fn handle(&self, _: op::TakeOver, by: &Actor) -> Reply<String> {
         if self.ward.failover().replaced_since().is_none() {
             let message = "this is the gateway; no other copy has taken its place";
             return Err(ErrorCode::NotReplaced.error(message));
@@ -44,63 +44,63 @@ impl Handle<op::TakeOver> for Api {
 }
 
 impl Handle<op::Stop> for Api {
-    async fn handle(&self, _: op::Stop, by: &By) -> Reply<()> {
+    async fn handle(&self, _: op::Stop, by: &Actor) -> Reply<()> {
         self.stopping.send_replace(Some(by.clone()));
         Ok(())
     }
 }
 
 impl Handle<op::Backup> for Api {
-    async fn handle(&self, op::Backup { copy, wait_ms }: op::Backup, _: &By) -> Reply<view::BackupView> {
+    async fn handle(&self, op::Backup { copy, wait_ms }: op::Backup, _: &Actor) -> Reply<view::BackupView> {
         Ok(self.backup.wait(copy, Duration::from_millis(wait_ms).min(LONGEST_WAIT)).await)
     }
 }
 
 impl Handle<op::BackUp> for Api {
-    async fn handle(&self, op::BackUp { folder }: op::BackUp, by: &By) -> Reply<u64> {
+    async fn handle(&self, op::BackUp { folder }: op::BackUp, by: &Actor) -> Reply<u64> {
         let Some(folder) = folder else { return Ok(self.backup.ask()?) };
         Ok(self.backup.set_up(folder.into(), by).await?)
     }
 }
 
 impl Handle<op::Second> for Api {
-    async fn handle(&self, _: op::Second, _: &By) -> Reply<Option<view::SecondView>> {
+    async fn handle(&self, _: op::Second, _: &Actor) -> Reply<Option<view::SecondView>> {
         Ok(self.ward.second_view())
     }
 }
 
 impl Handle<op::ReplacedSince> for Api {
-    async fn handle(&self, _: op::ReplacedSince, _: &By) -> Reply<Option<String>> {
+    async fn handle(&self, _: op::ReplacedSince, _: &Actor) -> Reply<Option<String>> {
         Ok(self.ward.failover().replaced_since().map(rfc3339))
     }
 }
 
 impl Handle<op::AddSecond> for Api {
-    async fn handle(&self, op: op::AddSecond, by: &By) -> Reply<Option<view::SecondView>> {
+    async fn handle(&self, op: op::AddSecond, by: &Actor) -> Reply<Option<view::SecondView>> {
         gateway_replication::add(&self.ward, &self.primary, &op.address, &op.code, by).await
     }
 }
 
 impl Handle<op::RemoveSecond> for Api {
-    async fn handle(&self, _: op::RemoveSecond, by: &By) -> Reply<bool> {
+    async fn handle(&self, _: op::RemoveSecond, by: &Actor) -> Reply<bool> {
         gateway_replication::remove(&self.ward, &self.primary, by).await
     }
 }
 
 impl Handle<op::RecoveryKey> for Api {
-    async fn handle(&self, op: op::RecoveryKey, by: &By) -> Reply<view::RecoveryKeyView> {
+    async fn handle(&self, op: op::RecoveryKey, by: &Actor) -> Reply<view::RecoveryKeyView> {
         Ok(self.backup.recovery_key(op.new, by).await?)
     }
 }
 
 impl Handle<op::ForgetRecoveryKey> for Api {
-    async fn handle(&self, _: op::ForgetRecoveryKey, _: &By) -> Reply<()> {
+    async fn handle(&self, _: op::ForgetRecoveryKey, _: &Actor) -> Reply<()> {
         Ok(self.backup.forget_recovery_key().await?)
     }
 }
 
 impl Handle<op::Web> for Api {
-    async fn handle(&self, op::Web { link, network }: op::Web, by: &By) -> Reply<view::PagesView> {
+    async fn handle(&self, op::Web { link, network }: op::Web, by: &Actor) -> Reply<view::PagesView> {
         let off = || {
             ErrorCode::WebOff.error("browsers are not served; start the gateway with --web 127.0.0.1:8443")
         };
@@ -130,7 +130,7 @@ impl Handle<op::Web> for Api {
 }
 
 impl Handle<op::Watch> for Api {
-    async fn handle(&self, _: op::Watch, _: &By) -> Reply<()> {
+    async fn handle(&self, _: op::Watch, _: &Actor) -> Reply<()> {
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use alarms::{Priority, Step};
-use gateway_model::{bed::Word, journal::Happening};
+use gateway_model::{bed::Word, journal::JournalEvent};
 use protocol::time::{Monotonic, Readable};
 
 use crate::{events::Entry, input::placed, state::State};
@@ -46,7 +46,7 @@ impl Announcer {
         let ends = before.into_iter().map(|(number, Announced { text, since, has_latch, .. })| {
             // An accepted alarm is closed at once, so only the log has its interruption.
             let interrupts = |entry: &Entry| {
-                matches!(entry.what, Happening::Alarm { alarm, step: Step::Interrupted { .. } | Step::Dismissed {}, .. } if alarm == number)
+                matches!(entry.what, JournalEvent::Alarm { alarm, step: Step::Interrupted { .. } | Step::Dismissed {}, .. } if alarm == number)
             };
             if has_latch || state.log.newest_first().any(interrupts) {
                 format!("CLOSED, the cause may last: {text}")

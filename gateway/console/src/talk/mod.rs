@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, mem};
 
 use gateway_model::{
     event::rfc3339,
-    journal::{AccessStep, ConsultationStep, Happening},
+    journal::{AccessStep, ConsultationStep, JournalEvent},
     text::Tone,
     view::{Computer, ConversationView, MessageKind, MessageState, MessageView},
 };
@@ -172,10 +172,10 @@ impl State {
     }
 
     /// Takes note of what happened. That staff have read something is no news, or two screens would keep each other reading.
-    pub(crate) fn see_in_talk(&mut self, happening: &Happening, now: Now) {
+    pub(crate) fn see_in_talk(&mut self, happening: &JournalEvent, now: Now) {
         let Some(talk) = self.talk_mut() else { return };
         match happening {
-            Happening::Consultation { patient, step, by } if patient.as_str() == talk.patient => {
+            JournalEvent::Consultation { patient, step, by } if patient.as_str() == talk.patient => {
                 let is_looking =
                     matches!(step, ConsultationStep::Read { .. } | ConsultationStep::FileOpened { .. });
                 talk.is_stale |= !(is_looking && by.is_some());
@@ -188,13 +188,13 @@ impl State {
                     gone.state_since = rfc3339(now.wall);
                 }
             }
-            Happening::Access { patient, step: AccessStep::Revoked { who }, .. }
+            JournalEvent::Access { patient, step: AccessStep::Revoked { who }, .. }
                 if patient.as_str() == talk.patient && talk.reader.as_ref() == Some(who) =>
             {
                 self.lose_talk(now);
             }
             // A first grant to somebody else ends it, too; the gateway says whether it has.
-            Happening::Access { patient, step: AccessStep::Granted { .. }, .. } => {
+            JournalEvent::Access { patient, step: AccessStep::Granted { .. }, .. } => {
                 talk.is_stale |= patient.as_str() == talk.patient;
             }
             _ => {}

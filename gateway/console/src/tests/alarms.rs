@@ -260,7 +260,7 @@ fn what_is_over_is_said_to_be_the_alarm() {
     let mut state = three();
     let (patient, condition) = ("P001".parse().ok(), Condition::ComputerLost);
     let over =
-        Happening::Alarm { alarm: 1, patient, condition, priority: Priority::Low, step: Step::Ended {} };
+        JournalEvent::Alarm { alarm: 1, patient, condition, priority: Priority::Low, step: Step::Ended {} };
     state.see(WardEvent::Happened(over), START);
     assert_eq!(happened(&state), ["Anna Berg: the alarm \"computer off\" is over"]);
 }

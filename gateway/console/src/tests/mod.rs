@@ -17,7 +17,7 @@ use gateway_model::{
         START, WORN, after, ecg, measured, named, need, no_reading, offer, patient, picture, quantity,
         report, sample, wearable,
     },
-    journal::{Client, Happening, Heart, Step},
+    journal::{Client, Heart, JournalEvent, Step},
     person::Details,
     request::{Request, operations as op},
     text::Tone,
@@ -151,9 +151,10 @@ fn beds_stand_by_room_and_name_and_nothing_that_happens_moves_them() {
 fn what_happened_is_said_with_names_and_starts_before_the_console() {
     let mut state = three();
     let client = Client { id: ClientId::Wearable(WORN), patient: "P001".parse().unwrap() };
-    let lost = Happening::Disconnected { client, reason: "link lost".into(), on_purpose: false };
-    let beats = Happening::Heartbeat { patient: "P002".parse().unwrap(), heart: Heart::Stopped };
-    let refused = Happening::Refused { source: "10.0.0.9:1".into(), client: None, reason: "unknown".into() };
+    let lost = JournalEvent::Disconnected { client, reason: "link lost".into(), on_purpose: false };
+    let beats = JournalEvent::Heartbeat { patient: "P002".parse().unwrap(), heart: Heart::Stopped };
+    let refused =
+        JournalEvent::Refused { source: "10.0.0.9:1".into(), client: None, reason: "unknown".into() };
     state.see(WardEvent::Happened(refused), START);
     state.see(WardEvent::Happened(lost.clone()), START);
     let entry = |n, happening| EntryView { n, time: rfc3339(START.wall), happening };
@@ -297,7 +298,7 @@ fn a_gateway_that_goes_away_or_does_not_answer_is_noticed() {
     assert!(!rings(&mut attached, 5));
     assert!(rings(&mut attached, 6), "nobody would hear of an alarm");
     assert!(!rings(&mut attached, 7));
-    attached.see(WardEvent::Happened(Happening::Stopping { by: None }), after(8));
+    attached.see(WardEvent::Happened(JournalEvent::Stopping { by: None }), after(8));
     assert!(attached.gone.is_some() && rings(&mut attached, 8), "at once");
 }
 
@@ -395,7 +396,7 @@ fn what_was_refused_comes_back_when_nothing_else_is_typed() {
 #[test]
 fn every_earlier_heart_stop_is_told_and_what_came_live_only_once() {
     let mut state = three();
-    let beat = |heart| Happening::Heartbeat { patient: "P001".parse().unwrap(), heart };
+    let beat = |heart| JournalEvent::Heartbeat { patient: "P001".parse().unwrap(), heart };
     let past = |n, minutes: u64, heart| EntryView {
         n,
         time: rfc3339(UnixMillis(START.wall.0 - minutes * 60_000)),
@@ -413,11 +414,12 @@ fn every_earlier_heart_stop_is_told_and_what_came_live_only_once() {
 fn a_heart_stop_is_not_pushed_out_by_what_nobody_looks_for() {
     let mut state = three();
     let heart = Heart::Stopped;
-    state.see(WardEvent::Happened(Happening::Heartbeat { patient: "P001".parse().unwrap(), heart }), START);
+    state
+        .see(WardEvent::Happened(JournalEvent::Heartbeat { patient: "P001".parse().unwrap(), heart }), START);
     for n in 0..600 {
         let (alert, patient) = (AlertId::from_bytes([1; 16]), format!("P{n:03}").parse().unwrap());
         let stage = if n % 2 == 0 { Stage::Decrypted } else { Stage::Acknowledged };
-        let receipt = Happening::Receipt { alert, patient, stage, after_ms: 3 };
+        let receipt = JournalEvent::Receipt { alert, patient, stage, after_ms: 3 };
         state.see(WardEvent::Happened(receipt), after(1));
     }
     assert_eq!(happened(&state).last().unwrap(), "Anna Berg: HEARTBEAT GONE");
@@ -467,9 +469,9 @@ fn the_name_of_who_was_erased_leaves_a_screen_that_is_open() {
     let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
     state.see(picture(patients, Vec::new()), START);
     assert_eq!(state.names.get("P002"), "Ben Carr (P002)");
-    let erased = Happening::PatientErased {
+    let erased = JournalEvent::PatientErased {
         patient: "P002".parse().unwrap(),
-        by: gateway_model::actor::By::program("a test"),
+        by: gateway_model::actor::Actor::program("a test"),
     };
     state.see(erased.into(), START);
     assert_eq!(state.names.get("P002"), "P002");

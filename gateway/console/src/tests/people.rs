@@ -107,7 +107,7 @@ fn a_code_goes_from_the_screen_when_its_client_is_paired() {
     let mut state = three();
     state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
     let enrolled = |patient: &str| {
-        WardEvent::Happened(Happening::Pairing {
+        WardEvent::Happened(JournalEvent::Pairing {
             step: Step::Enrolled { client: None, key: None, source: String::new() },
             kind: ClientKind::Patient,
             patient: patient.parse().unwrap(),

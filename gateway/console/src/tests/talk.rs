@@ -1,7 +1,7 @@
 //! Conversations: who may open one, when its messages are asked for, and when it is forgotten.
 
 use gateway_model::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     control::Login,
     fixtures::written,
     journal::{AccessStep, ConsultationStep},
@@ -40,8 +40,8 @@ fn read_by_doctor() -> State {
 }
 
 fn happen(state: &mut State, patient: &str, step: ConsultationStep, is_by_staff: bool) {
-    let (patient, by) = (patient.parse().unwrap(), is_by_staff.then(|| By::program("another screen")));
-    state.see(WardEvent::Happened(Happening::Consultation { patient, step, by }), START);
+    let (patient, by) = (patient.parse().unwrap(), is_by_staff.then(|| Actor::program("another screen")));
+    state.see(WardEvent::Happened(JournalEvent::Consultation { patient, step, by }), START);
 }
 
 fn texts(state: &State) -> Vec<&str> {
@@ -83,7 +83,8 @@ fn it_is_forgotten_when_the_desk_locks_or_nobody_is_there() {
 fn it_closes_when_the_patient_is_taken_from_who_reads() {
     let mut state = read_by_doctor();
     let step = AccessStep::Revoked { who: "Doctor A".into() };
-    let revoked = Happening::Access { patient: "P002".parse().unwrap(), step, by: By::program("a verb") };
+    let revoked =
+        JournalEvent::Access { patient: "P002".parse().unwrap(), step, by: Actor::program("a verb") };
     state.see(WardEvent::Happened(revoked), START);
     assert!(state.talk().is_none() && notice(&state).contains("not your patient"));
 }
@@ -199,7 +200,7 @@ fn an_alarm_is_taken_without_losing_what_is_typed_and_never_by_a_letter_of_it() 
 #[test]
 fn a_patient_who_writes_much_pushes_no_stopped_heart_out_of_what_happened() {
     let mut state = three();
-    let stopped = Happening::Heartbeat { patient: "P001".parse().unwrap(), heart: Heart::Stopped };
+    let stopped = JournalEvent::Heartbeat { patient: "P001".parse().unwrap(), heart: Heart::Stopped };
     state.see(WardEvent::Happened(stopped), START);
     for message in 1..300 {
         happen(&mut state, "P002", ConsultationStep::Written { message }, false);

@@ -17,7 +17,7 @@ use super::{
     fit::{Row, cells, pad},
     window::{Room, dialog},
 };
-use crate::{screen::OldDevice, state::State};
+use crate::{screen::LegacyDevice, state::State};
 
 /// The pulse signal as it comes, and below it the values that have no large number.
 pub(super) fn sent(
@@ -55,7 +55,7 @@ pub(super) fn list(
     frame: &mut Frame<'_>,
     room: Room,
     state: &State,
-    devices: &[OldDevice],
+    devices: &[LegacyDevice],
     chosen: usize,
 ) -> usize {
     let most = room.lines().saturating_sub(3).clamp(1, 16);

@@ -14,7 +14,7 @@ use gateway_model::{
         START, WORN, after, ecg, measured, named, need, no_reading, offer, patient, picture, report, sample,
         trend, wearable,
     },
-    journal::Happening,
+    journal::JournalEvent,
     news2::{Part, Risk},
     request::{Request, operations as op},
     storage::StoreHealth,
@@ -175,7 +175,10 @@ fn nothing_that_happens_moves_a_bed() {
         let mut beds = beds(12);
         let before = drawn(&mut beds, size, START);
         beds.messages = vec![report(3, &["P002"])];
-        beds.see(WardEvent::Happened(Happening::Storage { health: StoreHealth::Full, damaged: None }), START);
+        beds.see(
+            WardEvent::Happened(JournalEvent::Storage { health: StoreHealth::Full, damaged: None }),
+            START,
+        );
         beds.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
         key(&mut beds, crossterm::event::KeyCode::Esc);
         beds.say(Tone::Warning, "long ".repeat(40), START);
@@ -507,7 +510,7 @@ fn what_happened_is_read_however_long_the_name_is() {
     let name = "Maximiliana Theodora von und zu Hohenstein-Sonderburg-Augustenburg the Younger";
     let mut ward = state(picture(vec![named("P001", name, "1")], Vec::new()));
     let heart = gateway_model::journal::Heart::Stopped;
-    let stopped = Happening::Heartbeat { patient: "P001".parse().unwrap(), heart };
+    let stopped = JournalEvent::Heartbeat { patient: "P001".parse().unwrap(), heart };
     ward.see(WardEvent::Happened(stopped), START);
     for steps in ["", "\n"] {
         keys(&mut ward, steps);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gateway_store::{Ledger, legacy::LegacyConnection};
+use gateway_store::{WriteTx, legacy::LegacyConnection};
 use gateway_ward::{Ward, inputs::Feed};
 use pico::{Encoding, Record};
 use protocol::{
@@ -48,7 +48,7 @@ pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
             let records = of_session.iter().flat_map(|(.., records)| records);
             let samples: Vec<_> = records.map(|received| received.sample(connection.boot)).collect();
             let (is_new, now) = (kept != Some(connection), ward.now().wall);
-            let save_connection = move |ledger: &Ledger<'_>| {
+            let save_connection = move |ledger: &WriteTx<'_>| {
                 if is_new {
                     ledger.seen(&ClientId::Wearable(connection.device), None, now)?;
                     ledger.keep_legacy_connection(&connection)?;

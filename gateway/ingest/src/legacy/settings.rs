@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, num::NonZeroU16, path::PathBuf};
 
-use gateway_model::{actor::By, view::LegacyDeviceView};
+use gateway_model::{actor::Actor, view::LegacyDeviceView};
 use gateway_ward::Ward;
 use host::{
     exit::{Exit, Stop},
@@ -70,7 +70,7 @@ impl LegacySettings {
             let patient = ward.admissions().named(alike.unwrap_or(patient).as_str()).await.map_err(wrong)?;
             patients.insert(name.clone(), patient);
         }
-        let actor = By::program("the settings file");
+        let actor = Actor::program("the settings file");
         let imported = ward.legacy().import_legacy(keys, patients, &actor).await.map_err(wrong)?;
         if !imported.sample_keys.is_empty() {
             let names = imported.sample_keys.join(", ");

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use gateway_model::{
-    journal::{Happening, ProvisioningStep as Done, Step},
+    journal::{JournalEvent, ProvisioningStep as Done, Step},
     view::JobView,
 };
 use gateway_ward::{
@@ -170,8 +170,8 @@ impl Station {
 
         let mut is_enrolled = false;
         let in_session = self.ward.next_happening(|happening| {
-            is_enrolled |= matches!(happening, Happening::Pairing { step: Step::Enrolled { key, .. }, .. } if *key == Some(login));
-            is_enrolled && matches!(happening, Happening::Session { client: came, .. } if came.id == client)
+            is_enrolled |= matches!(happening, JournalEvent::Pairing { step: Step::Enrolled { key, .. }, .. } if *key == Some(login));
+            is_enrolled && matches!(happening, JournalEvent::Session { client: came, .. } if came.id == client)
         });
         let failure = tokio::select! {
             biased;

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 
 use crypto::{Secret, purpose::MacKey};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::{ErrorCode, without_command},
-    journal::{Happening, Provisioning, ProvisioningStep},
+    journal::{JournalEvent, Provisioning, ProvisioningStep},
     view::{JobView, Offered},
 };
 use gateway_ward::provisioning::{Plan, ProvisionError};
@@ -37,7 +37,7 @@ pub struct Target {
 pub(super) struct Job {
     pub(super) machine: Machine,
     pub(super) plan: Plan,
-    pub(super) by: By,
+    pub(super) by: Actor,
     /// The first moment at which no code is taken.
     pub(super) until: Monotonic,
     /// It was begun together with one code, and takes no other: that may be the next bed's.
@@ -64,7 +64,7 @@ pub(super) struct Last {
 
 impl Job {
     /// At rest.
-    pub(super) fn new(plan: Plan, by: By, until: Monotonic, rng: &mut impl CryptoRng) -> Self {
+    pub(super) fn new(plan: Plan, by: Actor, until: Monotonic, rng: &mut impl CryptoRng) -> Self {
         let machine = Machine::at_rest(plan.replaces.is_some());
         Self { machine, plan, by, until, is_single: false, last: Last::default(), key: Secret::generate(rng) }
     }
@@ -112,11 +112,11 @@ impl Job {
         self.machine.take(input).map_err(|_| ProvisionError::Cancelled)
     }
 
-    pub(super) fn happening(&self, step: ProvisioningStep, error: Option<&ProvisionError>) -> Happening {
+    pub(super) fn happening(&self, step: ProvisioningStep, error: Option<&ProvisionError>) -> JournalEvent {
         let hash = |target: &Target| {
             crypto::mac(&self.key, "journal code", &[target.shown.code.to_string().as_bytes()])
         };
-        Happening::Provisioning(Provisioning {
+        JournalEvent::Provisioning(Provisioning {
             step,
             device: self.last.device_id.clone(),
             code_hash: self.last.target.as_ref().map(hash).map(hex::encode),

@@ -11,8 +11,8 @@ use std::{
 };
 
 use gateway_model::{
-    actor::By,
-    journal::{Happening, Provisioning, ProvisioningStep},
+    actor::Actor,
+    journal::{JournalEvent, Provisioning, ProvisioningStep},
     settings::{Facts, Profile},
     view::JobView,
 };
@@ -101,7 +101,7 @@ impl Station {
         desk
     }
 
-    fn job(&self, by: &By) -> Result<SharedJob> {
+    fn job(&self, by: &Actor) -> Result<SharedJob> {
         self.desk().jobs.get(&by.to_string()).cloned().ok_or(ProvisionError::NotStarted)
     }
 
@@ -110,7 +110,7 @@ impl Station {
     }
 
     /// How this person's provisioning stands.
-    pub fn view(&self, by: &By) -> JobView {
+    pub fn view(&self, by: &Actor) -> JobView {
         match self.job(by) {
             Ok(job) => job.read(|job| self.view_of(job)),
             Err(_) => self.view_of(&Job::new(Plan::default(), by.clone(), Monotonic(0), &mut system_rng())),
@@ -121,7 +121,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn start(&self, plan: Plan, by: &By) -> Result<JobView> {
+    pub async fn start(&self, plan: Plan, by: &Actor) -> Result<JobView> {
         self.conclude(by).await?;
         let job = self.begin(plan, false, by)?;
         self.note(&job, ProvisioningStep::ProvisioningModeEntered, None).await?;
@@ -129,7 +129,7 @@ impl Station {
     }
 
     /// In the place of this person's last job. `has_code`: its code comes in the same step.
-    fn begin(&self, plan: Plan, has_code: bool, by: &By) -> Result<SharedJob> {
+    fn begin(&self, plan: Plan, has_code: bool, by: &Actor) -> Result<SharedJob> {
         let (now, person) = (self.ward.now().mono, by.to_string());
         let mut desk = self.desk();
         let before = desk.jobs.get(&person).map(|job| {
@@ -163,7 +163,7 @@ impl Station {
     }
 
     /// A person goes on after a failure, so what was granted then is void. True: its device has come with it meanwhile, and stays.
-    async fn conclude(&self, by: &By) -> Result<bool> {
+    async fn conclude(&self, by: &Actor) -> Result<bool> {
         let Ok(job) = self.job(by) else { return Ok(false) };
         let failed = |job: &Job| job.last.granted.clone().filter(|_| job.machine.state() == State::Error);
         let Some((client, login)) = job.read(failed) else { return Ok(false) };
@@ -179,7 +179,13 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn reprovision(&self, name: &str, mut plan: Plan, confirmed: bool, by: &By) -> Result<JobView> {
+    pub async fn reprovision(
+        &self,
+        name: &str,
+        mut plan: Plan,
+        confirmed: bool,
+        by: &Actor,
+    ) -> Result<JobView> {
         let device = self.ward.provisioning().find_device(name).await?;
         let patient = plan.patient.get_or_insert_with(|| device.patient.clone());
         let is_computer = matches!(device.id, ClientId::Patient(_));
@@ -227,7 +233,12 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn provision(self: &Arc<Self>, target: Target, plan: Option<Plan>, by: &By) -> Result<JobView> {
+    pub async fn provision(
+        self: &Arc<Self>,
+        target: Target,
+        plan: Option<Plan>,
+        by: &Actor,
+    ) -> Result<JobView> {
         self.refuse_guessing(by)?;
         self.conclude(by).await?;
         let job = plan.map_or_else(|| self.job(by), |plan| self.begin(plan, true, by))?;
@@ -242,7 +253,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn retry(self: &Arc<Self>, by: &By) -> Result<JobView> {
+    pub async fn retry(self: &Arc<Self>, by: &Actor) -> Result<JobView> {
         if self.conclude(by).await? {
             return Ok(self.view(by));
         }
@@ -254,7 +265,7 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn cancel(&self, by: &By) -> Result<JobView> {
+    pub async fn cancel(&self, by: &Actor) -> Result<JobView> {
         if self.conclude(by).await? || self.desk().lapsed.remove(&by.to_string()) {
             return Ok(self.view(by));
         }
@@ -282,7 +293,7 @@ impl Station {
     }
 
     /// Somebody gave a token that its device did not sign: what they are told.
-    pub fn forged(&self, by: &By) -> ProvisionError {
+    pub fn forged(&self, by: &Actor) -> ProvisionError {
         if let Err(locked) = self.refuse_guessing(by) {
             return locked;
         }
@@ -292,12 +303,13 @@ impl Station {
     }
 
     /// Something was refused before it came to a job.
-    pub fn note_refusal(&self, why: &impl ToString, by: &By) {
+    pub fn note_refusal(&self, why: &impl ToString, by: &Actor) {
         let failed = Provisioning::new(ProvisioningStep::ProvisioningFailed, Some(by.clone()));
-        self.ward.happened(Happening::Provisioning(Provisioning { error: Some(why.to_string()), ..failed }));
+        self.ward
+            .happened(JournalEvent::Provisioning(Provisioning { error: Some(why.to_string()), ..failed }));
     }
 
-    fn refuse_guessing(&self, by: &By) -> Result<()> {
+    fn refuse_guessing(&self, by: &Actor) -> Result<()> {
         let person = by.to_string();
         let wrong = self.desk().wrong.iter().filter(|(who, _)| *who == person).count();
         if wrong < WRONG_CODES { Ok(()) } else { Err(ProvisionError::Locked) }

@@ -39,12 +39,12 @@ const KEPT_EVERY: Duration = Duration::from_secs(10);
 
 /// `[central]`, checked.
 #[derive(Debug)]
-pub struct Centre {
+pub struct CentralServer {
     name: Name,
     login: Login,
 }
 
-impl Centre {
+impl CentralServer {
     /// # Errors
     /// If a setting is invalid or names an unreadable file.
     pub fn of(settings: &CentralSettings) -> Result<Self, Stop> {
@@ -66,7 +66,7 @@ impl Centre {
 }
 
 struct Bridge {
-    centre: Centre,
+    centre: CentralServer,
     ward: Arc<Ward>,
     books: Mutex<Books>,
 }

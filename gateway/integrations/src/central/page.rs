@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use gateway_model::{
     arguments::Stream,
-    journal::{Entry, Happening},
+    journal::{Entry, JournalEvent},
 };
-use gateway_store::{StoreError, View, vitals::StoredSample};
+use gateway_store::{ReadTx, StoreError, vitals::StoredSample};
 use region::{Batch, Both, MOST_ROWS, MOST_SAMPLES, MOST_TEXT, Record, Row};
 use serde_json::Value;
 
@@ -32,7 +32,7 @@ impl Page {
         Self { end: at, ..Self::default() }
     }
 
-    pub(super) fn read(view: &View<'_>, after: Both) -> Result<Self, StoreError> {
+    pub(super) fn read(view: &ReadTx<'_>, after: Both) -> Result<Self, StoreError> {
         let (samples, rows) =
             (view.outbox_after(after.samples, SAMPLES)?, view.journal_after(after.journal, ROWS)?);
         let last_sample = samples.get(SAMPLES as usize - 1).map(|last| last.cursor);
@@ -85,12 +85,12 @@ impl Page {
 }
 
 /// Without what people have typed: an alert may well call a patient by name.
-fn told(happening: &Happening) -> String {
+fn told(happening: &JournalEvent) -> String {
     let Ok(Value::Object(mut fields)) = serde_json::to_value(happening) else { return "{}".into() };
     let typed = match happening {
-        Happening::Alert { .. } => "text",
-        Happening::Access { .. } => "reason",
-        Happening::Audited { .. } => "detail",
+        JournalEvent::Alert { .. } => "text",
+        JournalEvent::Access { .. } => "reason",
+        JournalEvent::Audited { .. } => "detail",
         _ => "",
     };
     fields.remove(typed);

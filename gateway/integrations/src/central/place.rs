@@ -2,7 +2,7 @@
 //! another.
 
 use gateway_model::arguments::Stream;
-use gateway_store::{Ledger, StoreError, View};
+use gateway_store::{ReadTx, StoreError, WriteTx};
 use host::entropy::system_rng;
 use rand_core::Rng;
 use region::{Both, Name};
@@ -21,7 +21,7 @@ pub(super) struct Place {
 
 impl Place {
     /// Under a new name it begins with the first record that there is.
-    pub(super) fn find(view: &View<'_>, name: &Name) -> Result<Self, StoreError> {
+    pub(super) fn find(view: &ReadTx<'_>, name: &Name) -> Result<Self, StoreError> {
         let begin = format!("{READERS}{name}\t");
         let known = view.readers_named(&begin)?;
         let kept = known.iter().filter_map(|reader| reader.strip_prefix(&begin)?.parse::<u64>().ok()).max();
@@ -33,7 +33,7 @@ impl Place {
         Ok(Self { life, parent, round: system_rng().next_u32(), sent })
     }
 
-    pub(super) fn keep(&self, ledger: &Ledger<'_>, name: &Name) -> Result<(), StoreError> {
+    pub(super) fn keep(&self, ledger: &WriteTx<'_>, name: &Name) -> Result<(), StoreError> {
         let own = reader(name, self.life);
         for other in ledger.readers_named(READERS)?.iter().filter(|other| **other != own) {
             ledger.forget_reader(other)?;

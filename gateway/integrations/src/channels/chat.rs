@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use gateway_api::{Api, channels::is_code};
 use gateway_model::{
-    actor::By,
-    journal::{Happening, Shown},
+    actor::Actor,
+    journal::{JournalEvent, Shown},
     request::Request,
     time,
     view::{AlarmView, ChannelKind, EntryView, PatientView},
@@ -25,7 +25,7 @@ use super::{
     pager::Pager,
     telegram::{BLOCKED, Bot, CONFLICT, UPDATES, quota},
     told::{PASS, TAKE, may_pass},
-    wire::{Note, Trouble, pause},
+    wire::{DeliveryError, Note, pause},
     words,
     words::Reader,
 };
@@ -73,7 +73,7 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
         let began = Instant::now();
         let updates = match chats.poll(offset, waits).await {
             Ok(updates) => updates,
-            Err(Trouble { why, wait, code }) => {
+            Err(DeliveryError { why, wait, code }) => {
                 // A second poller shows only while a poll waits: one that comes back at once would hide it.
                 (failures, waits) = (failures.saturating_add(1), code == Some(CONFLICT));
                 ward.notifications().report_channel(&channel, Some(why));
@@ -104,9 +104,9 @@ fn text<'a>(of: &'a Value, path: &str) -> &'a str {
 }
 
 impl Chats {
-    async fn poll(&self, offset: Option<i64>, waits: bool) -> Result<Vec<Value>, Trouble> {
+    async fn poll(&self, offset: Option<i64>, waits: bool) -> Result<Vec<Value>, DeliveryError> {
         if self.api.ward.failover().replaced_since().is_some() {
-            return Err(Trouble::new("this gateway is an old copy, and leaves the bot to the other"));
+            return Err(DeliveryError::new("this gateway is an old copy, and leaves the bot to the other"));
         }
         if self.api.chats.bot_name.get().is_none() {
             self.api.chats.bot_name.set(self.bot.name().await?).ok();
@@ -124,7 +124,7 @@ impl Chats {
         // In a group anybody could read and press.
         let is_private = text(place, "/type") == "private" && from == Some(chat);
         let member = self.api.in_chat(chat).filter(|_| is_private);
-        let reader = |by: &By, names| Reader {
+        let reader = |by: &Actor, names| Reader {
             name: by.to_string(),
             names,
             kind: ChannelKind::Telegram,
@@ -179,7 +179,7 @@ impl Chats {
         }
     }
 
-    async fn sign_in(&mut self, chat: i64, code: &str, before: Option<By>) {
+    async fn sign_in(&mut self, chat: i64, code: &str, before: Option<Actor>) {
         if self.tries.check_key(&chat).is_err() {
             self.refuse(chat, "too many tries");
             return;
@@ -201,7 +201,7 @@ impl Chats {
     }
 
     /// Does what a button says, if it is one of now. Gives how the alarm stands then, and whether nothing was done.
-    async fn press(&self, chat: i64, data: &str, reader: &Reader, by: &By) -> (String, bool) {
+    async fn press(&self, chat: i64, data: &str, reader: &Reader, by: &Actor) -> (String, bool) {
         let read = || match data.splitn(4, ':').collect::<Vec<_>>()[..] {
             [what @ (TAKE | PASS), alarm, began, ticket] => {
                 Some((what, alarm.parse().ok()?, began.parse().ok()?, ticket))
@@ -245,7 +245,7 @@ impl Chats {
     fn refuse(&mut self, chat: i64, why: &str) -> bool {
         if self.unnoted == 0 && self.refusals_noted.check().is_ok() {
             let source = format!("Telegram chat {chat}");
-            self.api.ward.happened(Happening::Refused { source, client: None, reason: why.into() });
+            self.api.ward.happened(JournalEvent::Refused { source, client: None, reason: why.into() });
         } else {
             self.unnoted += 1;
         }
@@ -269,17 +269,17 @@ impl Chats {
         self.commands.retain_recent();
         self.tries.retain_recent();
         if self.unnoted > 0 && self.refusals_noted.check().is_ok() {
-            self.api.ward.happened(Happening::MoreRefused { count: std::mem::take(&mut self.unnoted) });
+            self.api.ward.happened(JournalEvent::MoreRefused { count: std::mem::take(&mut self.unnoted) });
         }
     }
 }
 
-async fn ask<T: DeserializeOwned>(api: &Api, request: Request, by: &By) -> Result<T, Stop> {
+async fn ask<T: DeserializeOwned>(api: &Api, request: Request, by: &Actor) -> Result<T, Stop> {
     let answer = api.carry_out(request, by).await?;
     serde_json::from_value(answer).map_err(|error| Stop::new(host::exit::Exit::Failed, error.to_string()))
 }
 
-async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &By) -> Result<String, Stop> {
+async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &Actor) -> Result<String, Stop> {
     let beds = || ask::<Vec<PatientView>>(api, Request::Patients {}, by);
     let alarms = |past| ask::<Vec<AlarmView>>(api, Request::Alarms { past, patient: None }, by);
     Ok(match command {
@@ -311,8 +311,8 @@ async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &By) 
 fn journal_line(EntryView { time, happening, .. }: &EntryView, reader: &Reader) -> String {
     // What people typed may have a name in it.
     let said = match happening {
-        Happening::Alert { .. } if !reader.names => "an alert was sent".into(),
-        Happening::Access { patient, by, .. } if !reader.names => {
+        JournalEvent::Alert { .. } if !reader.names => "an alert was sent".into(),
+        JournalEvent::Access { patient, by, .. } if !reader.names => {
             format!("access to {patient}, by {by}: see gateway journal")
         }
         _ => happening.sentence(|device| format!("{:.8}", device.to_string())).1,

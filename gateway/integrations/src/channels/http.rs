@@ -10,7 +10,7 @@ use reqwest::{
 };
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 
-use super::wire::{PATIENCE, Place, Trouble, authorities, quote};
+use super::wire::{DeliveryError, PATIENCE, Place, authorities, quote};
 use crate::channel_settings::Url;
 
 /// Longest answer, in bytes: many times a page of Telegram's longest updates.
@@ -36,13 +36,13 @@ impl Answer {
     }
 
     /// `more`: what else is known, or to be done.
-    pub(super) fn trouble(&self, more: &str) -> Trouble {
+    pub(super) fn trouble(&self, more: &str) -> DeliveryError {
         let more = if self.status.is_redirection() {
             "no redirect is followed; name that place in the settings"
         } else {
             more
         };
-        Trouble::new(format!("it answers {}: {more}", self.status)).waiting(self.retry_after)
+        DeliveryError::new(format!("it answers {}: {more}", self.status)).waiting(self.retry_after)
     }
 }
 
@@ -100,7 +100,7 @@ impl Server {
         headers: &[(&str, &str)],
         body: Option<Vec<u8>>,
         timeout: Duration,
-    ) -> Result<Response, Trouble> {
+    ) -> Result<Response, DeliveryError> {
         let path = if below.is_empty() { &self.path } else { self.path.trim_end_matches('/') };
         let method = if body.is_some() { Method::POST } else { Method::GET };
         let request = self.client.request(method, format!("{}{path}{below}", self.shown));
@@ -116,7 +116,7 @@ impl Server {
         headers: &[(&str, &str)],
         body: Option<Vec<u8>>,
         timeout: Duration,
-    ) -> Result<Answer, Trouble> {
+    ) -> Result<Answer, DeliveryError> {
         let mut response = self.send(below, headers, body, timeout).await?;
         let mut answer = Answer::without_body(&response);
         while answer.body.len() <= LONGEST {
@@ -132,9 +132,9 @@ impl Server {
         Err(self.no_answer("length limit exceeded"))
     }
 
-    fn failure(&self, error: reqwest::Error) -> Trouble {
+    fn failure(&self, error: reqwest::Error) -> DeliveryError {
         if error.is_timeout() {
-            return Trouble::silence(&self.shown);
+            return DeliveryError::silence(&self.shown);
         }
         // The URL can hold a token.
         let mut cause: &dyn Error = &error.without_url();
@@ -144,8 +144,11 @@ impl Server {
         self.no_answer(&quote(&cause.to_string(), &[]))
     }
 
-    fn no_answer(&self, cause: &str) -> Trouble {
-        Trouble::new(format!("no answer from {} ({cause}); check the network and the settings", self.shown))
+    fn no_answer(&self, cause: &str) -> DeliveryError {
+        DeliveryError::new(format!(
+            "no answer from {} ({cause}); check the network and the settings",
+            self.shown
+        ))
     }
 }
 

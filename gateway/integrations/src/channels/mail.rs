@@ -19,7 +19,7 @@ use tokio::{
 };
 use zeroize::Zeroizing;
 
-use super::wire::{Note, PATIENCE, Place, Sent, Trouble, authorities, quote, secret};
+use super::wire::{DeliveryError, Note, PATIENCE, Place, Sent, authorities, quote, secret};
 use crate::channel_settings::MailSettings;
 
 /// Connections at once; each has a thread.
@@ -77,8 +77,8 @@ impl Mail {
         })
     }
 
-    pub(super) async fn send(&self, to: &str, note: &Note) -> Result<Sent, Trouble> {
-        let unfit = || Trouble::new("this is no mailbox; say it again with: gateway channel add");
+    pub(super) async fn send(&self, to: &str, note: &Note) -> Result<Sent, DeliveryError> {
+        let unfit = || DeliveryError::new("this is no mailbox; say it again with: gateway channel add");
         let to = to.parse().map_err(|_| unfit())?;
         let mail = Message::builder().from(self.from.clone()).to(to).subject(&note.title);
         let id = |id: &str| format!("<{id}@{}>", self.from.email.domain());
@@ -96,10 +96,10 @@ impl Mail {
         Ok(Sent { message: 0, answer: format!("the mail server says {} {words}", said.code()) })
     }
 
-    pub(super) async fn probe(&self) -> Result<String, Trouble> {
+    pub(super) async fn probe(&self) -> Result<String, DeliveryError> {
         match self.with_server(SmtpTransport::test_connection).await? {
             true => Ok("the mail server lets the gateway in".into()),
-            false => Err(Trouble::silence(&self.shown)),
+            false => Err(DeliveryError::silence(&self.shown)),
         }
     }
 
@@ -107,7 +107,7 @@ impl Mail {
     async fn with_server<T: Send + 'static>(
         &self,
         job: impl FnOnce(&SmtpTransport) -> Result<T, smtp::Error> + Send + 'static,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, DeliveryError> {
         let done = async {
             let place = Arc::clone(&self.threads).acquire_owned().await.ok()?;
             let ((tell, told), transport) = (oneshot::channel(), self.transport.clone());
@@ -119,10 +119,11 @@ impl Mail {
             told.await.ok()
         };
         let server = &self.shown;
-        let result = timeout(IN_ALL, done).await.ok().flatten().ok_or_else(|| Trouble::silence(server))?;
+        let result =
+            timeout(IN_ALL, done).await.ok().flatten().ok_or_else(|| DeliveryError::silence(server))?;
         result.map_err(|error| {
             let error = quote(&error.to_string(), &[&self.password]);
-            Trouble::new(format!(
+            DeliveryError::new(format!(
                 "{server}: {error}; check the network, [mail] in the settings, and the mailbox"
             ))
         })

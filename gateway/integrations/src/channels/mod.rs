@@ -23,7 +23,7 @@ use std::{
 };
 
 use gateway_api::{Api, channels::Trial};
-use gateway_model::{journal::Happening, view::ChannelKind};
+use gateway_model::{journal::JournalEvent, view::ChannelKind};
 use gateway_store::StoreError;
 use gateway_ward::{Calling, Ward};
 use host::{
@@ -42,7 +42,7 @@ use self::{
     pager::Pager,
     telegram::Bot,
     webhook::Webhook,
-    wire::{Note, Sent, Trouble},
+    wire::{DeliveryError, Note, Sent},
 };
 use crate::channel_settings::ChannelSettings;
 
@@ -80,7 +80,7 @@ impl Channel {
     }
 
     /// Returns when the other side has confirmed it, or is silent for `wire::PATIENCE`.
-    async fn send(&self, to: &str, note: &Note) -> Result<Sent, Trouble> {
+    async fn send(&self, to: &str, note: &Note) -> Result<Sent, DeliveryError> {
         match self {
             Self::Telegram(bot) => bot.send(to.parse().unwrap_or_default(), note).await,
             Self::Ntfy(ntfy) => ntfy.send(to, note).await,
@@ -90,7 +90,7 @@ impl Channel {
     }
 
     /// Tries the server alone, and says what it answered. A webhook can only be sent something.
-    async fn probe(&self) -> Result<String, Trouble> {
+    async fn probe(&self) -> Result<String, DeliveryError> {
         match self {
             Self::Telegram(bot) => bot.name().await.map(|name| format!("the bot is @{name}")),
             Self::Ntfy(ntfy) => ntfy.probe().await,
@@ -194,7 +194,7 @@ impl Channels {
             tokio::select! {
                 _ = second.tick() => {}
                 happened = happenings.recv() => {
-                    if !matches!(happened, Ok(Happening::Alarm { .. } | Happening::Channel { .. } | Happening::Staff { .. })) {
+                    if !matches!(happened, Ok(JournalEvent::Alarm { .. } | JournalEvent::Channel { .. } | JournalEvent::Staff { .. })) {
                         continue;
                     }
                     // One look at the ward does for all that wait.

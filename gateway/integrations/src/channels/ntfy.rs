@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 
 use super::{
     http::Server,
-    wire::{Note, PATIENCE, Sent, Trouble, quote, secret},
+    wire::{DeliveryError, Note, PATIENCE, Sent, quote, secret},
 };
 use crate::channel_settings::NtfySettings;
 
@@ -23,7 +23,7 @@ impl Ntfy {
         Ok(Self { server, token })
     }
 
-    pub(super) async fn send(&self, topic: &str, note: &Note) -> Result<Sent, Trouble> {
+    pub(super) async fn send(&self, topic: &str, note: &Note) -> Result<Sent, DeliveryError> {
         let priority = match note.rings {
             Some(Priority::High) => 5,
             Some(Priority::Medium) => 4,
@@ -37,12 +37,12 @@ impl Ntfy {
         Ok(Sent { message: 0, answer: format!("ntfy has it as message {id}") })
     }
 
-    pub(super) async fn probe(&self) -> Result<String, Trouble> {
+    pub(super) async fn probe(&self) -> Result<String, DeliveryError> {
         match &*self.ask("/v1/health", None, "healthy", "").await? {
             "true" => {
                 Ok("ntfy is up; whether it takes messages shows a test of somebody who has a topic".into())
             }
-            _ => Err(Trouble::new("ntfy says that it is not healthy; look at its log")),
+            _ => Err(DeliveryError::new("ntfy says that it is not healthy; look at its log")),
         }
     }
 
@@ -53,7 +53,7 @@ impl Ntfy {
         body: Option<Value>,
         field: &str,
         topic: &str,
-    ) -> Result<String, Trouble> {
+    ) -> Result<String, DeliveryError> {
         let token = self.token.as_ref().map_or("", |token| token);
         let bearer = Zeroizing::new(format!("Bearer {token}"));
         let headers = Vec::from_iter(self.token.as_ref().map(|_| ("authorization", bearer.as_str())));

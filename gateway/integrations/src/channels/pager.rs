@@ -16,8 +16,8 @@ use tokio::{
 
 use super::{
     Channel,
-    told::{Excuse, Told, What, json_of},
-    wire::{Trouble, pause},
+    told::{Excuse, Notified, What, json_of},
+    wire::{DeliveryError, pause},
     words::Reader,
 };
 
@@ -33,7 +33,7 @@ pub(super) struct Pager {
     /// Who is no nurse or doctor has a chat for its commands alone.
     is_clinical: bool,
     channel: Channel,
-    told: Mutex<Told>,
+    told: Mutex<Notified>,
 }
 
 impl Pager {
@@ -46,7 +46,7 @@ impl Pager {
         Some(Self { contact, name: member.name, is_clinical: member.role.is_clinical(), channel, told })
     }
 
-    pub(super) fn told(&self) -> MutexGuard<'_, Told> {
+    pub(super) fn told(&self) -> MutexGuard<'_, Notified> {
         lock(&self.told)
     }
 
@@ -60,7 +60,7 @@ impl Pager {
     async fn keep_telling(&self, ward: &Ward, mut news: Calls, remembered: &watch::Sender<String>) {
         let Contact { member, kind, address, names, .. } = &self.contact;
         // Failures in a row, when the last was, and what it was.
-        let mut failed: Option<(u32, Instant, Trouble)> = None;
+        let mut failed: Option<(u32, Instant, DeliveryError)> = None;
         loop {
             let calls = news.borrow_and_update().clone().filter(|_| self.is_clinical);
             let Some(calls) = calls else {

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use super::{
     http::Server,
-    wire::{Note, PATIENCE, Sent, Trouble, quote, secret},
+    wire::{DeliveryError, Note, PATIENCE, Sent, quote, secret},
 };
 use crate::channel_settings::TelegramSettings;
 
@@ -61,7 +61,7 @@ impl Bot {
     }
 
     /// Calls a method and returns its `result`.
-    async fn call(&self, method: &str, params: Value, patience: Duration) -> Result<Value, Trouble> {
+    async fn call(&self, method: &str, params: Value, patience: Duration) -> Result<Value, DeliveryError> {
         let (path, body) =
             (Zeroizing::new(format!("/bot{}/{method}", *self.token)), serde_json::to_vec(&params).ok());
         let answer = self.server.ask(&path, &[], body, patience).await?;
@@ -86,19 +86,23 @@ impl Bot {
             _ => "Telegram refuses; it is tried again",
         };
         let wait = said.pointer("/parameters/retry_after").and_then(Value::as_u64).or(answer.retry_after);
-        Err(Trouble { code: Some(code), ..Trouble::new(format!("{what} ({code} {words})")).waiting(wait) })
+        Err(DeliveryError {
+            code: Some(code),
+            ..DeliveryError::new(format!("{what} ({code} {words})")).waiting(wait)
+        })
     }
 
     /// Its name, without the `@`.
-    pub(super) async fn name(&self) -> Result<String, Trouble> {
+    pub(super) async fn name(&self) -> Result<String, DeliveryError> {
         let me = self.call("getMe", json!({}), PATIENCE).await?;
         let is_name =
             |name: &&str| name.len() <= 64 && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let name = me.get("username").and_then(Value::as_str).filter(is_name);
-        name.map(str::to_owned).ok_or_else(|| Trouble::new("the bot has no name; check api in the settings"))
+        name.map(str::to_owned)
+            .ok_or_else(|| DeliveryError::new("the bot has no name; check api in the settings"))
     }
 
-    pub(super) async fn send(&self, chat: i64, note: &Note) -> Result<Sent, Trouble> {
+    pub(super) async fn send(&self, chat: i64, note: &Note) -> Result<Sent, DeliveryError> {
         self.of_chat.until_key_ready(&chat).await;
         self.of_all.until_ready().await;
         let text = cut(format!("{}\n{}", note.title, note.text).trim(), LONGEST_TEXT);
@@ -112,7 +116,9 @@ impl Bot {
             });
             return match self.call("editMessageText", params, PATIENCE).await {
                 // It says so already, or was deleted: no other try ends otherwise.
-                Ok(_) | Err(Trouble { code: Some(400), .. }) => Ok(Sent { message, answer: String::new() }),
+                Ok(_) | Err(DeliveryError { code: Some(400), .. }) => {
+                    Ok(Sent { message, answer: String::new() })
+                }
                 Err(trouble) => Err(trouble),
             };
         }
@@ -122,8 +128,8 @@ impl Bot {
         });
         let sent = self.call("sendMessage", params, PATIENCE).await?;
         let message = sent.get("message_id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
-        let message =
-            message.ok_or_else(|| Trouble::new("Telegram's answer names no message; it is tried again"))?;
+        let message = message
+            .ok_or_else(|| DeliveryError::new("Telegram's answer names no message; it is tried again"))?;
         Ok(Sent { message, answer: format!("Telegram has it as message {message}") })
     }
 
@@ -136,14 +142,18 @@ impl Bot {
 
     /// What people did, from `offset` on; Telegram forgets all before it. Each is left as JSON, so that one that cannot be read costs
     /// no other.
-    pub(super) async fn updates(&self, offset: Option<i64>, waits: bool) -> Result<Vec<Value>, Trouble> {
+    pub(super) async fn updates(
+        &self,
+        offset: Option<i64>,
+        waits: bool,
+    ) -> Result<Vec<Value>, DeliveryError> {
         const PAGE: u32 = 20;
         self.of_chat.retain_recent();
         let wait = if waits { POLL_S } else { 0 };
         let params = json!({"offset": offset.unwrap_or_default(), "limit": PAGE, "timeout": wait, "allowed_updates": UPDATES});
         match self.call("getUpdates", params, PATIENCE + Duration::from_secs(POLL_S.into())).await? {
             Value::Array(updates) => Ok(updates.into_iter().take(PAGE as usize).collect()),
-            _ => Err(Trouble::new("Telegram's answer is no list; check api in the settings")),
+            _ => Err(DeliveryError::new("Telegram's answer is no list; check api in the settings")),
         }
     }
 }

@@ -22,7 +22,7 @@ const REPEAT_MEDIUM_MS: u64 = 600_000;
 const REPEAT_SPACING_MS: u64 = 60_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Told {
+pub(super) struct Notified {
     /// The oldest first.
     entries: Vec<Entry>,
     /// Alarms that asked for them in vain, and do not any more.
@@ -152,7 +152,7 @@ pub(super) fn json_of(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-impl Told {
+impl Notified {
     /// Takes note of how the alarms stand.
     pub(super) fn look(&mut self, calls: &[Calling], reader: &Reader) {
         for call in calls.iter().filter(|call| call.asks(&reader.name)) {

@@ -7,10 +7,10 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
     arguments::Stream,
     event::rfc3339,
-    journal::{Entry, Happening},
+    journal::{Entry, JournalEvent},
     view::EntryView,
 };
-use gateway_store::{Ledger, StoreError};
+use gateway_store::{StoreError, WriteTx};
 use gateway_ward::Ward;
 use hmac::{Hmac, KeyInit, Mac};
 use host::Clock;
@@ -23,7 +23,7 @@ use zeroize::Zeroizing;
 use super::{
     http::{Answer, Server},
     told::drawn,
-    wire::{Note, PATIENCE, Sent, Trouble, pause, secret},
+    wire::{DeliveryError, Note, PATIENCE, Sent, pause, secret},
 };
 use crate::channel_settings::WebhookSettings;
 
@@ -53,7 +53,7 @@ impl Webhook {
             return Err("a name has up to 32 letters, digits, - and _".into());
         }
         let is_unknown = |event: &&String| {
-            let read = serde_json::from_value::<Happening>(json!({ "event": event }));
+            let read = serde_json::from_value::<JournalEvent>(json!({ "event": event }));
             *event != "*" && read.is_err_and(|error| error.to_string().starts_with("unknown variant"))
         };
         let unknown = events.iter().find(is_unknown).map(|event| format!("there is no {event:?}; "));
@@ -90,13 +90,13 @@ impl Webhook {
     }
 
     /// Something that is no row.
-    pub(super) async fn send(&self, note: &Note) -> Result<Sent, Trouble> {
+    pub(super) async fn send(&self, note: &Note) -> Result<Sent, DeliveryError> {
         let body =
             json!({"type": "test", "timestamp": rfc3339(self.clock.now().wall), "data": {"text": note.text}});
         self.post(&format!("test_{}", drawn()), &body.to_string()).await
     }
 
-    async fn post(&self, id: &str, body: &str) -> Result<Sent, Trouble> {
+    async fn post(&self, id: &str, body: &str) -> Result<Sent, DeliveryError> {
         let now = (self.clock.now().wall.0 / 1_000).to_string();
         let signature = signature(&self.key, id, &now, body);
         let headers = [("webhook-id", id), ("webhook-timestamp", &now), ("webhook-signature", &signature)];
@@ -147,7 +147,7 @@ impl Webhook {
         }
         let body = json!({"type": event, "timestamp": rfc3339(UnixMillis(at)), "data": data}).to_string();
         let mut failures = 0_u32;
-        while let Err(Trouble { why, wait, .. }) = self.post(&id, &body).await {
+        while let Err(DeliveryError { why, wait, .. }) = self.post(&id, &body).await {
             failures = failures.saturating_add(1);
             ward.notifications().report_channel(&self.called(), Some(why));
             sleep(wait.max(pause(failures, LONGEST_PAUSE))).await;
@@ -165,7 +165,7 @@ impl Webhook {
                     health.set_channel_lag(&self.called(), end.saturating_sub(cursor));
                 });
             }
-            let advance = move |ledger: &Ledger<'_>| ledger.advance(&reader, Stream::Journal, cursor);
+            let advance = move |ledger: &WriteTx<'_>| ledger.advance(&reader, Stream::Journal, cursor);
             if cursor != kept && ward.store().write(advance).await.is_ok() {
                 kept = cursor;
             }

@@ -39,7 +39,7 @@ pub(super) struct Sent {
 
 /// It was not. Nothing in here is secret.
 #[derive(Debug)]
-pub(super) struct Trouble {
+pub(super) struct DeliveryError {
     pub(super) why: String,
     /// For how long the other side wants nothing.
     pub(super) wait: Duration,
@@ -47,7 +47,7 @@ pub(super) struct Trouble {
     pub(super) code: Option<u64>,
 }
 
-impl Trouble {
+impl DeliveryError {
     pub(super) fn new(why: impl Into<String>) -> Self {
         Self { why: why.into(), wait: Duration::ZERO, code: None }
     }

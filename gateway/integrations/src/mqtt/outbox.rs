@@ -9,7 +9,7 @@ use std::{
 };
 
 use gateway_model::arguments::Stream;
-use gateway_store::{StoreError, View, vitals::StoredSample};
+use gateway_store::{ReadTx, StoreError, vitals::StoredSample};
 use protocol::time::Monotonic;
 
 use super::{pico::Source, settings::Topics};
@@ -30,7 +30,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    pub(super) fn read(view: &View<'_>, after: u64, topics: Topics) -> Result<Self, StoreError> {
+    pub(super) fn read(view: &ReadTx<'_>, after: u64, topics: Topics) -> Result<Self, StoreError> {
         let samples = view.outbox_after(after, PAGE)?;
         let has_more = samples.len() >= PAGE as usize;
         let end = match samples.last() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gateway_model::journal::Happening;
+use gateway_model::journal::JournalEvent;
 use gateway_store::StoreError;
 use gateway_ward::snapshot::AT_ONCE;
 use mqtt::{Link, Trouble};
@@ -42,7 +42,7 @@ pub(super) struct Session<'a> {
     new_samples: watch::Receiver<()>,
     new_rows: watch::Receiver<()>,
     /// Alarms are heard of here also while the disk takes nothing.
-    happenings: broadcast::Receiver<Happening>,
+    happenings: broadcast::Receiver<JournalEvent>,
     beds_told: Option<Instant>,
     alarms_changed: bool,
     /// What the store said lately instead of answering, and when.
@@ -126,7 +126,7 @@ impl<'a> Session<'a> {
     /// All beds as they are now, if that is due.
     async fn beds(&mut self) -> Result<(), Trouble> {
         while let Ok(happening) = self.happenings.try_recv() {
-            self.alarms_changed |= matches!(happening, Happening::Alarm { .. });
+            self.alarms_changed |= matches!(happening, JournalEvent::Alarm { .. });
         }
         let pause = if self.alarms_changed { BEDS_SOON } else { BEDS_EVERY };
         if self.tree.is_none() || self.beds_told.is_some_and(|told| told.elapsed() < pause) {

@@ -3,7 +3,7 @@
 use std::{io::ErrorKind, path::PathBuf};
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     settings::{Unfit, is_default_secret},
 };
 use gateway_ward::{Ward, hospital::Source};
@@ -164,7 +164,7 @@ impl Brokers {
             }
         }
         if !all.is_empty() {
-            let imported = ward.mqtt().import_keys(all, &By::program("the settings file")).await;
+            let imported = ward.mqtt().import_keys(all, &Actor::program("the settings file")).await;
             imported.map_err(|why| wrong(why.to_string()))?;
         }
         Ok(())

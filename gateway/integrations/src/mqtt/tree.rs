@@ -11,7 +11,7 @@ use std::{
 use alarms::Step;
 use gateway_model::{
     event::rfc3339,
-    journal::{Entry, Happening, Stay},
+    journal::{Entry, JournalEvent, Stay},
     view::{AlarmView, PatientView, Reading, Row},
 };
 use gateway_store::vitals::StoredSample;
@@ -93,15 +93,15 @@ impl Tree {
     pub(super) fn happened(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
         match happening {
             // Who was told says nothing of the alarm itself.
-            Happening::Alarm { step: Step::Told { .. } | Step::NotTold { .. }, .. } => {}
-            Happening::Alarm { alarm, patient, condition, priority, step } => {
+            JournalEvent::Alarm { step: Step::Told { .. } | Step::NotTold { .. }, .. } => {}
+            JournalEvent::Alarm { alarm, patient, condition, priority, step } => {
                 let told = json!({
                     "n": n, "time": rfc3339(*time), "alarm": alarm, "patient": patient,
                     "condition": condition, "priority": priority, "step": json!(step).get("step"),
                 });
                 link.publish(format!("{}/alarms", self.root), told.to_string(), Delivery::Queued);
             }
-            Happening::Patient { step: Stay::Discharged { .. }, patient, .. } => self.clear(link, patient),
+            JournalEvent::Patient { step: Stay::Discharged { .. }, patient, .. } => self.clear(link, patient),
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 
-use crate::actor::By;
+use crate::actor::Actor;
 
 /// What somebody was shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub enum AuditStep {
         /// Up to this one.
         last: u64,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// A patient's computer has shown a head that this gateway has signed, and that is not in its history.
     Disputed {

@@ -2,13 +2,13 @@
 
 use protocol::id::DeviceId;
 
-use super::{ConsultationStep, Happening};
+use super::{ConsultationStep, JournalEvent};
 use crate::{
     text::{patients, prefixed, quoted},
     view::AlertKind,
 };
 
-impl Happening {
+impl JournalEvent {
     /// As a nurse says it, if it concerns care. Of a device or computer that is missed, its alarm tells.
     pub fn for_nurses(&self, name: impl Fn(&DeviceId) -> String) -> Option<String> {
         self.is_for_nurses().then(|| match self {

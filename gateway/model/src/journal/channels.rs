@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::actor::By;
+use crate::actor::Actor;
 
 /// What became of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,26 +11,26 @@ pub enum ChannelStep {
     /// A code waits for a chat.
     Offered {
         /// Who made it.
-        by: By,
+        by: Actor,
     },
     /// Alarms go there from now on.
     Added {
         /// Whether with the names of patients.
         names: bool,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// They do not any more.
     Removed {
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Somebody sent a test message.
     Tested {
         /// Whether the other side confirmed it.
         confirmed: bool,
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// It confirms nothing.
     Down {

@@ -2,7 +2,7 @@
 
 use protocol::{alert::Stage, id::PatientId};
 
-use super::{AccessStep, AuditStep, ChannelStep, ConsultationStep, Happening, KeyStep, LegacyStep, Step};
+use super::{AccessStep, AuditStep, ChannelStep, ConsultationStep, JournalEvent, KeyStep, LegacyStep, Step};
 
 /// The patient whom an event concerns. Only staff with access to that patient receive it.
 enum Subject<'a> {
@@ -29,7 +29,7 @@ enum Backup {
     Periodic,
 }
 
-impl Happening {
+impl JournalEvent {
     #[warn(clippy::wildcard_enum_match_arm)]
     fn policy(&self) -> (Subject<'_>, Audience, Backup) {
         use Audience::{Console, Journal, Nurses};

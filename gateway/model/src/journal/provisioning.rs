@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::actor::By;
+use crate::actor::Actor;
 
 /// Which step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,13 +42,13 @@ pub struct Provisioning {
     /// Why the step failed, if it did.
     pub error: Option<String>,
     /// Who asked; null: the device did it by itself.
-    pub by: Option<By>,
+    pub by: Option<Actor>,
 }
 
 impl Provisioning {
     /// A step of which nothing else is known.
     #[must_use]
-    pub const fn new(step: ProvisioningStep, by: Option<By>) -> Self {
+    pub const fn new(step: ProvisioningStep, by: Option<Actor>) -> Self {
         Self { step, device: String::new(), code_hash: None, configuration_hash: None, error: None, by }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::actor::By;
+use crate::actor::Actor;
 
 /// What became of the second machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,12 +13,12 @@ pub enum SecondStep {
         /// Where it is called.
         address: String,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// It does not any more.
     Removed {
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// What is acknowledged from now on is on this machine alone.
     Behind {

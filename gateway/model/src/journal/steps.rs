@@ -4,7 +4,7 @@ use protocol::id::{ClientId, KeyId, PatientId};
 use serde::{Deserialize, Serialize};
 
 use super::text;
-use crate::actor::{By, Role};
+use crate::actor::{Actor, Role};
 
 /// How a heart is, where that is news.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,7 +73,7 @@ pub enum Step {
     Offered {
         /// Who offered it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        by: Option<By>,
+        by: Option<Actor>,
         /// The network that a wearable is given with it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         network: Option<String>,
@@ -81,7 +81,7 @@ pub enum Step {
     /// The code is good for nothing any more.
     Cancelled {
         /// Who called it off.
-        by: By,
+        by: Actor,
     },
     /// A client has taken it.
     Enrolled {
@@ -102,7 +102,7 @@ pub enum Step {
         client: Option<ClientId>,
         /// Who took that back.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        by: Option<By>,
+        by: Option<Actor>,
         /// Whether they said that it is lost.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         lost: bool,
@@ -118,7 +118,7 @@ pub enum BackupStep {
         /// The folder that its folder is in.
         folder: String,
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// Nothing can be copied.
     Fails {
@@ -135,12 +135,12 @@ pub enum BackupStep {
     /// Somebody saw the recovery key.
     KeyShown {
         /// Who.
-        by: By,
+        by: Actor,
     },
     /// Somebody made another recovery key, and saw it.
     KeyMade {
         /// Who.
-        by: By,
+        by: Actor,
     },
 }
 
@@ -151,7 +151,7 @@ pub enum LegacyStep {
     /// Its key was taken, or another one.
     Imported {
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// It sends, and is nobody's.
     Waiting {
@@ -163,12 +163,12 @@ pub enum LegacyStep {
         /// Whose.
         patient: PatientId,
         /// By whom.
-        by: By,
+        by: Actor,
     },
     /// Its key is forgotten.
     Removed {
         /// By whom.
-        by: By,
+        by: Actor,
     },
 }
 

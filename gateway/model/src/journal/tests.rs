@@ -12,15 +12,15 @@ use crate::{
 };
 
 /// One of each.
-fn all() -> Vec<Happening> {
-    let by = By::program("a test");
+fn all() -> Vec<JournalEvent> {
+    let by = Actor::program("a test");
     let device = DeviceId::from_bytes([7; 16]);
     let patient: PatientId = "P001".parse().unwrap();
     let client = Client { id: ClientId::Wearable(device), patient: patient.clone() };
     let alert = AlertId::from_bytes([1; 16]);
-    let pairing = |step| Happening::Pairing { step, kind: ClientKind::Wearable, patient: patient.clone() };
-    let staff = |step| Happening::Staff { step, who: "Nurse A".into(), by: by.clone() };
-    let alarm = |step| Happening::Alarm {
+    let pairing = |step| JournalEvent::Pairing { step, kind: ClientKind::Wearable, patient: patient.clone() };
+    let staff = |step| JournalEvent::Staff { step, who: "Nurse A".into(), by: by.clone() };
+    let alarm = |step| JournalEvent::Alarm {
         alarm: 7,
         patient: Some(patient.clone()),
         condition: Condition::NoHeartbeat,
@@ -36,78 +36,83 @@ fn all() -> Vec<Happening> {
         failed: true,
     };
     vec![
-        Happening::Started {
+        JournalEvent::Started {
             version: "1".into(),
             is_new: true,
             left_unrecorded: Some(Unrecorded::default()),
         },
-        Happening::Session {
+        JournalEvent::Session {
             client: client.clone(),
             session: SessionId::from_bytes([2; 16]),
             resumed: true,
             post_quantum: false,
             source: "10.0.0.1:2".into(),
         },
-        Happening::Patient {
+        JournalEvent::Patient {
             step: Stay::Standby { until: "2026-12-21T10:00:00Z".into() },
             patient: patient.clone(),
             by: by.clone(),
         },
-        Happening::Heartbeat { patient: patient.clone(), heart: Heart::Stopped },
+        JournalEvent::Heartbeat { patient: patient.clone(), heart: Heart::Stopped },
         alarm(alarms::Step::Began {}),
         alarm(alarms::Step::Call { standing: Standing::Asked { who: "Nurse A".into() } }),
         alarm(alarms::Step::Call { standing: Standing::Unanswered {} }),
         alarm(alarms::Step::Passed { by: "Nurse A".into(), left: false }),
-        Happening::Silenced { seconds: 120, by: by.clone() },
-        Happening::Limits { patient: patient.clone(), limits: Limits::default(), by: by.clone() },
-        Happening::Observed {
+        JournalEvent::Silenced { seconds: 120, by: by.clone() },
+        JournalEvent::Limits { patient: patient.clone(), limits: Limits::default(), by: by.clone() },
+        JournalEvent::Observed {
             patient: patient.clone(),
             observation: Observation { systolic: Some(120.0), oxygen: Some(false), ..Observation::default() },
             news2: Some(3),
             by: by.clone(),
         },
-        Happening::ObservationWithdrawn {
+        JournalEvent::ObservationWithdrawn {
             patient: patient.clone(),
             number: 1,
             observation: Observation { systolic: Some(120.0), ..Observation::default() },
             by: by.clone(),
         },
-        Happening::OxygenScale { patient: patient.clone(), scale: 2, by: by.clone() },
-        Happening::AlarmReminders { reminders: alarms::Reminders::default(), by: by.clone() },
-        Happening::Unmonitored { patient: patient.clone(), sign: alarms::Sign::SpO2, by: by.clone() },
-        Happening::AlarmTimes { times: Times::default(), by: by.clone() },
+        JournalEvent::OxygenScale { patient: patient.clone(), scale: 2, by: by.clone() },
+        JournalEvent::AlarmReminders { reminders: alarms::Reminders::default(), by: by.clone() },
+        JournalEvent::Unmonitored { patient: patient.clone(), sign: alarms::Sign::SpO2, by: by.clone() },
+        JournalEvent::AlarmTimes { times: Times::default(), by: by.clone() },
         staff(StaffStep::Added { role: Role::Nurse }),
         staff(StaffStep::PinChanged {}),
         staff(StaffStep::Locked {}),
         staff(StaffStep::Removed {}),
         staff(StaffStep::TokenMade { role: Role::Nurse, expires: "2026-12-21T10:00:00Z".into() }),
         staff(StaffStep::TokenRevoked {}),
-        Happening::Duty { who: "Nurse A".into(), on: true, patient: None, by: by.clone() },
-        Happening::Duty { who: "Nurse A".into(), on: false, patient: Some(patient.clone()), by: by.clone() },
-        Happening::ClinicNamed { by: by.clone() },
-        Happening::Pages { on_network: true, by: by.clone() },
-        Happening::Disconnected { client, reason: "gone".into(), on_purpose: true },
-        Happening::Refused {
+        JournalEvent::Duty { who: "Nurse A".into(), on: true, patient: None, by: by.clone() },
+        JournalEvent::Duty {
+            who: "Nurse A".into(),
+            on: false,
+            patient: Some(patient.clone()),
+            by: by.clone(),
+        },
+        JournalEvent::ClinicNamed { by: by.clone() },
+        JournalEvent::Pages { on_network: true, by: by.clone() },
+        JournalEvent::Disconnected { client, reason: "gone".into(), on_purpose: true },
+        JournalEvent::Refused {
             source: "x".into(),
             client: Some(ClientId::Patient(patient.clone())),
             reason: "y".into(),
         },
-        Happening::MoreRefused { count: 3 },
+        JournalEvent::MoreRefused { count: 3 },
         pairing(Step::Offered { by: Some(by.clone()), network: Some("Ward 7".into()) }),
         pairing(Step::Cancelled { by: by.clone() }),
         pairing(Step::Enrolled { client: None, key: Some(KeyId::from_bytes([3; 16])), source: "x".into() }),
         pairing(Step::Revoked { client: Some(ClientId::Wearable(device)), by: None, lost: true }),
-        Happening::SessionsEnded { by: by.clone() },
-        Happening::Gap { patient: patient.clone(), device, first: 1, last: 2, between: None },
-        Happening::NobodysSamples { patient: patient.clone(), device, count: 1 },
-        Happening::UnwornSamples { device, count: 1 },
-        Happening::LateSamples { patient: patient.clone(), device, count: 1 },
-        Happening::Renumbered { patient: patient.clone(), device, count: 1 },
-        Happening::BrokenChain { patient: patient.clone(), device },
-        Happening::Overdue { device },
-        Happening::Settings { device, sample_ms: 1_000, upload_ms: 1_000, by: Some(by.clone()) },
-        Happening::ClockSet { device, set_to: "2026-01-01T00:00:00.000Z".into(), by: by.clone() },
-        Happening::WaveformAsked {
+        JournalEvent::SessionsEnded { by: by.clone() },
+        JournalEvent::Gap { patient: patient.clone(), device, first: 1, last: 2, between: None },
+        JournalEvent::NobodysSamples { patient: patient.clone(), device, count: 1 },
+        JournalEvent::UnwornSamples { device, count: 1 },
+        JournalEvent::LateSamples { patient: patient.clone(), device, count: 1 },
+        JournalEvent::Renumbered { patient: patient.clone(), device, count: 1 },
+        JournalEvent::BrokenChain { patient: patient.clone(), device },
+        JournalEvent::Overdue { device },
+        JournalEvent::Settings { device, sample_ms: 1_000, upload_ms: 1_000, by: Some(by.clone()) },
+        JournalEvent::ClockSet { device, set_to: "2026-01-01T00:00:00.000Z".into(), by: by.clone() },
+        JournalEvent::WaveformAsked {
             again: false,
             patient: Some(patient.clone()),
             device,
@@ -115,7 +120,7 @@ fn all() -> Vec<Happening> {
             seconds: 10,
             by: by.clone(),
         },
-        Happening::FirmwarePublished {
+        JournalEvent::FirmwarePublished {
             image: 1,
             hardware: "board".parse().unwrap(),
             version: 2,
@@ -123,16 +128,16 @@ fn all() -> Vec<Happening> {
             only: Vec::new(),
             by: by.clone(),
         },
-        Happening::FirmwareWithdrawn { image: 1, by: by.clone() },
-        Happening::Firmware { device, update },
-        Happening::Backup { step: BackupStep::SetUp { folder: "/media/stick".into(), by: by.clone() } },
-        Happening::Backup { step: BackupStep::Fails { reason: "x".into() } },
-        Happening::Backup { step: BackupStep::Works {} },
-        Happening::Backup { step: BackupStep::Damaged { found: "x".into() } },
-        Happening::Backup { step: BackupStep::KeyShown { by: by.clone() } },
-        Happening::Backup { step: BackupStep::KeyMade { by: by.clone() } },
-        Happening::Drill { drill: alert, recipients: 12, reached: 11, by: by.clone() },
-        Happening::Alert {
+        JournalEvent::FirmwareWithdrawn { image: 1, by: by.clone() },
+        JournalEvent::Firmware { device, update },
+        JournalEvent::Backup { step: BackupStep::SetUp { folder: "/media/stick".into(), by: by.clone() } },
+        JournalEvent::Backup { step: BackupStep::Fails { reason: "x".into() } },
+        JournalEvent::Backup { step: BackupStep::Works {} },
+        JournalEvent::Backup { step: BackupStep::Damaged { found: "x".into() } },
+        JournalEvent::Backup { step: BackupStep::KeyShown { by: by.clone() } },
+        JournalEvent::Backup { step: BackupStep::KeyMade { by: by.clone() } },
+        JournalEvent::Drill { drill: alert, recipients: 12, reached: 11, by: by.clone() },
+        JournalEvent::Alert {
             alert,
             text: "Fire".into(),
             epoch: None,
@@ -143,64 +148,76 @@ fn all() -> Vec<Happening> {
             kind: None,
             by: Some(by.clone()),
         },
-        Happening::Receipt { alert, patient, stage: Stage::Decrypted, after_ms: 4 },
-        Happening::Storage { health: StoreHealth::Failing, damaged: Some("samples".into()) },
-        Happening::Replaced { since: "2026-01-01T00:00:00.000Z".into() },
-        Happening::Second { step: SecondStep::Added { address: "192.0.2.2:7302".into(), by: by.clone() } },
-        Happening::Second { step: SecondStep::Behind { reason: "x".into() } },
-        Happening::Second { step: SecondStep::InStep {} },
-        Happening::Second { step: SecondStep::Removed { by: by.clone() } },
-        Happening::Restored { reaches: None, second: true },
-        Happening::TookOver { by: By::program("a test") },
-        Happening::Channel { channel: "mail".into(), step: ChannelStep::Down { trouble: "no".into() } },
-        Happening::Hours { who: "Ann".into(), kind: HoursKind::Rota, hours: None, by: By::program("a test") },
-        Happening::Central { connected: false, trouble: Some("cut off".into()) },
-        Happening::Mqtt {
+        JournalEvent::Receipt { alert, patient, stage: Stage::Decrypted, after_ms: 4 },
+        JournalEvent::Storage { health: StoreHealth::Failing, damaged: Some("samples".into()) },
+        JournalEvent::Replaced { since: "2026-01-01T00:00:00.000Z".into() },
+        JournalEvent::Second { step: SecondStep::Added { address: "192.0.2.2:7302".into(), by: by.clone() } },
+        JournalEvent::Second { step: SecondStep::Behind { reason: "x".into() } },
+        JournalEvent::Second { step: SecondStep::InStep {} },
+        JournalEvent::Second { step: SecondStep::Removed { by: by.clone() } },
+        JournalEvent::Restored { reaches: None, second: true },
+        JournalEvent::TookOver { by: Actor::program("a test") },
+        JournalEvent::Channel { channel: "mail".into(), step: ChannelStep::Down { trouble: "no".into() } },
+        JournalEvent::Hours {
+            who: "Ann".into(),
+            kind: HoursKind::Rota,
+            hours: None,
+            by: Actor::program("a test"),
+        },
+        JournalEvent::Central { connected: false, trouble: Some("cut off".into()) },
+        JournalEvent::Mqtt {
             broker: "mqtt://a:1".into(),
             topics: "ward".into(),
             connected: true,
             trouble: None,
         },
-        Happening::KeyRotated {},
-        Happening::KeyProtected { protection: "passphrase".into(), interrupted: false },
-        Happening::OwnKeysRotated { keys: vec![crate::arguments::KeyName::Login], by: By::program("a test") },
-        Happening::Provisioning(Provisioning::new(
+        JournalEvent::KeyRotated {},
+        JournalEvent::KeyProtected { protection: "passphrase".into(), interrupted: false },
+        JournalEvent::OwnKeysRotated {
+            keys: vec![crate::arguments::KeyName::Login],
+            by: Actor::program("a test"),
+        },
+        JournalEvent::Provisioning(Provisioning::new(
             ProvisioningStep::ProvisioningModeEntered,
-            Some(By::program("a test")),
+            Some(Actor::program("a test")),
         )),
-        Happening::CertificateRenewed { client: "P001".parse().unwrap(), expires: "then".into(), by: None },
-        Happening::FactoryReset {
+        JournalEvent::CertificateRenewed {
+            client: "P001".parse().unwrap(),
+            expires: "then".into(),
+            by: None,
+        },
+        JournalEvent::FactoryReset {
             client: "P001".parse().unwrap(),
             patient: None,
             unsent: 3,
-            by: By::program("a test"),
+            by: Actor::program("a test"),
         },
-        Happening::ManifestImported {
+        JournalEvent::ManifestImported {
             serial: "SN-1".into(),
             client: "P001".parse().unwrap(),
             verified: true,
-            by: By::program("a test"),
+            by: Actor::program("a test"),
         },
-        Happening::Key {
+        JournalEvent::Key {
             step: KeyStep::Rotated { grace_s: 600 },
             device: "h_p".parse().unwrap(),
-            by: By::program("a test"),
+            by: Actor::program("a test"),
         },
-        Happening::Dropped {
+        JournalEvent::Dropped {
             reason: hospital::Refusal::AuthFailed,
             count: 3,
             devices: vec!["h_p".parse().unwrap()],
         },
-        Happening::Legacy {
-            step: LegacyStep::Assigned { patient: "P001".parse().unwrap(), by: By::program("a test") },
+        JournalEvent::Legacy {
+            step: LegacyStep::Assigned { patient: "P001".parse().unwrap(), by: Actor::program("a test") },
             name: "box".parse().unwrap(),
         },
-        Happening::Read { patient: None, what: Shown::Ward, by: By::program("a test") },
-        Happening::Audit { step: AuditStep::Archived { first: 1, last: 9, by: By::program("a test") } },
-        Happening::NotKept { count: 4 },
-        Happening::Stopping { by: None },
-        Happening::Stopping { by: Some(By::program("a test")) },
-        Happening::Audited {
+        JournalEvent::Read { patient: None, what: Shown::Ward, by: Actor::program("a test") },
+        JournalEvent::Audit { step: AuditStep::Archived { first: 1, last: 9, by: Actor::program("a test") } },
+        JournalEvent::NotKept { count: 4 },
+        JournalEvent::Stopping { by: None },
+        JournalEvent::Stopping { by: Some(Actor::program("a test")) },
+        JournalEvent::Audited {
             what: "logged in".into(),
             subject: "P001".into(),
             source: String::new(),
@@ -211,7 +228,7 @@ fn all() -> Vec<Happening> {
 
 #[test]
 fn released_journal_rows_decode_and_keep_every_field() {
-    let encode = |happening: &Happening| serde_json::to_string(happening).unwrap();
+    let encode = |happening: &JournalEvent| serde_json::to_string(happening).unwrap();
     for row in crate::released::released("journal.jsonl", || all().iter().map(encode).collect()) {
         let decoded = serde_json::from_str(&row).unwrap_or_else(|error| panic!("{error}: {row}"));
         let [new, old] = [&encode(&decoded), &row].map(|text| serde_json::from_str(text).unwrap());
@@ -238,9 +255,9 @@ fn every_happening_comes_back_from_the_journal_from_a_stream_and_from_an_event_l
 
 #[test]
 fn nurses_read_of_an_alert_what_kind_it_was_and_who_sent_it() {
-    let mut alert = all().into_iter().find(|one| matches!(one, Happening::Alert { .. })).unwrap();
-    if let Happening::Alert { cancels, kind, by, .. } = &mut alert {
-        (*cancels, *kind, *by) = (None, Some(crate::view::AlertKind::Emergency), Some(By::program("Ann")));
+    let mut alert = all().into_iter().find(|one| matches!(one, JournalEvent::Alert { .. })).unwrap();
+    if let JournalEvent::Alert { cancels, kind, by, .. } = &mut alert {
+        (*cancels, *kind, *by) = (None, Some(crate::view::AlertKind::Emergency), Some(Actor::program("Ann")));
     }
     assert_eq!(alert.for_nurses(ToString::to_string).unwrap(), "emergency to 2 patients, by Ann: \"Fire\"");
 }
@@ -248,7 +265,7 @@ fn nurses_read_of_an_alert_what_kind_it_was_and_who_sent_it() {
 #[test]
 fn nurses_are_told_of_care_and_not_of_machines() {
     let talk = [ConsultationStep::Written { message: 1 }, ConsultationStep::Delivered { last: 1 }]
-        .map(|step| Happening::Consultation { patient: "P001".parse().unwrap(), step, by: None });
+        .map(|step| JournalEvent::Consultation { patient: "P001".parse().unwrap(), step, by: None });
     let told: Vec<String> =
         all().iter().chain(&talk).filter_map(|one| one.for_nurses(|_| "W001".into())).collect();
     let told = told.join("\n");
@@ -269,13 +286,13 @@ fn declared_patient_is_the_stored_patient_field() {
 
 #[test]
 fn changes_to_who_is_called_are_backed_up_at_once() {
-    let by = || By::program("a test");
-    let channel = |step| Happening::Channel { channel: "ntfy".into(), step };
+    let by = || Actor::program("a test");
+    let channel = |step| JournalEvent::Channel { channel: "ntfy".into(), step };
     for event in [
         channel(ChannelStep::Removed { by: by() }),
         channel(ChannelStep::Added { names: false, by: by() }),
-        Happening::Hours { who: "A".into(), kind: HoursKind::Rota, hours: None, by: by() },
-        Happening::AlarmTimes { times: Times::default(), by: by() },
+        JournalEvent::Hours { who: "A".into(), kind: HoursKind::Rota, hours: None, by: by() },
+        JournalEvent::AlarmTimes { times: Times::default(), by: by() },
     ] {
         assert!(event.needs_backup_now(), "{event:?}");
     }

@@ -17,7 +17,7 @@ use crate::{
     event::SampleView,
     journal::Shown,
     observation::Observation,
-    permission::Right,
+    permission::Permission,
     person::Details,
     view::{self, ChannelKind, HoursKind},
 };
@@ -27,11 +27,11 @@ const MINUTE: u64 = 60_000;
 operations! {
     /// Returns the gateway's status.
     Status {} -> view::Status {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Lists the beds with their current values and alarms.
     Patients {} -> Vec<view::PatientView> {
-        permission: Right::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
     }
     /// Lists the patients' records.
     People {
@@ -39,11 +39,11 @@ operations! {
         #[serde(default)]
         all: bool,
     } -> Vec<view::PersonView> {
-        permission: Right::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
     }
     /// Returns the record of a current or former patient.
     Person { patient: String } -> view::PersonView {
-        permission: Right::See, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Admits a patient, or readmits a discharged one.
@@ -53,7 +53,7 @@ operations! {
         /// What is known of them.
         person: Details,
     } -> view::PersonView {
-        permission: Right::Admit, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
+        permission: Permission::Admit, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
         example: { "person": { "name": "B" } },
     }
     /// Changes a patient's record.
@@ -62,7 +62,7 @@ operations! {
         /// What is to be changed; an empty text takes it away.
         person: Details,
     } -> view::PersonView {
-        permission: Right::Admit, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
+        permission: Permission::Admit, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
         example: { "patient": "P001", "person": {} },
     }
     /// Pauses or resumes a patient's monitoring.
@@ -71,12 +71,12 @@ operations! {
         /// Until when nobody needs to watch over them, in milliseconds since 1970; absent: from now on somebody does.
         until_ms: Option<u64>,
     } -> view::PersonView {
-        permission: Right::Unwatch, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Unwatch, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Discharges a patient and revokes their devices.
     Discharge { patient: String } -> view::PersonView {
-        permission: Right::Unwatch, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Unwatch, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Returns or changes the clinic's name and telephone number.
@@ -86,12 +86,12 @@ operations! {
         /// Its telephone number; the same.
         phone: Option<String>,
     } -> view::ClinicView {
-        permission: if name.is_none() && phone.is_none() { Right::See } else { Right::Staff }, scope: Ward,
+        permission: if name.is_none() && phone.is_none() { Permission::See } else { Permission::Staff }, scope: Ward,
         audit: Handler, exposure: Browser, example: { "name": "Clinic" },
     }
     /// Lists the staff.
     Staff {} -> Vec<view::MemberView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Adds a staff member. The response includes a generated PIN.
     AddStaff {
@@ -105,12 +105,12 @@ operations! {
         #[serde(default)]
         again: bool,
     } -> view::MemberView {
-        permission: Right::Staff, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "C", "role": "nurse" },
     }
     /// Removes a staff member and returns their name.
     RemoveStaff { name: String } -> String {
-        permission: Right::Staff, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody" },
     }
     /// Changes a PIN. The response includes a generated PIN.
@@ -119,7 +119,7 @@ operations! {
         /// The new one; absent: one is made up.
         pin: Option<String>,
     } -> view::MemberView {
-        permission: Right::Staff, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody" },
     }
     /// Puts a staff member on or off duty.
@@ -131,12 +131,12 @@ operations! {
         /// For whom alone; absent: for the whole ward, and who goes, for nobody any more.
         patient: Option<String>,
     } -> view::DutyView {
-        permission: Right::Duty, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
+        permission: Permission::Duty, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
         example: { "name": "nobody", "on": true },
     }
     /// Lists the notification channels.
     Channels {} -> Vec<view::ChannelView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Adds a channel. `address` is a mailbox or topic; `names` sends patients' names instead of initials.
     AddChannel {
@@ -146,36 +146,36 @@ operations! {
         #[serde(default)]
         names: bool,
     } -> view::AddedChannel {
-        permission: Right::Phone, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Phone, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody", "kind": "ntfy" },
     }
     /// Removes a channel and returns its name.
     RemoveChannel { name: String, kind: ChannelKind } -> String {
-        permission: Right::Phone, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Phone, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody", "kind": "ntfy" },
     }
     /// Tests a staff member's channels, or a server.
     TestChannel { name: String } -> Vec<view::ChannelTest> {
-        permission: Right::Phone, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Phone, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody" },
     }
     /// Lists rotas or quiet hours.
     Hours { kind: HoursKind } -> Vec<view::HoursView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: { "kind": "rota" },
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "kind": "rota" },
     }
     /// Sets a rota, such as `Mon-Fri 06:00-14:00`, or removes it with `off`.
     Rota { name: String, hours: String } -> Option<view::HoursView> {
-        permission: Right::Duty, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Duty, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody", "hours": "off" },
     }
     /// Sets quiet hours in the format of a rota, or removes them with `off`.
     QuietHours { name: String, hours: String } -> Option<view::HoursView> {
-        permission: Right::Phone, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Phone, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody", "hours": "off" },
     }
     /// Lists the access tokens.
     Tokens {} -> Vec<view::TokenView> {
-        permission: Right::Staff, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Creates an access token. Its secret is returned only once.
     CreateToken {
@@ -186,12 +186,12 @@ operations! {
         /// What it is for.
         label: Option<String>,
     } -> view::TokenView {
-        permission: Right::Staff, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser,
         example: { "role": "nurse", "valid_ms": 1000 },
     }
     /// Revokes an access token and returns its number.
     RevokeToken { number: u64 } -> u64 {
-        permission: Right::Staff, scope: Ward, audit: Handler, exposure: Browser, example: { "number": 9 },
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser, example: { "number": 9 },
     }
     /// Summarises a patient's vital signs over a period.
     Trend {
@@ -206,17 +206,17 @@ operations! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         overview: bool,
     } -> view::TrendView {
-        permission: Right::See, scope: Patient(patient),
+        permission: Permission::See, scope: Patient(patient),
         audit: if *overview { Audit::Overview { since_ms: *since_ms } } else { Read(Shown::Vitals) },
         exposure: Browser, example: { "patient": "P001", "since_ms": 0, "until_ms": 9000, "step_ms": 1000 },
     }
     /// Lists the wearables.
     Wearables {} -> Vec<view::WearableView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Returns the names of devices by UUID, including revoked ones.
     DeviceNames {} -> BTreeMap<String, String> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Lists the open alarms, most urgent first, or past alarms.
     Alarms {
@@ -225,13 +225,13 @@ operations! {
         /// Of these only those of a patient.
         patient: Option<String>,
     } -> Vec<view::AlarmView> {
-        permission: Right::See, scope: Scope::of(patient.as_deref()),
+        permission: Permission::See, scope: Scope::of(patient.as_deref()),
         audit: Read(if patient.is_some() { Shown::Alarms } else { Shown::Ward }), exposure: Browser,
         example: {},
     }
     /// Returns an alarm with its history and ECG.
     Alarm { alarm: u64 } -> view::EpisodeView {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: { "alarm": 9 },
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "alarm": 9 },
     }
     /// Accepts an alarm.
     TakeAlarm {
@@ -239,7 +239,7 @@ operations! {
         /// Who, if it is somebody who is asked now; absent: who sends this.
         name: Option<String>,
     } -> view::AlarmView {
-        permission: Right::Alarms, scope: Scope::Alarm(*alarm), audit: Handler,
+        permission: Permission::Alarms, scope: Scope::Alarm(*alarm), audit: Handler,
         exposure: if name.is_some() { Unattended } else { Browser }, example: { "alarm": 9 },
     }
     /// Passes an alarm to the next person.
@@ -248,7 +248,7 @@ operations! {
         /// As in `TakeAlarm`.
         name: Option<String>,
     } -> view::AlarmView {
-        permission: Right::Alarms, scope: Scope::Alarm(*alarm), audit: Handler,
+        permission: Permission::Alarms, scope: Scope::Alarm(*alarm), audit: Handler,
         exposure: if name.is_some() { Unattended } else { Browser }, example: { "alarm": 9 },
     }
     /// Silences alarm sounds, and returns for how many milliseconds.
@@ -256,7 +256,7 @@ operations! {
         /// For how long somebody wants none; at most two minutes. 0: from now on there is sound.
         time_ms: u64,
     } -> u64 {
-        permission: Right::Alarms, scope: Ward, audit: Handler, exposure: Unattended,
+        permission: Permission::Alarms, scope: Ward, audit: Handler, exposure: Unattended,
         example: { "time_ms": 0 },
     }
     /// Returns or changes a patient's alarm limits.
@@ -269,7 +269,7 @@ operations! {
         #[schema(value_type = Option<BTreeMap<String, String>>)]
         own: Option<BTreeMap<Sign, Option<Range>>>,
     } -> view::LimitsView {
-        permission: if profile.is_none() && own.is_none() { Right::See } else { Right::Limits },
+        permission: if profile.is_none() && own.is_none() { Permission::See } else { Permission::Limits },
         scope: Patient(patient),
         audit: if profile.is_none() && own.is_none() { Read(Shown::Limits) } else { Handler },
         exposure: Browser, example: { "patient": "P001" },
@@ -284,23 +284,23 @@ operations! {
         #[schema(value_type = BTreeMap<String, String>)]
         own: BTreeMap<Sign, Option<Range>>,
     } -> view::LimitsView {
-        permission: Right::See, scope: Patient(patient), audit: Read(Shown::Limits), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Limits), exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Returns one patient's NEWS2 with its parts, or the scores of all observed patients.
     News2 { patient: Option<String> } -> Vec<view::News2View> {
-        permission: Right::See, scope: Scope::of(patient.as_deref()),
+        permission: Permission::See, scope: Scope::of(patient.as_deref()),
         audit: Read(if patient.is_some() { Shown::Score } else { Shown::Ward }), exposure: Browser,
         example: {},
     }
     /// Records an observation.
     Observe { patient: String, observation: Observation } -> view::News2View {
-        permission: Right::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "observation": {} },
     }
     /// Withdraws an observation that was entered by mistake.
     WithdrawObservation { patient: String, number: u64 } -> view::News2View {
-        permission: Right::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "number": 1 },
     }
     /// Prescribes the SpO2 scale for NEWS2.
@@ -309,7 +309,7 @@ operations! {
         /// 1, or 2 for who should have 88 to 92 %.
         scale: u8,
     } -> view::News2View {
-        permission: Right::Order, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Order, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "scale": 1 },
     }
     /// Backtests other limits on stored samples.
@@ -326,19 +326,19 @@ operations! {
         #[schema(value_type = BTreeMap<String, String>)]
         own: BTreeMap<Sign, Option<Range>>,
     } -> Vec<view::RehearsalView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
         example: { "since_ms": 0 },
     }
     /// Counts the calls and response times of the last 7 days.
     Shifts {} -> view::ShiftsView {
-        permission: Right::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
     }
     /// Returns or changes the escalation times.
     AlarmTimes {
         /// After which times alarms go on from now on.
         times: Option<Times>,
     } -> Times {
-        permission: if times.is_none() { Right::See } else { Right::Limits }, scope: Ward, audit: Handler,
+        permission: if times.is_none() { Permission::See } else { Permission::Limits }, scope: Ward, audit: Handler,
         exposure: Browser,
         example: { "times": { "next_ms": 1, "all_ms": 2, "nobody_ms": 3, "unwatched_ms": 4 } },
     }
@@ -347,7 +347,7 @@ operations! {
         /// The new reminder times for accepted alarms.
         reminders: Option<Reminders>,
     } -> Reminders {
-        permission: if reminders.is_none() { Right::See } else { Right::Limits }, scope: Ward, audit: Handler,
+        permission: if reminders.is_none() { Permission::See } else { Permission::Limits }, scope: Ward, audit: Handler,
         exposure: Browser, example: { "reminders": { "remind_high_ms": 1000, "remind_medium_ms": 2000 } },
     }
     /// Marks a sign as not monitored until a device measures it again. Returns all such signs.
@@ -357,7 +357,7 @@ operations! {
         #[schema(value_type = String)]
         sign: Sign,
     } -> Vec<Sign> {
-        permission: Right::Limits, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Limits, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "sign": "sp_o2" },
     }
     /// Lists alerts, newest first.
@@ -365,25 +365,25 @@ operations! {
         /// How many at most.
         limit: u32,
     } -> Vec<view::AlertReport> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: { "limit": 1 },
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "limit": 1 },
     }
     /// Lists the unexpired alerts, and those that they cancel.
     ValidAlerts {} -> Vec<view::AlertReport> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Returns the file that proves who received an alert or drill.
     Proof {
         /// Its id, or the beginning of it.
         alert: String,
     } -> String {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: { "alert": "0190" },
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "alert": "0190" },
     }
     /// Tests whether an emergency would arrive. Patients see nothing.
     Drill {
         /// Longest wait for answers.
         wait_ms: u64,
     } -> view::DrillView {
-        permission: Right::Alert, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
+        permission: Permission::Alert, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
         example: { "wait_ms": 0 },
     }
     /// Lists rejected connections, newest first.
@@ -391,7 +391,7 @@ operations! {
         /// How many at most.
         limit: usize,
     } -> Vec<view::RefusalView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: { "limit": 1 },
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "limit": 1 },
     }
     /// Lists the open pairing codes.
     Offers {
@@ -399,12 +399,12 @@ operations! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         patient: Option<String>,
     } -> Vec<view::OfferView> {
-        permission: Right::Pair, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
+        permission: Permission::Pair, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
         example: {},
     }
     /// Ends all sessions and returns their count.
     DisconnectAll {} -> usize {
-        permission: Right::Pair, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::Pair, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Opens a pairing code.
     Pair {
@@ -421,16 +421,16 @@ operations! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         valid_ms: Option<u64>,
     } -> view::OfferView {
-        permission: Right::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "kind": "wearable", "patient": "P001", "replace": false, "code": null },
     }
     /// Lists the devices with their provisioning state.
     Devices {} -> Vec<view::DeviceView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Returns the caller's provisioning job.
     Provisioning {} -> view::JobView {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Starts a provisioning job.
     ProvisionStart {
@@ -438,7 +438,7 @@ operations! {
         #[serde(default)]
         assignment: Assignment,
     } -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: {},
     }
     /// Provisions the device that shows a QR code.
@@ -448,7 +448,7 @@ operations! {
         /// Start in the same step.
         start: Option<Assignment>,
     } -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "text": "" },
     }
     /// Provisions a device from three fields of its QR code; for a new bed unless a job was started.
@@ -461,7 +461,7 @@ operations! {
         /// As in the QR code.
         pairing_token: String,
     } -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "deviceId": "", "pairingCode": "", "pairingToken": "" },
     }
     /// Provisions a device from a typed code.
@@ -475,21 +475,21 @@ operations! {
         /// Start in the same step.
         start: Option<Assignment>,
     } -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "code": "" },
     }
     /// Retries the code that failed last.
     ProvisionRetry {} -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: {},
     }
     /// Cancels the caller's provisioning job.
     ProvisionCancel {} -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Provisions a SIMULATED device on a temporary gateway.
     ProvisionSimulate {} -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: {},
     }
     /// Starts a provisioning job for a paired device.
@@ -503,7 +503,7 @@ operations! {
         #[serde(default)]
         confirmed: bool,
     } -> view::JobView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "device": "W" },
     }
     /// Revokes a device and its certificates.
@@ -514,7 +514,7 @@ operations! {
         #[serde(default)]
         confirmed: bool,
     } -> view::ResetView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "device": "W" },
     }
     /// Revokes a device and erases its data.
@@ -525,7 +525,7 @@ operations! {
         #[serde(default)]
         confirmed: bool,
     } -> view::ResetView {
-        permission: Right::Erase, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Erase, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "device": "W" },
     }
     /// Imports a manufacturer's manifest.
@@ -535,18 +535,18 @@ operations! {
         /// The maker's public key, in hexadecimal.
         key: Option<String>,
     } -> view::ManifestView {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "manifest": "" },
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "manifest": "" },
     }
     /// Lists the legacy devices.
     Legacy {} -> view::LegacyList {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Imports keys of legacy devices.
     LegacyImport {
         /// The text of a file of keys.
         keys: String,
     } -> view::ImportView {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "keys": "" },
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "keys": "" },
     }
     /// Assigns a legacy device to a patient.
     LegacyAssign {
@@ -555,49 +555,49 @@ operations! {
         /// Who wears it from now on.
         patient: String,
     } -> view::LegacyDeviceView {
-        permission: Right::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "name": "W", "patient": "P001" },
     }
     /// Deletes a legacy device's key and returns its name.
     LegacyRemove { name: String } -> String {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "name": "W" },
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "name": "W" },
     }
     /// Lists the keys of all devices, or of one.
     Keys { device: Option<String> } -> Vec<view::KeyView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Creates keys for devices that have none. Returns a `device_keys.json`.
     KeysProvision { devices: Vec<String> } -> view::KeyFile {
-        permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Browser,
         example: { "devices": ["h_p"] },
     }
     /// Rotates keys and returns a `device_keys.json`. Old keys work for `grace_ms`, by default ten minutes.
     KeysRotate { devices: Vec<String>, grace_ms: Option<u64> } -> view::KeyFile {
-        permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Browser,
         example: { "devices": ["h_p"] },
     }
     /// Revokes devices' keys.
     KeysRevoke { devices: Vec<String> } -> Vec<view::KeyView> {
-        permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Browser,
         example: { "devices": ["h_p"] },
     }
     /// Imports the text of a `device_keys.json`.
     KeysImport { keys: String } -> view::KeyImportView {
-        permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser, example: { "keys": "" },
+        permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Browser, example: { "keys": "" },
     }
     /// Returns a `device_keys.json` for these devices, or for all if the list is empty.
     KeysExport { devices: Vec<String> } -> view::KeyFile {
-        permission: Right::Keys, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Browser,
         example: { "devices": ["h_p"] },
     }
     /// Assigns an unassigned MQTT monitor to a patient.
     KeysAssign { device: String, patient: String } -> Vec<view::KeyView> {
-        permission: Right::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "device": "h_p", "patient": "P001" },
     }
     /// Lists the gateway's own keys.
     OwnKeys {} -> Vec<view::OwnKeyView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Rotates the gateway's own keys. Needs a working backup unless `without_backup` is set.
     RotateOwnKeys {
@@ -605,19 +605,19 @@ operations! {
         #[serde(default)]
         without_backup: bool,
     } -> view::RotationView {
-        permission: Right::Keys, scope: Ward, audit: Handler, exposure: Local, wait_ms: 3 * MINUTE,
+        permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Local, wait_ms: 3 * MINUTE,
         example: { "keys": ["group"] },
     }
     /// Lists the device certificates.
     Certificates {} -> Vec<view::CertificateView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Renews a device's certificate.
     RotateCertificate {
         /// A wearable's name or the start of its UUID; for a computer its patient's id.
         device: String,
     } -> view::CertificateView {
-        permission: Right::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "device": "W" },
     }
     /// Sets a wearable's sampling and upload intervals.
@@ -629,7 +629,7 @@ operations! {
         /// How often it shall send, in milliseconds.
         upload_ms: u32,
     } -> view::SettingsView {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "W", "sample_ms": 1000, "upload_ms": 1000 },
     }
     /// Sets wearables' clocks to the gateway's time.
@@ -637,7 +637,7 @@ operations! {
         /// The wearable, by name or start of UUID; absent: all that have no time.
         name: Option<String>,
     } -> Vec<view::ClockSet> {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "name": "W" },
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "name": "W" },
     }
     /// Requests a live waveform. Its samples arrive as events.
     Waveform {
@@ -648,7 +648,7 @@ operations! {
         /// For how long; 0: stop.
         seconds: u16,
     } -> view::WaveformAsked {
-        permission: Right::See, scope: Scope::Client { kind: "wearable", name }, audit: Handler,
+        permission: Permission::See, scope: Scope::Client { kind: "wearable", name }, audit: Handler,
         exposure: Browser, example: { "name": "W", "signal": "ecg", "seconds": 1 },
     }
     /// Publishes a firmware image.
@@ -661,20 +661,20 @@ operations! {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         only: Vec<String>,
     } -> view::ImageView {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser,
         example: { "image": "", "key": null },
     }
     /// Lists the firmware images.
     Firmware {} -> Vec<view::ImageView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Withdraws a firmware image and returns its number.
     WithdrawFirmware { image: u32 } -> u32 {
-        permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "image": 1 },
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "image": 1 },
     }
     /// Cancels a pairing code, and returns whether it was open.
     CancelOffer { code: String } -> bool {
-        permission: Right::Pair, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Pair, scope: Ward, audit: Handler, exposure: Browser,
         example: { "code": "ABC-DEF-GH2" },
     }
     /// Sends an emergency or announcement, and waits for receipts.
@@ -693,12 +693,12 @@ operations! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         message: bool,
     } -> view::AlertReport {
-        permission: Right::Alert, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
+        permission: Permission::Alert, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
         example: { "text": "x", "to": null, "wait_ms": 0, "expires_ms": 1000, "cancels": null },
     }
     /// Lists the caller's conversations without their messages, unanswered first.
     Conversations {} -> Vec<view::ConversationView> {
-        permission: Right::Consult, scope: Ward, audit: Handler, exposure: Polled, example: {},
+        permission: Permission::Consult, scope: Ward, audit: Handler, exposure: Polled, example: {},
     }
     /// Returns messages of a conversation and marks them as read.
     Messages {
@@ -708,7 +708,7 @@ operations! {
         /// Only those before this number.
         before: Option<u64>,
     } -> view::ConversationView {
-        permission: Right::Consult, scope: Patient(patient), audit: Handler, exposure: Polled,
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Polled,
         example: { "patient": "P001", "last": 9 },
     }
     /// Sends a message to a patient.
@@ -724,7 +724,7 @@ operations! {
         #[serde(default)]
         wait_ms: u64,
     } -> view::MessageView {
-        permission: Right::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
         wait_ms: *wait_ms,
         example: { "patient": "P001", "text": "x", "id": "00000000-0000-4000-8000-000000000001" },
     }
@@ -740,7 +740,7 @@ operations! {
         /// The piece in base64: a multiple of 32 KiB or the last, up to 1 MiB.
         data: String,
     } -> u32 {
-        permission: Right::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "id": "00000000-0000-4000-8000-000000000001", "size": 9, "offset": 0, "data": "" },
     }
     /// Returns up to 1 MiB of an attachment.
@@ -752,7 +752,7 @@ operations! {
         #[serde(default)]
         offset: u32,
     } -> view::PieceView {
-        permission: Right::Consult, scope: Patient(patient), audit: Handler, exposure: Polled,
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Polled,
         example: { "patient": "P001", "message": 1 },
     }
     /// Withdraws the caller's own message.
@@ -761,17 +761,17 @@ operations! {
         /// The message's number.
         message: u64,
     } -> view::MessageView {
-        permission: Right::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "message": 1 },
     }
     /// Marks a patient's read messages as needing no answer, and returns their count.
     NeedsNoAnswer { patient: String } -> usize {
-        permission: Right::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Lists the grants of access to patients.
     Access {} -> Vec<view::AccessView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Grants access to a patient. After the first grant, only staff with a grant see that patient.
     GrantAccess {
@@ -779,7 +779,7 @@ operations! {
         name: String,
         patient: String,
     } -> view::AccessView {
-        permission: Right::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "name": "nobody", "patient": "P001" },
     }
     /// Revokes a grant.
@@ -788,12 +788,12 @@ operations! {
         name: String,
         patient: String,
     } -> view::AccessView {
-        permission: Right::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "name": "nobody", "patient": "P001" },
     }
     /// Makes a patient visible to the whole ward again.
     OpenAccess { patient: String } -> view::AccessView {
-        permission: Right::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Gives the caller access for an hour, and notifies the patient.
@@ -802,7 +802,7 @@ operations! {
         /// Why, for the patient and the journal.
         reason: String,
     } -> view::AccessView {
-        permission: Right::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "reason": "" },
     }
     /// Lists stored samples, newest first.
@@ -821,17 +821,17 @@ operations! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         until_ms: Option<u64>,
     } -> Vec<SampleView> {
-        permission: Right::See, scope: Patient(patient), audit: Read(Shown::Vitals), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Vitals), exposure: Browser,
         example: { "patient": "P001", "last": 1 },
     }
     /// Starts to export a patient's record and returns the first part. `files` includes attachments.
     Export { patient: String, since_ms: Option<u64>, until_ms: Option<u64>, files: bool } -> view::ExportPart {
-        permission: Right::Record, scope: Patient(patient), audit: Handler, exposure: Local,
+        permission: Permission::Record, scope: Patient(patient), audit: Handler, exposure: Local,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "files": true },
     }
     /// Returns the next part of an export.
     ExportMore { patient: String, export: u64 } -> view::ExportPart {
-        permission: Right::Record, scope: Patient(patient), audit: Handler, exposure: Local,
+        permission: Permission::Record, scope: Patient(patient), audit: Handler, exposure: Local,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "export": 1 },
     }
     /// Returns a page of a FHIR search: `resources`, and in `next` the following `_page`.
@@ -843,22 +843,22 @@ operations! {
         #[serde(default)]
         parameters: Vec<(String, String)>,
     } -> view::FhirPage {
-        permission: if *kind != Kind::AuditEvent { Right::See } else { Right::Export },
+        permission: if *kind != Kind::AuditEvent { Permission::See } else { Permission::Export },
         scope: Scope::of(patient.as_deref()), audit: Audit::of_fhir(*kind, patient.is_some()),
         exposure: Browser, example: { "kind": "Patient" },
     }
     /// Reports what an erasure would delete. With `confirmed`, deletes it permanently.
     Erase { patient: String, confirmed: bool } -> view::ErasureView {
-        permission: Right::Forget, scope: Patient(patient), audit: Handler, exposure: Local,
+        permission: Permission::Forget, scope: Patient(patient), audit: Handler, exposure: Local,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "confirmed": false },
     }
     /// Runs one step of the store's housekeeping.
     Compact {} -> view::Compacted {
-        permission: Right::Maintain, scope: Ward, audit: Handler, exposure: Local, example: {},
+        permission: Permission::Maintain, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
     /// Lists the retention holds.
     Holds {} -> Vec<view::HoldView> {
-        permission: Right::Maintain, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::Maintain, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Sets or lifts a retention hold.
     Hold {
@@ -866,7 +866,7 @@ operations! {
         /// Whether nothing of them may be thinned out or deleted.
         held: bool,
     } -> Vec<view::HoldView> {
-        permission: Right::Maintain, scope: Patient(patient), audit: Handler, exposure: Browser,
+        permission: Permission::Maintain, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "held": true },
     }
     /// Revokes a client and returns its id.
@@ -879,32 +879,32 @@ operations! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         lost: bool,
     } -> String {
-        permission: Right::Pair, scope: Scope::Client { kind, name }, audit: Handler, exposure: Browser,
+        permission: Permission::Pair, scope: Scope::Client { kind, name }, audit: Handler, exposure: Browser,
         example: { "kind": "wearable", "name": "W" },
     }
     /// Makes this copy the primary, and returns the time in RFC 3339.
     TakeOver {} -> String {
-        permission: Right::Maintain, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE,
+        permission: Permission::Maintain, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE,
         example: {},
     }
     /// Stops the gateway, and with it all monitoring.
     Stop {} -> () {
-        permission: Right::Maintain, scope: Ward, audit: Handler, exposure: Local, example: {},
+        permission: Permission::Maintain, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
     /// Lists journal events, newest first.
     Journal {
         /// How many at most.
         last: u32,
     } -> Vec<view::EntryView> {
-        permission: Right::Export, scope: Ward, audit: Handler, exposure: Browser, example: { "last": 1 },
+        permission: Permission::Export, scope: Ward, audit: Handler, exposure: Browser, example: { "last": 1 },
     }
     /// Lists the recent events that the console shows.
     RecentEvents {} -> Vec<view::EntryView> {
-        permission: Right::Export, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::Export, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Verifies the journal's hash chain.
     VerifyJournal {} -> view::JournalProof {
-        permission: Right::Export, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 60 * MINUTE,
+        permission: Permission::Export, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 60 * MINUTE,
         example: {},
     }
     /// Searches the journal. Returns `rows`, and in `before` where to continue.
@@ -916,21 +916,21 @@ operations! {
         /// How many at most.
         last: u32,
     } -> view::AuditMatches {
-        permission: Right::Export, scope: Ward, audit: Handler, exposure: Browser, example: { "last": 1 },
+        permission: Permission::Export, scope: Ward, audit: Handler, exposure: Browser, example: { "last": 1 },
     }
     /// Returns a page of the stored journal and its Merkle tree.
     AuditRows {
         /// After this number.
         after: u64,
     } -> view::AuditPage {
-        permission: Right::Export, scope: Ward, audit: Handler, exposure: Local, example: { "after": 0 },
+        permission: Permission::Export, scope: Ward, audit: Handler, exposure: Local, example: { "after": 0 },
     }
     /// Returns a signed head of the Merkle tree.
     AuditHead {
         /// Of so many rows; absent: of all.
         size: Option<u64>,
     } -> view::HeadView {
-        permission: Right::Export, scope: Ward, audit: Handler, exposure: Local, example: {},
+        permission: Permission::Export, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
     /// Deletes journal rows that are in a verified archive.
     AuditArchive {
@@ -942,7 +942,7 @@ operations! {
         #[serde(default)]
         even_unread: bool,
     } -> () {
-        permission: Right::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: 60 * MINUTE,
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: 60 * MINUTE,
         example: { "last": 1, "root": "" },
     }
     /// Returns the next rows of a stream for an external reader.
@@ -957,7 +957,7 @@ operations! {
         /// Longest wait for the next, where there is none yet.
         wait_ms: u64,
     } -> Vec<view::Row> {
-        permission: Right::Export, scope: Ward,
+        permission: Permission::Export, scope: Ward,
         audit: if *stream == Stream::Samples { Read(Shown::Samples) } else { Handler }, exposure: Local,
         wait_ms: *wait_ms,
         example: { "reader": "r", "stream": "journal", "done": null, "limit": 1, "wait_ms": 0 },
@@ -971,7 +971,7 @@ operations! {
         #[serde(default)]
         wait_ms: u64,
     } -> view::BackupView {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
         example: {},
     }
     /// Starts a backup. Returns the number to wait for with `backup`.
@@ -979,16 +979,16 @@ operations! {
         /// Where copies are kept from now on, an absolute path; absent: where they are.
         folder: Option<String>,
     } -> u64 {
-        permission: Right::Backup, scope: Ward, audit: Handler, exposure: Browser,
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Browser,
         example: { "folder": null },
     }
     /// Returns the replica's status, if there is a replica.
     Second {} -> Option<view::SecondView> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Returns when another copy became the primary, if one has. Does not wait for the disk.
     ReplacedSince {} -> Option<String> {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Adds the replica that shows this code.
     AddSecond {
@@ -997,19 +997,19 @@ operations! {
         /// What it shows.
         code: String,
     } -> Option<view::SecondView> {
-        permission: Right::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE,
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE,
         example: { "address": "", "code": "" },
     }
     /// Removes the replica, and returns whether it could be notified.
     RemoveSecond {} -> bool {
-        permission: Right::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE, example: {},
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE, example: {},
     }
     /// Returns the recovery key, until the gateway has deleted its copy.
     RecoveryKey {
         /// Make another one.
         new: bool,
     } -> view::RecoveryKeyView {
-        permission: Right::Backup, scope: Ward, audit: Handler, exposure: Local, example: { "new": false },
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, example: { "new": false },
     }
     /// Returns the shift handover as an HTML page.
     Handover {
@@ -1019,7 +1019,7 @@ operations! {
         #[serde(default)]
         german: bool,
     } -> String {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
         example: { "since_ms": 0 },
     }
     /// Returns or changes where the web interface is served.
@@ -1030,12 +1030,12 @@ operations! {
         /// Whether browsers of the clinic's network are let in from now on; absent: as it is.
         network: Option<bool>,
     } -> view::PagesView {
-        permission: if !link && network.is_none() { Right::See } else { Right::Open }, scope: Ward,
+        permission: if !link && network.is_none() { Permission::See } else { Permission::Open }, scope: Ward,
         audit: Handler, exposure: Local, example: {},
     }
     /// Deletes the gateway's copy of the recovery key.
     ForgetRecoveryKey {} -> () {
-        permission: Right::Backup, scope: Ward, audit: Handler, exposure: Local, example: {},
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
     /// Streams events, one per line, until the connection closes.
     Watch {
@@ -1049,11 +1049,11 @@ operations! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signals_of: Option<String>,
     } -> () {
-        permission: Right::See, scope: Ward, audit: Handler, exposure: Local, example: {},
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
     /// Lists what is still open for a patient, and what a discharge would do.
     PreviewDischarge { patient: String } -> Vec<crate::messages::Message> {
-        permission: Right::See, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
         example: { "patient": "P001" },
     }
 }

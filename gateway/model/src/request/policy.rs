@@ -4,10 +4,10 @@ use protocol::time::UnixMillis;
 
 use super::Request;
 use crate::{
-    actor::{By, Role},
+    actor::{Actor, Role},
     arguments::Kind,
     journal::Shown,
-    permission::Right,
+    permission::Permission,
 };
 
 /// The history that counts as part of the ward's overview: an hour, plus a minute for the request to arrive.
@@ -17,7 +17,7 @@ pub const OVERVIEW_MS: u64 = 61 * 60_000;
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Policy<'a> {
-    pub permission: Right,
+    pub permission: Permission,
     pub scope: Scope<'a>,
     pub audit: Audit,
     pub exposure: Exposure,
@@ -74,7 +74,7 @@ impl Audit {
 pub enum Exposure {
     /// Not over HTTPS.
     Local,
-    /// Also over HTTPS. An idle browser must sign in again, unless the permission is [`Right::See`].
+    /// Also over HTTPS. An idle browser must sign in again, unless the permission is [`Permission::See`].
     Browser,
     /// As `Browser`, but pages repeat it automatically, so it does not count as user activity.
     Polled,
@@ -83,7 +83,7 @@ pub enum Exposure {
 }
 
 impl Request {
-    pub fn right(&self) -> Right {
+    pub fn right(&self) -> Permission {
         self.policy().permission
     }
 
@@ -102,7 +102,7 @@ impl Request {
 
     /// Whether an idle browser may send it.
     pub fn is_for_any_time(&self) -> bool {
-        self.policy().exposure == Exposure::Unattended || self.right() == Right::See
+        self.policy().exposure == Exposure::Unattended || self.right() == Permission::See
     }
 
     /// Whether it counts as user activity.
@@ -116,7 +116,7 @@ impl Request {
     }
 
     /// The read to journal once it has succeeded, and the patient as typed.
-    pub fn shows(&self, by: &By, now: UnixMillis) -> Option<(Shown, Option<String>)> {
+    pub fn shows(&self, by: &Actor, now: UnixMillis) -> Option<(Shown, Option<String>)> {
         let what = match self.policy().audit {
             Audit::Handler | Audit::Provisioning => return None,
             Audit::Overview { since_ms }

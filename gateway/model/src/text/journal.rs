@@ -12,16 +12,16 @@ use super::{
     alarm, prefixed, refusal, replaced, several, short,
 };
 use crate::{
-    actor::By,
+    actor::Actor,
     journal::{
-        AccessStep, AuditStep, BackupStep, ChannelStep, Client, ConsultationStep, Happening, Heart, KeyStep,
-        LegacyStep, Provisioning, ProvisioningStep, SecondStep, Shown, StaffStep, Stay, Step,
+        AccessStep, AuditStep, BackupStep, ChannelStep, Client, ConsultationStep, Heart, JournalEvent,
+        KeyStep, LegacyStep, Provisioning, ProvisioningStep, SecondStep, Shown, StaffStep, Stay, Step,
     },
     storage::StoreHealth,
     view::{HoursKind, UpdateView, storage},
 };
 
-impl Happening {
+impl JournalEvent {
     /// What people are told of it; `name`: what they call a device.
     pub fn sentence(&self, name: impl Fn(&DeviceId) -> String) -> (Tone, String) {
         let who = |Client { id, patient }: &Client| match id {
@@ -384,7 +384,7 @@ impl Happening {
 }
 
 impl Shown {
-    fn sentence(self, patient: Option<&PatientId>, by: &By) -> (Tone, String) {
+    fn sentence(self, patient: Option<&PatientId>, by: &Actor) -> (Tone, String) {
         let what = match self {
             Self::Details => "details",
             Self::Vitals => "vitals",
@@ -439,7 +439,7 @@ impl ChannelStep {
 }
 
 impl HoursKind {
-    fn sentence(self, who: &str, hours: Option<&str>, by: &By) -> (Tone, String) {
+    fn sentence(self, who: &str, hours: Option<&str>, by: &Actor) -> (Tone, String) {
         let what = if self == Self::Rota { "rota" } else { "quiet hours" };
         match hours {
             Some(hours) => (Plain, format!("{who} has the {what} {hours}, by {by}")),
@@ -449,7 +449,7 @@ impl HoursKind {
 }
 
 impl ConsultationStep {
-    fn sentence(&self, patient: &PatientId, by: Option<&By>) -> (Tone, String) {
+    fn sentence(&self, patient: &PatientId, by: Option<&Actor>) -> (Tone, String) {
         let who = by.map_or_else(|| patient.to_string(), ToString::to_string);
         let of = by.map_or_else(String::new, |_| format!(" of {patient}'s conversation"));
         let said = match *self {
@@ -489,7 +489,7 @@ impl ConsultationStep {
 }
 
 impl AccessStep {
-    fn sentence(&self, patient: &PatientId, by: &By) -> (Tone, String) {
+    fn sentence(&self, patient: &PatientId, by: &Actor) -> (Tone, String) {
         match self {
             Self::Granted { who } => (Plain, format!("{who} has access to {patient}, by {by}")),
             Self::Revoked { who } => (Plain, format!("{who} has no access to {patient} any more, by {by}")),

@@ -19,10 +19,10 @@ use std::{
 };
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     errors::ErrorCode,
     event::rfc3339,
-    journal::{BackupStep, Happening},
+    journal::{BackupStep, JournalEvent},
     view::{BackupView, CopyProgress, RecoveryKeyView},
 };
 use gateway_store::{
@@ -350,7 +350,7 @@ impl Backup {
     }
 
     fn tell(&self, step: BackupStep) {
-        self.ward.happened(Happening::Backup { step });
+        self.ward.happened(JournalEvent::Backup { step });
     }
 
     /// Keeps how the backup stands for the next start. A disk that does not take it keeps nothing from being copied.
@@ -366,7 +366,7 @@ impl Backup {
         told: Option<BackupStep>,
     ) -> Result<(), StoreError> {
         let now = self.ward.now().wall;
-        let told = told.map(|step| Happening::Backup { step });
+        let told = told.map(|step| JournalEvent::Backup { step });
         let noted = told.clone();
         let changed = self.store.write(move |ledger| {
             let mut record = ledger.backup()?.ok_or_else(|| StoreError::Damaged("no backup".into()))?;
@@ -394,7 +394,7 @@ impl Backup {
     ///
     /// # Errors
     /// [`Trouble`] if it is no place for them.
-    pub async fn set_up(&self, place: PathBuf, by: &By) -> Result<u64, BackupError> {
+    pub async fn set_up(&self, place: PathBuf, by: &Actor) -> Result<u64, BackupError> {
         let own = Folder::in_place(&place, self.ward.identity().doctor.as_str());
         // The folder in it may have been named.
         let place = match (place.file_name() == own.file_name(), place.parent()) {
@@ -441,7 +441,7 @@ impl Backup {
     ///
     /// # Errors
     /// [`BackupError::KeyForgotten`].
-    pub async fn recovery_key(&self, new: bool, by: &By) -> Result<RecoveryKeyView, BackupError> {
+    pub async fn recovery_key(&self, new: bool, by: &Actor) -> Result<RecoveryKeyView, BackupError> {
         let by = by.clone();
         let key = if new {
             let key = RecoveryKey::generate(&mut system_rng());

@@ -11,7 +11,7 @@ use std::{
 };
 
 use crypto::{Secret, purpose};
-use gateway_model::{event::rfc3339, journal::Happening, settings::DATABASE};
+use gateway_model::{event::rfc3339, journal::JournalEvent, settings::DATABASE};
 use gateway_store::{Store, StoreError, clients::Standing, keyfile, recovery::RecoveryKey};
 use host::{
     datadir::DataDir,
@@ -168,7 +168,7 @@ impl Found {
                     ledger.save_backup(&backup)?;
                 }
                 ledger.begin_life(now)?;
-                ledger.note(&Happening::Restored { reaches, second: false }, now)
+                ledger.note(&JournalEvent::Restored { reaches, second: false }, now)
             });
             begun.await.map_err(failed)?;
             let restored = self.tell(&store, data_dir, lost.len()).await?;

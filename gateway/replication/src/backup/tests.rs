@@ -38,7 +38,7 @@ impl TimeSource for Hand {
 
 struct Gateway {
     backup: Arc<Backup>,
-    happenings: Receiver<Happening>,
+    happenings: Receiver<JournalEvent>,
     hand: &'static Hand,
     data: TempDir,
 }
@@ -75,7 +75,7 @@ impl Gateway {
     }
 
     async fn set_up(&self, place: &Path) -> Result<u64, BackupError> {
-        self.backup.set_up(place.to_owned(), &By::program("a test")).await
+        self.backup.set_up(place.to_owned(), &Actor::program("a test")).await
     }
 
     fn due(&self) -> Option<Due> {
@@ -97,7 +97,7 @@ impl Gateway {
         let mut told = Vec::new();
         while let Ok(happening) = self.happenings.try_recv() {
             told.extend(match happening {
-                Happening::Backup { step } => Some(step),
+                JournalEvent::Backup { step } => Some(step),
                 _ => None,
             });
         }
@@ -129,8 +129,8 @@ async fn it_is_set_up_once_and_then_goes_on_by_itself() {
     assert_eq!(gateway.after(MINUTE).await.age_ms, Some(0), "samples, every five minutes");
     assert_eq!(copied("2"), b"the next");
     // What must not wait for that.
-    let (step, by) = (gateway_model::journal::StaffStep::Removed {}, By::program("a test"));
-    assert!(Happening::Staff { step, who: "Ann".into(), by }.needs_backup_now());
+    let (step, by) = (gateway_model::journal::StaffStep::Removed {}, Actor::program("a test"));
+    assert!(JournalEvent::Staff { step, who: "Ann".into(), by }.needs_backup_now());
     gateway.backup.has_changed();
     assert_eq!(gateway.after(500).await.age_ms, Some(0));
     assert_eq!(gateway.told(), []);
@@ -236,7 +236,7 @@ async fn old_data_that_was_put_back_leaves_a_copy_alone_that_it_cannot_open() {
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
     let earlier = earlier(&gateway);
-    let newer = gateway.backup.recovery_key(true, &By::program("a test")).await.unwrap();
+    let newer = gateway.backup.recovery_key(true, &Actor::program("a test")).await.unwrap();
     assert_eq!(gateway.after(MINUTE).await.trouble, None);
     let put_back = Gateway::at(earlier).await;
     let view = put_back.after(0).await;
@@ -294,7 +294,7 @@ async fn a_file_of_the_life_before_does_not_pass_for_one_of_this_life() {
 /// What is restored out of the backup in `place`, and the folder for it as somebody has typed it.
 async fn restored(gateway: &Gateway, place: &Path, data_dir: &str) -> Restored {
     let key =
-        gateway.backup.recovery_key(false, &By::program("a test")).await.unwrap().words.parse().unwrap();
+        gateway.backup.recovery_key(false, &Actor::program("a test")).await.unwrap().words.parse().unwrap();
     Found::at(place).unwrap().restore(&key, Path::new(data_dir), UnixMillis(START), |_, _| ()).await.unwrap()
 }
 
@@ -383,7 +383,7 @@ async fn each_night_all_is_read_again_and_what_is_damaged_is_mended() {
 #[tokio::test]
 async fn the_recovery_key_is_shown_until_somebody_has_it_and_another_one_locks_the_copy_anew() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
-    let by = By::program("a test");
+    let by = Actor::program("a test");
     gateway.add_samples(1, b"an hour");
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;

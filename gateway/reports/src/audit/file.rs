@@ -15,7 +15,7 @@ use gateway_model::view::AuditSlot;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::verify::{Judge, Verdict, Was};
+use super::verify::{Verdict, Verifier, Was};
 use crate::json::write_line;
 
 const FORM: &str = "vitalward audit";
@@ -158,8 +158,8 @@ impl<R: BufRead + Seek> Export<R> {
     }
 
     /// Who judges its rows by its own head, and by those that others have.
-    pub fn judge(&self, heads: Vec<(Head, String)>) -> Judge {
-        Judge::of_file(self.before.clone(), &self.head, heads)
+    pub fn judge(&self, heads: Vec<(Head, String)>) -> Verifier {
+        Verifier::of_file(self.before.clone(), &self.head, heads)
     }
 
     /// Its next row, as a judge takes it.

@@ -8,7 +8,7 @@ use audit::{
     tree::{Frontier, Hash},
 };
 use gateway_model::{
-    journal::{AuditStep, Happening},
+    journal::{AuditStep, JournalEvent},
     view::AuditSlot,
 };
 use protocol::time::UnixMillis;
@@ -80,7 +80,7 @@ fn numbers<S: serde::Serializer>(rows: &[(u64, UnixMillis)], to: S) -> Result<S:
 
 /// On its way through a journal.
 #[derive(Debug)]
-pub struct Judge {
+pub struct Verifier {
     /// Over the leaves as they are stored; `None` after one that nothing tells.
     frontier: Option<Frontier>,
     /// Rows that the tree has.
@@ -103,7 +103,7 @@ pub struct Judge {
     verdict: Verdict,
 }
 
-impl Judge {
+impl Verifier {
     /// For the rows after `before`, of a gateway whose own head this is; `heads`: what others have.
     #[must_use]
     pub fn new(before: Frontier, own: &Head, mut heads: Vec<(Head, String)>) -> Self {
@@ -206,8 +206,8 @@ impl Judge {
             return;
         }
         match serde_json::from_str(&row.text) {
-            Ok(Happening::Restored { .. }) => self.restores.push((n, row.time)),
-            Ok(Happening::Audit { step: AuditStep::Archived { last, .. } }) => {
+            Ok(JournalEvent::Restored { .. }) => self.restores.push((n, row.time)),
+            Ok(JournalEvent::Audit { step: AuditStep::Archived { last, .. } }) => {
                 self.told = self.told.max(last);
             }
             _ => {}
@@ -266,7 +266,7 @@ impl Judge {
 }
 
 /// The same for a file, whose lines have the leaves and nothing above them.
-impl Judge {
+impl Verifier {
     pub(super) fn of_file(before: Frontier, head: &Head, mut heads: Vec<(Head, String)>) -> Self {
         heads.push((head.clone(), "the file's last line".to_owned()));
         Self { size: 0, ..Self::new(before, head, heads) }

@@ -19,7 +19,7 @@ use std::{fmt, io, io::Write};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
     event::SampleView,
-    journal::Happening,
+    journal::JournalEvent,
     observation::Observation,
     view::{EpisodeView, LimitsView, MessageView, PersonView},
 };
@@ -50,7 +50,7 @@ pub enum Entry {
     Event {
         time: String,
         #[serde(flatten)]
-        happening: Happening,
+        happening: JournalEvent,
     },
     /// What somebody observed, and the score that it gave.
     Observation {

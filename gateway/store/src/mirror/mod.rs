@@ -29,7 +29,7 @@ pub use self::{
     replica::Replica,
     tap::{Snapshot, Tap},
 };
-use crate::{Result, View, blocks};
+use crate::{ReadTx, Result, blocks};
 
 const PAGE: usize = 4_096;
 /// What of a page is SQLite's. The rest is the cipher's, and differs between two machines.
@@ -56,7 +56,7 @@ pub struct Past {
     samples: u64,
 }
 
-impl View<'_> {
+impl ReadTx<'_> {
     /// `None` before there is a gateway.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use protocol::id::DoctorId;
 use rusqlite::{Connection, params};
 
 use super::{CONTENT, LOCKS, PAGE, PageHash, content, hash, page_count};
-use crate::{Ledger, Result, View, blocks, cipher, cipher::Key, column::damaged, error::unavailable};
+use crate::{ReadTx, Result, WriteTx, blocks, cipher, cipher::Key, column::damaged, error::unavailable};
 
 const PUT: &str = "INSERT INTO sqlite_dbpage (pgno, data) VALUES (?1, ?2)";
 
@@ -54,8 +54,8 @@ impl Replica {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn tables<T>(&self, job: impl FnOnce(&Ledger<'_>) -> Result<T>) -> Result<T> {
-        job(&Ledger::new(&connect(&self.path, &self.key)?, &self.doctor))
+    pub fn tables<T>(&self, job: impl FnOnce(&WriteTx<'_>) -> Result<T>) -> Result<T> {
+        job(&WriteTx::new(&connect(&self.path, &self.key)?, &self.doctor))
     }
 
     pub const fn size(&self) -> u32 {
@@ -90,7 +90,7 @@ impl Replica {
     /// # Errors
     /// If the store fails.
     pub fn sweep(&self) -> Result<()> {
-        View::new(&connect(&self.path, &self.key)?, &self.doctor).sweep()
+        ReadTx::new(&connect(&self.path, &self.key)?, &self.doctor).sweep()
     }
 
     /// A page that there is, or the next one.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use gateway_model::view::AlertReport;
-use gateway_store::{StoreError, View};
+use gateway_store::{ReadTx, StoreError};
 use protocol::{alert::Alert, id::AlertId};
 use tokio::sync::broadcast::error::RecvError;
 
@@ -69,7 +69,7 @@ impl BroadcastService<'_> {
     /// The alerts that are not stored yet, then the selected ones.
     async fn reports(
         self,
-        select: impl FnOnce(&View<'_>) -> Result<Vec<Alert>, StoreError> + Send + 'static,
+        select: impl FnOnce(&ReadTx<'_>) -> Result<Vec<Alert>, StoreError> + Send + 'static,
     ) -> Result<Vec<AlertReport>, AlertError> {
         let unwritten: Vec<AlertId> =
             self.ward.state().broadcasts.pending().alerts().map(|raised| raised.alert.id()).collect();
@@ -100,7 +100,7 @@ impl BroadcastService<'_> {
     }
 }
 
-fn history(view: &View<'_>, alert: Alert) -> Result<History, StoreError> {
+fn history(view: &ReadTx<'_>, alert: Alert) -> Result<History, StoreError> {
     let progress = view.progress(alert.id())?.ok_or(StoreError::UnknownAlert)?;
     Ok(History { cancelled_by: view.cancelled_by(alert.id())?, alert, progress })
 }

@@ -10,10 +10,10 @@ mod sync;
 mod writing;
 
 use gateway_model::{
-    actor::By,
-    journal::{ConsultationStep, Happening},
+    actor::Actor,
+    journal::{ConsultationStep, JournalEvent},
 };
-use gateway_store::{Ledger, StoreError};
+use gateway_store::{StoreError, WriteTx};
 use protocol::{
     consult::{BadFile, MAX_TEXT},
     id::{ClientId, PatientId},
@@ -73,8 +73,8 @@ impl From<StoreError> for ConsultError {
     }
 }
 
-fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happening {
-    Happening::Consultation { patient: patient.clone(), step, by: by.cloned() }
+fn told(patient: &PatientId, step: ConsultationStep, by: Option<&Actor>) -> JournalEvent {
+    JournalEvent::Consultation { patient: patient.clone(), step, by: by.cloned() }
 }
 
 impl MessagingService<'_> {
@@ -103,7 +103,7 @@ impl MessagingService<'_> {
     pub(crate) async fn change_conversation<T: Send + 'static>(
         self,
         patient: &PatientId,
-        job: impl FnOnce(&Ledger<'_>, &PatientId, UnixMillis) -> Result<(T, Vec<Happening>), StoreError>
+        job: impl FnOnce(&WriteTx<'_>, &PatientId, UnixMillis) -> Result<(T, Vec<JournalEvent>), StoreError>
         + Send
         + 'static,
     ) -> Result<T, StoreError> {
@@ -121,8 +121,9 @@ impl MessagingService<'_> {
             tracing::error!(%error, %patient, "what waits in a conversation could not be read");
         }
         // What the patient's program did itself is no news to it.
-        let is_news =
-            happened.iter().any(|happening| !matches!(happening, Happening::Consultation { by: None, .. }));
+        let is_news = happened
+            .iter()
+            .any(|happening| !matches!(happening, JournalEvent::Consultation { by: None, .. }));
         happened.into_iter().for_each(|happening| self.ward.publish(happening));
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         if is_news {

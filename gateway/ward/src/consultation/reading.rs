@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     arguments::PIECE,
     event::rfc3339,
     journal::ConsultationStep,
     view::{AttachmentView, Computer, ConversationView, MessageKind, MessageState, MessageView, PieceView},
 };
 use gateway_store::{
-    StoreError, View,
+    ReadTx, StoreError,
     attachments::Upload,
     messages::{Message, NOTICE},
 };
@@ -70,7 +70,7 @@ impl MessagingService<'_> {
         patient: &PatientId,
         last: u32,
         before: Option<u64>,
-        by: &By,
+        by: &Actor,
     ) -> Result<ConversationView, ConsultError> {
         let (id, computer) = (patient.clone(), self.ward.state().context().computer(patient));
         let read = self.ward.store.list(move |view| {
@@ -124,7 +124,7 @@ impl MessagingService<'_> {
         patient: &PatientId,
         number: u64,
         offset: u32,
-        by: &By,
+        by: &Actor,
     ) -> Result<PieceView, ConsultError> {
         let id = patient.clone();
         let read = self.ward.store.list(move |view| {
@@ -150,7 +150,7 @@ impl MessagingService<'_> {
         patient: &PatientId,
         step: ConsultationStep,
         read: Option<[u64; 2]>,
-        by: &By,
+        by: &Actor,
     ) -> Result<(), StoreError> {
         let (happening, now) = (told(patient, step, Some(by)), self.ward.now().mono);
         if self.ward.state().messaging.was_just_shown(&happening, now) {
@@ -171,7 +171,7 @@ impl MessagingService<'_> {
 }
 
 /// What the store knows of a conversation as a whole.
-fn heading(view: &View<'_>, patient: &PatientId) -> Result<ConversationView, StoreError> {
+fn heading(view: &ReadTx<'_>, patient: &PatientId) -> Result<ConversationView, StoreError> {
     Ok(ConversationView {
         patient: patient.to_string(),
         name: view.person(patient)?.and_then(|person| person.details.name),
@@ -186,7 +186,7 @@ fn heading(view: &View<'_>, patient: &PatientId) -> Result<ConversationView, Sto
 
 /// `None`: it is a withdrawal.
 pub(crate) fn message_view(
-    view: &View<'_>,
+    view: &ReadTx<'_>,
     patient: &PatientId,
     message: &Message,
     computer: Computer,

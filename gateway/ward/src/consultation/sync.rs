@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use crypto::identity::{SigningKey, VerifyingKey};
-use gateway_model::journal::{ConsultationStep, Happening};
+use gateway_model::journal::{ConsultationStep, JournalEvent};
 use gateway_store::{
-    Ledger, StoreError, View,
+    ReadTx, StoreError, WriteTx,
     attachments::Upload,
     messages::{Marks, Message},
 };
@@ -149,7 +149,7 @@ impl MessagingService<'_> {
 }
 
 fn page(
-    view: &View<'_>,
+    view: &ReadTx<'_>,
     patient: &PatientId,
     computer: &Computer,
     key: &SigningKey,
@@ -178,12 +178,12 @@ fn page(
 
 /// Keeps what the patient wrote, or what the clinic did and a backup lacked.
 fn post(
-    ledger: &Ledger<'_>,
+    ledger: &WriteTx<'_>,
     patient: &PatientId,
     entry: &Entry,
     computer: &Computer,
     now: UnixMillis,
-) -> Result<(Reply, Vec<Happening>), StoreError> {
+) -> Result<(Reply, Vec<JournalEvent>), StoreError> {
     let content = entry.content();
     let rejected = |why| Ok((Reply::Rejected(content.id, why), Vec::new()));
     if let Some(known) = ledger.message_of_id(patient, content.id)? {
@@ -220,12 +220,12 @@ fn post(
 }
 
 /// The file of a message that was sent.
-fn wanted(view: &View<'_>, patient: &PatientId, id: MessageId) -> Result<Option<Upload>, StoreError> {
+fn wanted(view: &ReadTx<'_>, patient: &PatientId, id: MessageId) -> Result<Option<Upload>, StoreError> {
     Ok(view.upload(patient, id)?.filter(|upload| !upload.is_draft && !upload.is_given_up))
 }
 
 fn get(
-    view: &View<'_>,
+    view: &ReadTx<'_>,
     patient: &PatientId,
     computer: &Computer,
     id: MessageId,

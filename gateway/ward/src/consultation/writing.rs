@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::By,
-    journal::{ConsultationStep, Happening},
+    actor::Actor,
+    journal::{ConsultationStep, JournalEvent},
     view::{Computer, MessageState, MessageView},
 };
 use gateway_store::StoreError;
@@ -18,7 +18,7 @@ use super::{ConsultError, told};
 use crate::{pairing::PeopleError, services::MessagingService};
 
 /// A computer's user tells a patient nothing.
-fn author(by: &By) -> Author {
+fn author(by: &Actor) -> Author {
     Author::Staff(if by.is_member() { by.to_string() } else { String::new() })
 }
 
@@ -28,7 +28,7 @@ impl MessagingService<'_> {
         patient: &PatientId,
         id: MessageId,
         body: Body,
-        by: &By,
+        by: &Actor,
     ) -> Result<Entry, ConsultError> {
         let (content, keyring) =
             (Content { id, time: self.ward.now().wall, author: author(by), body }, self.ward.keyring());
@@ -86,7 +86,7 @@ impl MessagingService<'_> {
         id: MessageId,
         text: &str,
         file: Option<String>,
-        by: &By,
+        by: &Actor,
     ) -> Result<u64, ConsultError> {
         self.must_be_here(patient).await?;
         let attachment = match file {
@@ -134,7 +134,7 @@ impl MessagingService<'_> {
         wait: Duration,
     ) -> Result<MessageView, ConsultError> {
         let delivered = self.ward.next_happening(|happening| {
-            matches!(happening, Happening::Consultation { patient: whose, step: ConsultationStep::Delivered { last }, .. }
+            matches!(happening, JournalEvent::Consultation { patient: whose, step: ConsultationStep::Delivered { last }, .. }
                 if whose == patient && *last >= number)
         });
         let message = self.message_view(patient, number).await?;
@@ -157,7 +157,7 @@ impl MessagingService<'_> {
         self,
         patient: &PatientId,
         number: u64,
-        by: &By,
+        by: &Actor,
     ) -> Result<MessageView, ConsultError> {
         let whose = patient.clone();
         let message = self.ward.store.read(move |view| view.message(&whose, number)).await?;
@@ -185,7 +185,7 @@ impl MessagingService<'_> {
     ///
     /// # Errors
     /// [`ConsultError`].
-    pub async fn needs_no_answer(self, patient: &PatientId, by: &By) -> Result<usize, ConsultError> {
+    pub async fn needs_no_answer(self, patient: &PatientId, by: &Actor) -> Result<usize, ConsultError> {
         let (seen, by) = (self.ward.state().messaging.seen_by(by, patient), by.clone());
         let settled = self.change_conversation(patient, move |ledger, patient, _| {
             let count = ledger.answer(patient, 0, seen)?;

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use gateway_model::{journal::Happening, view::DroppedView};
+use gateway_model::{journal::JournalEvent, view::DroppedView};
 use hospital::Refusal;
 use protocol::{id::WearableName, time::Monotonic};
 
@@ -78,7 +78,7 @@ impl MqttService<'_> {
             {
                 dropped.told = Some(now);
                 let (count, devices) = mem::take(&mut dropped.untold);
-                self.ward.happened(Happening::Dropped {
+                self.ward.happened(JournalEvent::Dropped {
                     reason: *reason,
                     count,
                     devices: devices.into_iter().collect(),

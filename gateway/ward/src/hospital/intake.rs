@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, mem, time::Duration};
 
 use futures_util::future::join_all;
 use gateway_model::settings::Profile;
-use gateway_store::{Ledger, hospital::Marks};
+use gateway_store::{WriteTx, hospital::Marks};
 use hospital::{Bed, Refusal, envelope::Content, score, score::Score};
 use protocol::{
     error::Fault,
@@ -212,7 +212,7 @@ impl MqttService<'_> {
         Unsaved { feed, samples, marks, sent, begins_session }: Unsaved,
     ) -> bool {
         let now = self.ward.now().wall;
-        let with_them = move |ledger: &Ledger<'_>| {
+        let with_them = move |ledger: &WriteTx<'_>| {
             if begins_session {
                 ledger.seen(&ClientId::Wearable(id), None, now)?;
             }

@@ -4,12 +4,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
-    journal::{Happening, KeyStep},
+    journal::{JournalEvent, KeyStep},
     view::{KeyImportView, KeyView},
 };
-use gateway_store::{Ledger, StoreError, hospital::HospitalDevice};
+use gateway_store::{StoreError, WriteTx, hospital::HospitalDevice};
 use hospital::{
     Key,
     keyfile::{BadKeys, Entry, Keys},
@@ -105,7 +105,12 @@ impl MqttService<'_> {
     ///
     /// # Errors
     /// [`KeyError`] names the cause.
-    pub async fn change_keys(self, typed: &[String], change: KeyChange, by: &By) -> Result<Keys, KeyError> {
+    pub async fn change_keys(
+        self,
+        typed: &[String],
+        change: KeyChange,
+        by: &Actor,
+    ) -> Result<Keys, KeyError> {
         if !(1..=MOST).contains(&typed.len()) {
             return Err(KeyError::Count);
         }
@@ -158,7 +163,7 @@ impl MqttService<'_> {
     ///
     /// # Errors
     /// [`KeyError`] names the cause.
-    pub async fn import_keys(self, keys: Keys, by: &By) -> Result<KeyImportView, KeyError> {
+    pub async fn import_keys(self, keys: Keys, by: &Actor) -> Result<KeyImportView, KeyError> {
         let mut holders = BTreeMap::new();
         for (name, entry) in &keys {
             new_name(name.as_str())?;
@@ -191,7 +196,7 @@ impl MqttService<'_> {
     ///
     /// # Errors
     /// [`KeyError`] names the cause.
-    pub async fn export_keys(self, typed: &[String], by: &By) -> Result<Keys, KeyError> {
+    pub async fn export_keys(self, typed: &[String], by: &Actor) -> Result<Keys, KeyError> {
         let devices: Vec<HospitalDevice> = match typed {
             [] => self.hospital().devices.values().map(|device| device.stored.clone()).collect(),
             some => some.iter().map(|typed| self.keyed_device(typed)).collect::<Result<_, _>>()?,
@@ -219,8 +224,8 @@ impl MqttService<'_> {
     }
 }
 
-pub(super) fn key_event(step: KeyStep, device: &WearableName, by: &By) -> Happening {
-    Happening::Key { step, device: device.clone(), by: by.clone() }
+pub(super) fn key_event(step: KeyStep, device: &WearableName, by: &Actor) -> JournalEvent {
+    JournalEvent::Key { step, device: device.clone(), by: by.clone() }
 }
 
 fn quoted(typed: &str) -> String {
@@ -235,10 +240,10 @@ fn new_name(typed: &str) -> Result<WearableName, KeyError> {
 
 /// Changes within one transaction.
 struct Edit<'a> {
-    ledger: &'a Ledger<'a>,
-    by: By,
+    ledger: &'a WriteTx<'a>,
+    by: Actor,
     now: UnixMillis,
-    happened: Vec<Happening>,
+    happened: Vec<JournalEvent>,
 }
 
 impl Edit<'_> {

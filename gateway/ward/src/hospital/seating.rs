@@ -4,11 +4,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use gateway_model::{
-    actor::By,
-    journal::{Happening, KeyStep, Stay},
+    actor::Actor,
+    journal::{JournalEvent, KeyStep, Stay},
     view::KeyView,
 };
-use gateway_store::{Ledger, StoreError, hospital::HospitalDevice};
+use gateway_store::{StoreError, WriteTx, hospital::HospitalDevice};
 use host::entropy::random_bytes;
 use protocol::{
     error::Fault,
@@ -78,12 +78,12 @@ impl Greeting {
     /// `is_production`: a SIMULATED device then gets no patient whom somebody has entered.
     fn keep(
         self,
-        ledger: &Ledger<'_>,
+        ledger: &WriteTx<'_>,
         mut device: HospitalDevice,
         is_production: bool,
         now: UnixMillis,
-    ) -> Result<Vec<Happening>, StoreError> {
-        let (by, mut happened) = (By::program("the device's first message"), Vec::new());
+    ) -> Result<Vec<JournalEvent>, StoreError> {
+        let (by, mut happened) = (Actor::program("the device's first message"), Vec::new());
         (device.hospital, device.is_made_up) = (Some(self.hospital), false);
         if let (Some(named), false) = (self.patient, ledger.was_worn(device.id)?) {
             let alike = ledger.alike(&named)?;
@@ -130,8 +130,8 @@ impl MqttService<'_> {
         });
         for happening in kept.await? {
             match &happening {
-                Happening::Patient { patient, .. } => drop(self.ward.admissions().refresh(patient).await),
-                Happening::Key { step: KeyStep::Assigned { patient }, device, .. } => {
+                JournalEvent::Patient { patient, .. } => drop(self.ward.admissions().refresh(patient).await),
+                JournalEvent::Key { step: KeyStep::Assigned { patient }, device, .. } => {
                     self.hand_over(device, patient);
                 }
                 _ => {}
@@ -154,12 +154,12 @@ impl MqttService<'_> {
         self,
         name: &str,
         patient: &PatientId,
-        by: &By,
+        by: &Actor,
     ) -> Result<Vec<KeyView>, KeyError> {
         let HospitalDevice { id, name, .. } = self.keyed_device(name)?;
         let assigned = key_event(KeyStep::Assigned { patient: patient.clone() }, &name, by);
         let called = name.clone();
-        let mark_as_real = move |ledger: &Ledger<'_>| {
+        let mark_as_real = move |ledger: &WriteTx<'_>| {
             let device = ledger.hospital_device(&called)?;
             device.map_or(Ok(()), |device| {
                 ledger.keep_hospital_device(&HospitalDevice { is_made_up: false, ..device })

@@ -11,8 +11,8 @@ use std::{
 };
 
 use gateway_model::{
-    actor::By,
-    journal::{Happening, LegacyStep, Stay},
+    actor::Actor,
+    journal::{JournalEvent, LegacyStep, Stay},
     view::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, RefusalView},
 };
 use gateway_store::{StoreError, clients::EnrolledClient, legacy::LegacyDevice};
@@ -208,7 +208,7 @@ impl<'a> LegacyService<'a> {
         self,
         keys: BTreeMap<WearableName, Key>,
         patients: BTreeMap<WearableName, PatientId>,
-        by: &By,
+        by: &Actor,
     ) -> Result<ImportView, LegacyError> {
         let (now, by, allowed) = (self.ward.now().wall, by.clone(), self.legacy_state().allows_sample_keys);
         let imported = self.ward.store.write(move |ledger| {
@@ -246,7 +246,7 @@ impl<'a> LegacyService<'a> {
             for device in new {
                 ledger.keep_legacy_device(&device)?;
                 let step = LegacyStep::Imported { by: by.clone() };
-                happened.push(Happening::Legacy { step, name: device.name.clone() });
+                happened.push(JournalEvent::Legacy { step, name: device.name.clone() });
                 let Some(patient) = patients.get(&device.name) else { continue };
                 if ledger.person(patient)?.is_none() {
                     ledger.admit(patient, now)?;
@@ -267,7 +267,7 @@ impl<'a> LegacyService<'a> {
         let (view, happened) = imported.await??;
         self.load_legacy().await?;
         for happening in happened {
-            if let Happening::Patient { patient, .. } = &happening {
+            if let JournalEvent::Patient { patient, .. } = &happening {
                 self.ward.admissions().refresh(patient).await?;
             }
             self.ward.publish(happening);
@@ -284,7 +284,7 @@ impl<'a> LegacyService<'a> {
         self,
         name: &str,
         patient: &PatientId,
-        by: &By,
+        by: &Actor,
     ) -> Result<LegacyDeviceView, LegacyError> {
         let device = self.find_legacy(name)?;
         let event = assigned(&device, patient, by);
@@ -297,10 +297,11 @@ impl<'a> LegacyService<'a> {
     ///
     /// # Errors
     /// [`LegacyError`] names the cause.
-    pub async fn remove_legacy(self, name: &str, by: &By) -> Result<WearableName, LegacyError> {
+    pub async fn remove_legacy(self, name: &str, by: &Actor) -> Result<WearableName, LegacyError> {
         let device = LegacyDevice { key: None, ..self.find_legacy(name)? };
         let (name, client, now) = (device.name.clone(), ClientId::Wearable(device.id), self.ward.now().wall);
-        let removed = Happening::Legacy { step: LegacyStep::Removed { by: by.clone() }, name: name.clone() };
+        let removed =
+            JournalEvent::Legacy { step: LegacyStep::Removed { by: by.clone() }, name: name.clone() };
         let written = self.ward.store.write(move |ledger| {
             if let Some(worn) = ledger.client(&client)? {
                 return Ok(Err(PeopleError::Worn(device.name, worn.patient)));
@@ -328,7 +329,7 @@ impl<'a> LegacyService<'a> {
     }
 }
 
-fn assigned(device: &LegacyDevice, patient: &PatientId, by: &By) -> Happening {
+fn assigned(device: &LegacyDevice, patient: &PatientId, by: &Actor) -> JournalEvent {
     let step = LegacyStep::Assigned { patient: patient.clone(), by: by.clone() };
-    Happening::Legacy { step, name: device.name.clone() }
+    JournalEvent::Legacy { step, name: device.name.clone() }
 }

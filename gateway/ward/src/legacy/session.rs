@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use gateway_model::{
     event::rfc3339,
-    journal::{Happening, LegacyStep},
+    journal::{JournalEvent, LegacyStep},
     view::{RefusalView, SAMPLE_KEY_ADVICE},
 };
 use pico::{Block, Key};
@@ -145,7 +145,7 @@ impl LegacyService<'_> {
             let now = self.ward.now().mono;
             if is_due(&mut self.legacy_state().heard.entry(device).or_default().waiting_told, now) {
                 let step = LegacyStep::Waiting { source: source.to_string() };
-                self.ward.happened(Happening::Legacy { step, name: name.clone() });
+                self.ward.happened(JournalEvent::Legacy { step, name: name.clone() });
             }
             return Ok(None);
         };

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use gateway_model::{actor::By, event::rfc3339, journal::Shown};
+use gateway_model::{actor::Actor, event::rfc3339, journal::Shown};
 use protocol::{
     id::PatientId,
     time::{Monotonic, UnixMillis},
@@ -37,7 +37,7 @@ impl Audit {
         &mut self,
         patient: Option<PatientId>,
         what: Reading,
-        by: &By,
+        by: &Actor,
         now: Monotonic,
     ) -> bool {
         let (key, read) = ((by.to_string(), patient, what), &mut self.read);

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use alarms::Moment;
-use gateway_model::{actor::By, journal::Happening};
+use gateway_model::{actor::Actor, journal::JournalEvent};
 use protocol::{
     id::PatientId,
     time::{Monotonic, Now, UnixMillis},
@@ -20,7 +20,7 @@ pub(crate) struct Messaging {
     /// When the clinic wrote its last message to those who have not read it.
     unread: BTreeMap<PatientId, UnixMillis>,
     /// Recently journalled reads, so that a repeated read adds no row.
-    shown: Vec<(Monotonic, Happening)>,
+    shown: Vec<(Monotonic, JournalEvent)>,
     /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
     seen: BTreeMap<(PatientId, String), u64>,
 }
@@ -49,21 +49,21 @@ impl Messaging {
         self.questions.get(patient).map(|since| since.elapsed(now))
     }
 
-    pub(crate) fn was_just_shown(&mut self, event: &Happening, now: Monotonic) -> bool {
+    pub(crate) fn was_just_shown(&mut self, event: &JournalEvent, now: Monotonic) -> bool {
         self.shown.retain(|(at, _)| now.since(*at) < SAME);
         self.shown.iter().any(|(_, before)| before == event)
     }
 
-    pub(crate) fn record_shown(&mut self, event: Happening, now: Monotonic) {
+    pub(crate) fn record_shown(&mut self, event: JournalEvent, now: Monotonic) {
         self.shown.push((now, event));
     }
 
-    pub(crate) fn mark_seen(&mut self, by: &By, patient: &PatientId, last: u64) {
+    pub(crate) fn mark_seen(&mut self, by: &Actor, patient: &PatientId, last: u64) {
         let seen = self.seen.entry((patient.clone(), by.to_string())).or_default();
         *seen = last.max(*seen);
     }
 
-    pub(crate) fn seen_by(&self, by: &By, patient: &PatientId) -> u64 {
+    pub(crate) fn seen_by(&self, by: &Actor, patient: &PatientId) -> u64 {
         self.seen.get(&(patient.clone(), by.to_string())).copied().unwrap_or_default()
     }
 

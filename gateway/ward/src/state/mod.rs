@@ -17,7 +17,7 @@ pub(crate) mod sessions;
 pub(crate) mod trials;
 
 use alarms::{Change, Condition, Step};
-use gateway_model::{actor::By, journal::Happening, person::Person, view::Coverage};
+use gateway_model::{actor::Actor, journal::JournalEvent, person::Person, view::Coverage};
 use gateway_store::{alarms::Episode, clients::EnrolledClient};
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
@@ -141,7 +141,7 @@ impl State {
             let ended = matches!(step, Some(Step::Ended {} | Step::Dismissed {})).then_some(now.wall);
             if let Some(step) = step {
                 let (patient, condition, priority) = (alarm.patient.clone(), alarm.condition, alarm.priority);
-                let event = Happening::Alarm { alarm: alarm.number, patient, condition, priority, step };
+                let event = JournalEvent::Alarm { alarm: alarm.number, patient, condition, priority, step };
                 self.journal.note(now.wall, event.clone());
                 // Under the lock, so that "accepted" cannot overtake "called".
                 self.journal.bus().publish(event);
@@ -166,7 +166,7 @@ impl State {
         }
     }
 
-    pub(crate) fn update_person(&mut self, person: &Person, by: Option<&By>, now: Now) {
+    pub(crate) fn update_person(&mut self, person: &Person, by: Option<&Actor>, now: Now) {
         if let Some(before) = self.directory.insert(person.clone()) {
             let (monitor, cx) = self.split();
             monitor.update_person(cx, &before, person, by, now);
@@ -174,7 +174,7 @@ impl State {
     }
 
     /// One step, because a patient whose devices are expelled first would raise a "no data" alarm.
-    pub(crate) fn discharge(&mut self, patient: &PatientId, clients: &[ClientId], by: &By, now: Now) {
+    pub(crate) fn discharge(&mut self, patient: &PatientId, clients: &[ClientId], by: &Actor, now: Now) {
         let record = self.directory.remove(patient);
         let (monitor, cx) = self.split();
         monitor.discharge(cx, patient, record, by, now);
@@ -217,7 +217,7 @@ impl State {
         &mut self,
         patient: &PatientId,
         device: DeviceId,
-        by: Option<&By>,
+        by: Option<&Actor>,
         now: Now,
     ) {
         self.devices.unassign(patient, device);

@@ -292,7 +292,7 @@ async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_
     // Bob goes home, and it is Ann's turn again.
     bed.ward.personnel().set_duty("Bob", false, None, &by()).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Ann"));
-    let steps = noted(&bed.ward, |happening| matches!(happening, Happening::Alarm { .. })).await;
+    let steps = noted(&bed.ward, |happening| matches!(happening, JournalEvent::Alarm { .. })).await;
     let who: Vec<&str> = steps.iter().filter_map(|said| said.strip_prefix("P001: ")).collect();
     assert_eq!(
         who,
@@ -540,14 +540,14 @@ async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
         polled
     });
     looked_at.await.unwrap();
-    assert_eq!(noted(ward, |h| matches!(h, Happening::Alarm { .. })).await, [""; 0]);
+    assert_eq!(noted(ward, |h| matches!(h, JournalEvent::Alarm { .. })).await, [""; 0]);
 }
 
 #[tokio::test]
 async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_who_has_left() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
-    let (ward, by) = (&bed.ward, By::program("a test"));
+    let (ward, by) = (&bed.ward, Actor::program("a test"));
     ward.admissions().discharge(&id("P001"), &by).await.unwrap();
     ward.write_journal().await.unwrap();
     let other = enter(ward, "B").await.id;

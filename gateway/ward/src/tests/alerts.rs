@@ -20,7 +20,7 @@ async fn an_alert_does_not_wait_for_the_disk_and_is_recorded_once_when_that_work
         to: None,
         expires_in: Duration::from_secs(60),
         cancels,
-        by: By::program("a test"),
+        by: Actor::program("a test"),
     };
     let held = hold_disk(&ward).await;
     let fire = ward.broadcasts().raise_alert(request("Fire", None)).await.unwrap();
@@ -38,7 +38,7 @@ async fn an_alert_does_not_wait_for_the_disk_and_is_recorded_once_when_that_work
     let reports = ward.broadcasts().alerts(10).await.unwrap();
     let said: Vec<_> = reports.iter().map(|report| (report.text.as_str(), report.recorded)).collect();
     assert_eq!(said, [("It is out", true), ("Fire", true)]);
-    assert_eq!(noted(&ward, |h| matches!(h, Happening::Alert { .. })).await.len(), 2);
+    assert_eq!(noted(&ward, |h| matches!(h, JournalEvent::Alert { .. })).await.len(), 2);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_receipt_is_not_written_before_its_alert() {
         without: [].into(),
         by: None,
     });
-    let happening = Happening::Receipt {
+    let happening = JournalEvent::Receipt {
         alert: alert.id(),
         patient: patient.clone(),
         stage: Stage::Decrypted,
@@ -91,7 +91,7 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
         ledger.confirm_enrolment(&computer.id, computer.login.key_id(), now)
     });
     paired.await.unwrap();
-    let (text, expires_in, by) = ("Fire".into(), Duration::from_secs(60), By::program("a test"));
+    let (text, expires_in, by) = ("Fire".into(), Duration::from_secs(60), Actor::program("a test"));
     let request = AlertRequest { kind: AlertKind::Emergency, text, to: None, expires_in, cancels: None, by };
     let id = ward.broadcasts().raise_alert(request).await.unwrap();
     ward.broadcasts().write_pending().await;

@@ -24,7 +24,7 @@ fn new_id() -> MessageId {
     MessageId::from_bytes(host::entropy::random_bytes())
 }
 
-fn nurse(name: &str) -> By {
+fn nurse(name: &str) -> Actor {
     serde_json::from_value(serde_json::json!({ "person": name, "role": Role::Nurse, "via": Via::Program }))
         .unwrap()
 }

@@ -14,7 +14,8 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
     let folder = tempfile::tempdir().unwrap();
     let beds = ["a", "b"].map(|patient| Bed::new("h", "w", patient).unwrap());
     let (before, names) = (ward(folder.path()), ["h_a".into(), "h_b".into()]);
-    let keys = before.mqtt().change_keys(&names, KeyChange::Provision, &By::program("a test")).await.unwrap();
+    let keys =
+        before.mqtt().change_keys(&names, KeyChange::Provision, &Actor::program("a test")).await.unwrap();
     let send = async |ward: &Arc<Ward>| {
         let arrived = ward.now().wall;
         let vitals = Vitals { values: [Some(70.0); 11], time: Some(arrived), ..Vitals::default() };
@@ -56,7 +57,7 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
 #[tokio::test]
 async fn a_new_device_does_not_bring_back_the_erased_patient_of_its_topic() {
     let folder = tempfile::tempdir().unwrap();
-    let (ward, bed, by) = (ward(folder.path()), Bed::new("h", "w", "a").unwrap(), By::program("a test"));
+    let (ward, bed, by) = (ward(folder.path()), Bed::new("h", "w", "a").unwrap(), Actor::program("a test"));
     let keys = ward.mqtt().change_keys(&["h_a".into()], KeyChange::Provision, &by).await.unwrap();
     let (patient, arrived) = (bed.patient.clone(), ward.now().wall);
     ward.store.write(move |ledger| ledger.erase(&patient, arrived)).await.unwrap();

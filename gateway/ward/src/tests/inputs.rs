@@ -20,7 +20,7 @@ async fn attach(ward: &Ward, patient: &str) -> Feed {
         [CUFF],
         Capabilities { reports_pressure: true, may_send_spots: true, ..Capabilities::default() },
     );
-    let event = Happening::Key {
+    let event = JournalEvent::Key {
         step: KeyStep::Assigned { patient: id(patient) },
         device: Clone::clone(&name),
         by: by(),

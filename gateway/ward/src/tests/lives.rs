@@ -29,14 +29,15 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
         "it comes back, to the other one"
     );
     assert_eq!(ward.sessions().admit(on_its_way, here(2)).await.err(), Some(Fault::DeniedBusy));
-    let is_about_lives =
-        |happening: &Happening| matches!(happening, Happening::Replaced { .. } | Happening::TookOver { .. });
+    let is_about_lives = |happening: &JournalEvent| {
+        matches!(happening, JournalEvent::Replaced { .. } | JournalEvent::TookOver { .. })
+    };
     let said = noted(&ward, is_about_lives).await;
     assert!(said.len() == 1 && said[0].contains("since 1970-01-01T00:00:00.009Z"), "{said:?}");
 
     let ward = restarted(&ward).await;
     assert_eq!(ward.failover().replaced_since(), Some(UnixMillis(9)), "it is written down");
-    ward.failover().begin_life(&By::program("a test")).await.unwrap();
+    ward.failover().begin_life(&Actor::program("a test")).await.unwrap();
     assert_eq!(noted(&ward, is_about_lives).await.len(), 2);
     for ward in [&ward, &restarted(&ward).await] {
         let own = ward

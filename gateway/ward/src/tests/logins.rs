@@ -33,7 +33,10 @@ async fn a_login_overtaken_by_its_revocation_is_refused() {
     let _first = ward.sessions().admit(established, here(1)).await.unwrap();
     let again = LoginKey::from_secret(ClientKind::Wearable, secret).unwrap();
     let overtaken = proved(&ward, ClientIdentity { id: DEVICE, login: again, receipts: None }).await;
-    ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await.unwrap();
+    ward.pairing()
+        .revoke(ClientKind::Wearable, &DEVICE.to_string(), &Actor::program("a test"))
+        .await
+        .unwrap();
     assert_eq!(ward.sessions().admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
     assert!(ward.state().sessions.get(&DEVICE).is_none());
 }
@@ -48,7 +51,7 @@ async fn no_session_stays_behind_when_its_connection_is_dropped() {
     drop(admitted);
     assert!(ward.state().sessions.get(&DEVICE).is_none() && ward.sessions().is_empty());
     assert_eq!(
-        told(&mut events, |event| matches!(event, WardEvent::Happened(Happening::Disconnected { .. }))),
+        told(&mut events, |event| matches!(event, WardEvent::Happened(JournalEvent::Disconnected { .. }))),
         1
     );
 }
@@ -83,7 +86,8 @@ async fn a_revocation_holds_before_the_disk_has_it() {
     };
     let session = ward.sessions().admit(proved(&ward, stolen).await, here(1)).await.unwrap();
     let held = hold_disk(&ward).await;
-    let said = ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await;
+    let said =
+        ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &Actor::program("a test")).await;
     assert!(matches!(said, Err(PeopleError::NotRecorded(_))), "{said:?}");
     assert_eq!(session.0.end.get().copied(), Some(End::Farewell(Farewell::Revoked)));
     let refused = ward.sessions().admit(proved(&ward, again()).await, here(2)).await.err();
@@ -96,7 +100,7 @@ async fn a_revocation_holds_before_the_disk_has_it() {
         "it is on the disk"
     );
     assert_eq!(
-        noted(&ward, |h| matches!(h, Happening::Pairing { step: Step::Revoked { .. }, .. })).await.len(),
+        noted(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Revoked { .. }, .. })).await.len(),
         1
     );
 }
@@ -112,7 +116,7 @@ async fn a_device_is_recorded_as_lost_by_the_next_start_if_the_disk_did_not_take
     assert_eq!(ward.unrecorded().lost, [key]);
     ward.broadcasts().write_pending().await;
     let is_lost =
-        |h: &Happening| matches!(h, Happening::Pairing { step: Step::Revoked { lost: true, .. }, .. });
+        |h: &JournalEvent| matches!(h, JournalEvent::Pairing { step: Step::Revoked { lost: true, .. }, .. });
     assert_eq!(noted(&ward, is_lost).await.len(), 1);
 }
 
@@ -157,7 +161,7 @@ async fn a_client_that_may_have_taken_new_keys_is_not_resumed_with_the_old_ones(
         first.queue.try_recv().is_ok()
     };
     assert!(
-        !ward.keys().rotate_own_keys(&login_key, &By::program("a test"), while_backing_up).await.unwrap()
+        !ward.keys().rotate_own_keys(&login_key, &Actor::program("a test"), while_backing_up).await.unwrap()
     );
     ward.keys().hand_over_keys();
     ward.keys().hand_over_keys();

@@ -27,13 +27,13 @@ use std::path::Path;
 
 use crypto::{Secret, identity::SigningKey};
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event,
     journal::{Entry, Step},
     messages::Language,
     person::Person,
 };
-use gateway_store::{Ledger, offers::Offer};
+use gateway_store::{WriteTx, offers::Offer};
 use protocol::{
     alert::{Audience, Draft, Priority, Receipt, Stage},
     cadence::{Interval, Settings},
@@ -70,13 +70,13 @@ fn every(seconds: u32) -> Settings {
     Settings::new(interval, interval).unwrap()
 }
 
-const fn is_about_samples(happening: &Happening) -> bool {
-    use Happening::*;
+const fn is_about_samples(happening: &JournalEvent) -> bool {
+    use JournalEvent::*;
     matches!(happening, NobodysSamples { .. } | LateSamples { .. } | Renumbered { .. } | BrokenChain { .. })
 }
 
 /// What the journal says of some happenings, the oldest first.
-async fn noted(ward: &Ward, wanted: impl Fn(&Happening) -> bool) -> Vec<String> {
+async fn noted(ward: &Ward, wanted: impl Fn(&JournalEvent) -> bool) -> Vec<String> {
     ward.write_journal().await.unwrap();
     let entries = ward.store.read(|view| view.journal_after(0, 99)).await.unwrap().into_iter();
     let said = |entry: Entry| entry.happening.sentence(|_| "W1".into()).1;

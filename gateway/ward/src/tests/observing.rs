@@ -41,7 +41,7 @@ fn at_the_bed() -> Observation {
 }
 
 async fn observe(ward: &Ward, observation: Observation) -> News2View {
-    ward.observations().observe(&id("P001"), observation, &By::program("Nurse A")).await.unwrap()
+    ward.observations().observe(&id("P001"), observation, &Actor::program("Nurse A")).await.unwrap()
 }
 
 #[tokio::test]
@@ -148,13 +148,13 @@ async fn the_second_oxygen_scale_is_an_order_with_a_name() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(KnownQuantity::SPO2, Ok(90))]).await;
     let oxygen = |score: News2View| (score.scale, score.parts[1].points, score.ordered_by);
-    let (patient, by) = (id("P001"), By::program("Doctor B"));
+    let (patient, by) = (id("P001"), Actor::program("Doctor B"));
     assert_eq!(oxygen(bed.ward.observations().news2(Some(&patient)).unwrap().remove(0)), (1, Some(3), None));
     let ordered = bed.ward.observations().order_scale(&patient, true, &by).await.unwrap();
     assert_eq!(oxygen(ordered), (2, Some(0), Some("Doctor B".into())));
     bed.ward = restarted(&bed.ward).await;
     assert_eq!(bed.ward.observations().news2(Some(&patient)).unwrap()[0].scale, 2);
-    let said = noted(&bed.ward, |happening| matches!(happening, Happening::OxygenScale { .. })).await;
+    let said = noted(&bed.ward, |happening| matches!(happening, JournalEvent::OxygenScale { .. })).await;
     assert_eq!(said, ["P001's oxygen is judged by scale 2 of NEWS2, by order of Doctor B"]);
     assert_eq!(oxygen(bed.ward.observations().order_scale(&patient, false, &by).await.unwrap()).0, 1);
 }
@@ -268,7 +268,7 @@ async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
     bed.hear(BODY, &ILL).await;
     observe(&bed.ward, at_the_bed()).await;
     bed.accept_calls();
-    let (until, by) = (bed.ward.now().wall + Duration::from_secs(20), By::program("Nurse A"));
+    let (until, by) = (bed.ward.now().wall + Duration::from_secs(20), Actor::program("Nurse A"));
     bed.ward.admissions().standby(&id("P001"), Some(until), &by).await.unwrap();
     assert_eq!(bed.hear(BODY, &ILL).await.needs, []);
     bed.wait(21);
@@ -281,7 +281,7 @@ async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
 
 #[tokio::test]
 async fn an_observation_of_the_wrong_patient_is_withdrawn_and_counts_no_more_also_after_a_restart() {
-    let (mut bed, patient, by) = (Bed::new().await, id("P001"), By::program("Nurse B"));
+    let (mut bed, patient, by) = (Bed::new().await, id("P001"), Actor::program("Nurse B"));
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, at_the_bed()).await;
     bed.wait(5);
@@ -342,7 +342,11 @@ async fn mistake(bed: &mut Bed, observation: Observation) -> News2View {
     bed.wait(1);
     observe(&bed.ward, observation).await;
     let number = bed.ward.observations().observed(&id("P001")).await.unwrap()[0].number;
-    bed.ward.observations().withdraw_observation(&id("P001"), number, &By::program("Nurse B")).await.unwrap()
+    bed.ward
+        .observations()
+        .withdraw_observation(&id("P001"), number, &Actor::program("Nurse B"))
+        .await
+        .unwrap()
 }
 
 #[tokio::test]
@@ -425,7 +429,7 @@ async fn what_a_withdrawn_observation_caused_does_not_read_as_true_afterwards() 
         (totals, alarms.into_iter().find(|alarm| alarm.condition == Condition::Score).unwrap().origin)
     };
     assert_eq!(told().await, (vec![Some(1), Some(6), Some(6)], None));
-    bed.ward.observations().withdraw_observation(&patient, 1, &By::program("Nurse B")).await.unwrap();
+    bed.ward.observations().withdraw_observation(&patient, 1, &Actor::program("Nurse B")).await.unwrap();
     assert_eq!(told().await, (vec![Some(1), None, Some(6)], Some("after a mistaken observation".into())));
 }
 
@@ -470,7 +474,7 @@ async fn a_mistake_from_before_a_restart_takes_its_alarm_with_it() {
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert!(has_alarm_after(&mut bed, &WELL, 0).await);
-    bed.ward.observations().withdraw_observation(&id("P001"), 1, &By::program("Nurse B")).await.unwrap();
+    bed.ward.observations().withdraw_observation(&id("P001"), 1, &Actor::program("Nurse B")).await.unwrap();
     bed.accept_calls();
     assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
 }

@@ -35,7 +35,7 @@ async fn of_settings_that_two_people_make_at_once_the_device_is_told_last_what_i
             .map(|seconds| {
                 let ward = Arc::clone(&ward);
                 tokio::spawn(async move {
-                    ward.devices().set(&DEVICE.to_string(), every(seconds), &By::program("a test")).await
+                    ward.devices().set(&DEVICE.to_string(), every(seconds), &Actor::program("a test")).await
                 })
             })
             .collect();
@@ -61,11 +61,11 @@ async fn a_wearable_that_is_paired_anew_begins_with_the_default_intervals() {
     let _first = admitted(&ward, "ABC-DEF-GH2").await;
     let default = Ok(Some(Instruction::Settings(Settings::LIVE)));
     assert_eq!(ward.devices().standing_instruction(id).await, default, "another gateway may have set it");
-    ward.devices().set(&DEVICE.to_string(), every(300), &By::program("a test")).await.unwrap();
+    ward.devices().set(&DEVICE.to_string(), every(300), &Actor::program("a test")).await.unwrap();
     let _next = admitted(&ward, "BCD-EFG-HJ3").await;
     assert_eq!(ward.devices().standing_instruction(id).await, default, "the device may have kept the others");
     assert_eq!(
-        noted(&ward, |h| matches!(h, Happening::Settings { .. })).await,
+        noted(&ward, |h| matches!(h, JournalEvent::Settings { .. })).await,
         [
             "W1 measures every 300 s and sends every 300 s, by a test",
             "W1 measures every 1 s and sends every 1 s, after a new pairing"
@@ -143,17 +143,18 @@ async fn an_offer_is_audited_with_its_network_but_no_passphrase_and_its_end_only
         code: Some("BCD-EFG-HJ3".parse().unwrap()),
         network: Some(network),
         lifetime: OFFER_LIFETIME,
-        by: By::program("a test"),
+        by: Actor::program("a test"),
     };
     ward.pairing().invite(invitation).await.unwrap();
     let said = "a code for P001's device is open, with the network Ward 7, by a test";
     assert_eq!(
-        noted(&ward, |h| matches!(h, Happening::Pairing { step: Step::Offered { .. }, .. })).await,
+        noted(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Offered { .. }, .. })).await,
         [said]
     );
     let selector = Selector::from_bytes(*b"BCD").unwrap();
-    assert!(ward.pairing().cancel_offer(selector, &By::program("a test")).await.unwrap());
-    assert!(!ward.pairing().cancel_offer(selector, &By::program("a test")).await.unwrap());
-    let cancelled = |h: &Happening| matches!(h, Happening::Pairing { step: Step::Cancelled { .. }, .. });
+    assert!(ward.pairing().cancel_offer(selector, &Actor::program("a test")).await.unwrap());
+    assert!(!ward.pairing().cancel_offer(selector, &Actor::program("a test")).await.unwrap());
+    let cancelled =
+        |h: &JournalEvent| matches!(h, JournalEvent::Pairing { step: Step::Cancelled { .. }, .. });
     assert_eq!(noted(&ward, cancelled).await, ["the code for P001's device was taken back, by a test"]);
 }

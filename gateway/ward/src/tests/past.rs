@@ -94,9 +94,9 @@ async fn late_alarms_count_in_the_shift_that_was_called() {
 #[tokio::test]
 async fn technical_events_do_not_push_an_alarm_out_of_the_feed() {
     let ward = &arrest_and(0, "P001", Priority::Low).await.ward;
-    (0..600).for_each(|_| ward.happened(Happening::KeyRotated {}));
+    (0..600).for_each(|_| ward.happened(JournalEvent::KeyRotated {}));
     ward.write_journal().await.unwrap();
-    let events = ward.records().recent_events(2, Happening::is_for_ward).await.unwrap();
+    let events = ward.records().recent_events(2, JournalEvent::is_for_ward).await.unwrap();
     assert_eq!(events.len(), 2);
-    assert!(events.iter().all(|event| matches!(event.happening, Happening::Alarm { .. })), "{events:?}");
+    assert!(events.iter().all(|event| matches!(event.happening, JournalEvent::Alarm { .. })), "{events:?}");
 }

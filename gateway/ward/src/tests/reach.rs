@@ -38,7 +38,10 @@ async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Mono
     let patient: PatientId = id.parse().unwrap();
     if !ward.state().directory.contains(&patient) {
         let details = Details { name: Some("A".into()), ..Details::default() };
-        ward.admissions().admit_person(Some(patient.clone()), details, &By::program("a test")).await.unwrap();
+        ward.admissions()
+            .admit_person(Some(patient.clone()), details, &Actor::program("a test"))
+            .await
+            .unwrap();
     }
     let (client, rng) = (ClientId::Patient(patient.clone()), &mut system_rng());
     ward.state().sessions.roster_mut().enter(client, handle, Secret::generate(rng), now, rng).unwrap();

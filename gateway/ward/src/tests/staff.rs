@@ -7,17 +7,17 @@ use crate::staff::StaffError;
 
 async fn add(ward: &Ward, name: &str, role: Role, again: bool) -> Result<(), StaffError> {
     let pin = Hash("a hash".into());
-    ward.personnel().add_member(name, role, pin, again, &By::program("a test")).await.map(drop)
+    ward.personnel().add_member(name, role, pin, again, &Actor::program("a test")).await.map(drop)
 }
 
 async fn duty(ward: &Ward, name: &str, on: bool, patient: Option<&str>) -> Result<(), StaffError> {
     let patient = patient.map(|patient| patient.parse().unwrap());
-    ward.personnel().set_duty(name, on, patient, &By::program("a test")).await.map(drop)
+    ward.personnel().set_duty(name, on, patient, &Actor::program("a test")).await.map(drop)
 }
 
 async fn admitted(ward: &Ward, name: &str) {
     let details = gateway_model::person::Details { name: Some(name.into()), ..Default::default() };
-    ward.admissions().admit_person(None, details, &By::program("a test")).await.unwrap();
+    ward.admissions().admit_person(None, details, &Actor::program("a test")).await.unwrap();
 }
 
 #[tokio::test]
@@ -49,9 +49,9 @@ async fn those_for_one_patient_are_asked_first_and_then_those_for_the_ward_in_th
 
     duty(&ward, "B", false, None).await.unwrap();
     assert_eq!(on_duty(&ward, Some("P001")), "C A", "who goes home answers for nobody");
-    ward.admissions().discharge(&"P001".parse().unwrap(), &By::program("a test")).await.unwrap();
+    ward.admissions().discharge(&"P001".parse().unwrap(), &Actor::program("a test")).await.unwrap();
     assert_eq!(on_duty(&ward, Some("P001")), "A", "whoever comes under this id again is not C's");
-    ward.personnel().remove_member("a", &By::program("a test")).await.unwrap();
+    ward.personnel().remove_member("a", &Actor::program("a test")).await.unwrap();
     assert_eq!((on_duty(&ward, None), ward.personnel().staff().len()), (String::new(), 3));
 }
 
@@ -63,7 +63,7 @@ async fn a_name_that_was_somebodys_is_not_silently_somebody_elses() {
     assert!(
         matches!(add(&ward, "ömer k", Role::Nurse, true).await, Err(StaffError::Here(name)) if name == "Ömer K")
     );
-    ward.personnel().remove_member("ÖMER K", &By::program("a test")).await.unwrap();
+    ward.personnel().remove_member("ÖMER K", &Actor::program("a test")).await.unwrap();
     assert!(matches!(duty(&ward, "Ömer K", true, None).await, Err(StaffError::Unknown(_))));
     assert!(matches!(add(&ward, "ömer k", Role::Nurse, false).await, Err(StaffError::Former(_))));
     add(&ward, "Ömer K", Role::Doctor, true).await.unwrap();

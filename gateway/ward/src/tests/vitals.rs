@@ -31,7 +31,7 @@ async fn a_sample_without_a_time_of_a_device_that_was_lost_is_in_no_record_until
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
     let _before = admitted(&ward, "ABC-DEF-GH2").await;
     ward.pairing()
-        .revoke_lost(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test"))
+        .revoke_lost(ClientKind::Wearable, &DEVICE.to_string(), &Actor::program("a test"))
         .await
         .unwrap();
     let _found = [admitted(&ward, "BCD-EFG-HJ3").await, admitted(&ward, "CDE-FGH-JK4").await];
@@ -85,7 +85,7 @@ async fn compacting_ends_though_samples_keep_coming() {
                 Sample { seq: Seq(seq), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
             let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
             let now = ward.now().wall;
-            let append = move |ledger: &Ledger<'_>| ledger.append_vitals(device, &batch, None, now);
+            let append = move |ledger: &WriteTx<'_>| ledger.append_vitals(device, &batch, None, now);
             ward.store.write(append).await.unwrap();
         }
     };
@@ -169,7 +169,7 @@ async fn samples_that_are_late_or_discarded_are_told_and_audited_once_for_each_b
             "1 late sample of W1 stored for P001, who wore it then",
         ]
     );
-    let late = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::LateSamples { patient, count: 1, .. }) if patient.as_str() == "P001");
+    let late = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::LateSamples { patient, count: 1, .. }) if patient.as_str() == "P001");
     assert_eq!(told(&mut events, late), 2, "the one that was counted anew, too");
     assert!(ward.sessions().refusals(9)[0].reason.contains("numbers began again"));
 }
@@ -188,7 +188,7 @@ async fn a_batch_that_does_not_follow_the_one_before_is_told() {
         ward.take_vitals(device, Arc::new(vec![batch.clone()])).await.unwrap().unwrap();
         ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
     }
-    let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::BrokenChain { .. }));
+    let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::BrokenChain { .. }));
     assert_eq!(told(&mut events, is_told), 1, "once, however often it is sent");
     let [listed] = &ward.sessions().refusals(9)[..] else { panic!("whoever makes the device is told, too") };
     assert!(listed.reason.contains("hash") && listed.client == DEVICE.to_string(), "{listed:?}");

@@ -16,7 +16,7 @@ async fn a_flood_of_updates_is_told_once_a_second_with_the_last_in_any_case() {
         length: 9_999,
         refusal: None,
     };
-    let of = |received| move |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::Firmware { update, .. }) if update.received == received);
+    let of = |received| move |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::Firmware { update, .. }) if update.received == received);
     let begin = ward.now().mono;
     for received in 1..=1_000 {
         ward.updates().take_firmware_status(device, update(received));
@@ -35,7 +35,7 @@ async fn a_wearable_that_says_nothing_after_its_login_is_told_to_be_overdue() {
     let ward = ward(folder.path());
     let _device = admitted(&ward, "ABC-DEF-GH2").await;
     let mut events = ward.subscribe();
-    let overdue = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::Overdue { .. }));
+    let overdue = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::Overdue { .. }));
     ward.devices().find_overdue(ward.now().mono);
     assert_eq!(told(&mut events, overdue), 0);
     for _ in 0..2 {
@@ -64,7 +64,7 @@ async fn how_an_update_ended_is_audited_once_however_often_the_device_says_so() 
     tell(UpdateState::CONFIRMED, None).await;
     let refused = format!("W1: firmware 2 refused: the image {}", Unfit::BATTERY);
     assert_eq!(
-        noted(&ward, |h| matches!(h, Happening::Firmware { .. })).await,
+        noted(&ward, |h| matches!(h, JournalEvent::Firmware { .. })).await,
         [&refused[..], "W1: firmware 2 confirmed"]
     );
 }
@@ -80,11 +80,11 @@ async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
     ward.updates().take_firmware_status(device, update(UpdateState::RECEIVING, 3));
     ward.updates().publish_updates(ward.now().mono).await;
     assert_eq!(
-        noted(&ward, |h| matches!(h, Happening::Firmware { .. })).await,
+        noted(&ward, |h| matches!(h, JournalEvent::Firmware { .. })).await,
         ["W1: firmware 2 rolled back"]
     );
     assert_eq!(
-        told(&mut events, |event| matches!(event, WardEvent::Happened(Happening::Firmware { .. }))),
+        told(&mut events, |event| matches!(event, WardEvent::Happened(JournalEvent::Firmware { .. }))),
         2,
         "both, in one tick"
     );
@@ -102,7 +102,9 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
     let ward = ward(folder.path());
     let device = admitted(&ward, "ABC-DEF-GH2").await;
     let ask = async |seconds| {
-        ward.devices().ask_waveform(&DEVICE.to_string(), Signal::ECG, seconds, &By::program("a test")).await
+        ward.devices()
+            .ask_waveform(&DEVICE.to_string(), Signal::ECG, seconds, &Actor::program("a test"))
+            .await
     };
     ask(10).await.unwrap();
     ask(0).await.unwrap();
@@ -113,7 +115,7 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
     ward.sessions().leave(&leaving, &SessionEnd::Lost("gone".into())).await;
     ask(10).await.unwrap_err();
     assert_eq!(
-        noted(&ward, |h| matches!(h, Happening::WaveformAsked { .. })).await,
+        noted(&ward, |h| matches!(h, JournalEvent::WaveformAsked { .. })).await,
         [
             "a test watched the ECG of P001",
             "a test stopped watching the ECG of P001",
@@ -159,7 +161,7 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
     let maker = SigningKey::generate(&mut system_rng());
     let header = Header::sign(&[1, 2, 3], &hardware, 2, &maker).unwrap();
     ward.updates()
-        .publish_firmware(&[&header.bytes()[..], &[1, 2, 3]].concat(), None, &[], &By::program("a test"))
+        .publish_firmware(&[&header.bytes()[..], &[1, 2, 3]].concat(), None, &[], &Actor::program("a test"))
         .await
         .unwrap();
     let mut offers = || {
@@ -202,7 +204,7 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
         };
         sessions.iter_mut().map(count).collect()
     };
-    let (maker, by) = (SigningKey::generate(&mut system_rng()), By::program("a test"));
+    let (maker, by) = (SigningKey::generate(&mut system_rng()), Actor::program("a test"));
     let publish = async |body: &[u8], only: &[&str]| {
         let header = Header::sign(body, &runs.hardware, 2, &maker).unwrap();
         let only: Vec<String> = only.iter().map(ToString::to_string).collect();
@@ -245,7 +247,7 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
     assert_eq!(offers(), [1, 1]);
     assert_eq!(ward.updates().firmware().await.unwrap().len(), 1);
     assert!(publish(b"new", &["0707"]).await.unwrap_err().to_string().contains("offered to all already"));
-    let said = noted(&ward, |h| matches!(h, Happening::FirmwarePublished { .. })).await;
+    let said = noted(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
     assert!(said[0].contains("is published to W1 only"), "{said:?}");
 }
 
@@ -255,7 +257,7 @@ async fn a_wearable_is_kept_live_while_its_patients_limits_are_narrower() {
     let ward = ward(folder.path());
     let mut device = admitted(&ward, "ABC-DEF-GH2").await;
     let ClientId::Wearable(id) = DEVICE else { unreachable!() };
-    let (by, patient) = (By::program("a test"), "P001".parse().unwrap());
+    let (by, patient) = (Actor::program("a test"), "P001".parse().unwrap());
     ward.overview().paired().await.unwrap();
     let mut sent = || match *device.queue.try_recv().ok()? {
         Outbound::Instruction(Instruction::Settings(settings)) => Some(settings),

@@ -81,10 +81,11 @@ fn beds_without_a_name_are_told_apart_in_their_order_and_are_named_on_the_ward()
 
 #[test]
 fn events_tell_a_device_from_the_patient_who_has_its_id() {
-    let (id, by) = ("h_p", gateway_model::actor::By::program("a test"));
+    let (id, by) = ("h_p", gateway_model::actor::Actor::program("a test"));
     let step = KeyStep::Assigned { patient: id.parse().unwrap() };
-    let given = Happening::Key { step, device: id.parse().unwrap(), by };
-    let dropped = Happening::Dropped { reason: Refusal::Plain, count: 2, devices: vec![id.parse().unwrap()] };
+    let given = JournalEvent::Key { step, device: id.parse().unwrap(), by };
+    let dropped =
+        JournalEvent::Dropped { reason: Refusal::Plain, count: 2, devices: vec![id.parse().unwrap()] };
     let came = serde_json::from_value(serde_json::json!({
         "event": "session", "kind": "wearable", "client": WORN.to_string(), "patient": id,
         "session": WORN.to_string(), "resumed": false, "post_quantum": false, "source": "mqtts://127.0.0.1:8883",

@@ -35,7 +35,7 @@ fn with(how: &str) -> Value {
 }
 
 /// All that is due, each confirmed.
-fn sent(told: &mut Told, calls: &[Calling], reader: &Reader, is_quiet: bool) -> Vec<Note> {
+fn sent(told: &mut Notified, calls: &[Calling], reader: &Reader, is_quiet: bool) -> Vec<Note> {
     told.look(calls, reader);
     told.excuse(Excuse::Quiet, calls, reader, is_quiet);
     let next = || {
@@ -49,7 +49,7 @@ fn sent(told: &mut Told, calls: &[Calling], reader: &Reader, is_quiet: bool) -> 
 
 #[test]
 fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count() {
-    let (mut told, ann) = (Told::default(), ann(true));
+    let (mut told, ann) = (Notified::default(), ann(true));
     for number in 1..=1_001 {
         let calls = [call(number, "high", &with("asked"))];
         told.look(&calls, &ann);
@@ -58,7 +58,7 @@ fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count()
     }
     let kept = json_of(&told);
     assert!(kept.len() < 300 && !kept.contains("J.M."), "{kept}");
-    let mut told: Told = serde_json::from_str(&kept).unwrap();
+    let mut told: Notified = serde_json::from_str(&kept).unwrap();
     let calls = [call(1_001, "high", &with("asked"))];
     let [alarm, missed] = &sent(&mut told, &calls, &ann, false)[..] else { panic!() };
     assert_eq!(alarm.title, "!!! room 12, J.M.: CALLS FOR HELP");
@@ -68,7 +68,7 @@ fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count()
 
 #[test]
 fn a_phone_rings_when_it_is_asked_when_all_are_when_nobody_answers_and_when_all_are_asked_anew() {
-    let (mut told, ann) = (Told::default(), ann(true));
+    let (mut told, ann) = (Notified::default(), ann(true));
     let mut rings = |call: Calling| {
         sent(&mut told, &[call], &ann, false).iter().filter(|note| note.rings.is_some()).count()
     };
@@ -95,7 +95,7 @@ fn quiet_hours_hold_back_only_medium_alarms_that_a_colleague_may_accept() {
         ("medium", "unanswered", &["Bob"], true),
         ("medium", "asked", &["Bob"], true),
     ] {
-        let (mut told, ann) = (Told::default(), ann(false));
+        let (mut told, ann) = (Notified::default(), ann(false));
         let calls = [Calling {
             on_duty: on_duty.iter().map(ToString::to_string).collect(),
             ..call(1, priority, &with(how))
@@ -112,7 +112,7 @@ fn quiet_hours_hold_back_only_medium_alarms_that_a_colleague_may_accept() {
 
 #[test]
 fn a_heart_that_stops_again_rings_again_and_one_that_comes_and_goes_once_a_minute() {
-    let mut told = Told::default();
+    let mut told = Notified::default();
     for (second, priority, rings) in [
         (0, "high", 1),
         (9, "medium", 0),
@@ -133,7 +133,7 @@ fn a_heart_that_stops_again_rings_again_and_one_that_comes_and_goes_once_a_minut
 
 #[test]
 fn a_phone_rings_when_the_turn_comes_back() {
-    let (mut told, ann) = (Told::default(), ann(false));
+    let (mut told, ann) = (Notified::default(), ann(false));
     let rings = ["Ann", "Bob", "Ann"].map(|who| {
         sent(&mut told, &[call(1, "high", &json!({"with": "asked", "who": who}))], &ann, false).len()
     });
@@ -143,7 +143,7 @@ fn a_phone_rings_when_the_turn_comes_back() {
 #[test]
 fn no_channel_is_left_with_what_is_no_longer_so() {
     for (kind, earlier) in [(ChannelKind::Mail, &[][..]), (ChannelKind::Ntfy, &["Earlier"])] {
-        let (mut told, ann) = (Told::default(), Reader { kind, ..ann(false) });
+        let (mut told, ann) = (Notified::default(), Reader { kind, ..ann(false) });
         let calls = ["asked", "everybody", "taken"].map(|how| vec![call(1, "high", &with(how))]);
         let notes = calls
             .iter()
@@ -158,18 +158,18 @@ fn no_channel_is_left_with_what_is_no_longer_so() {
 
 #[test]
 fn what_was_simulated_stays_so_after_a_restart() {
-    let (mut told, ann) = (Told::default(), ann(true));
+    let (mut told, ann) = (Notified::default(), ann(true));
     sent(&mut told, &[Calling { simulated: true, ..call(1, "high", &with("asked")) }], &ann, false);
-    let mut told: Told = serde_json::from_str(&json_of(&told)).unwrap();
+    let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
     let notes = sent(&mut told, &[call(1, "high", &with("everybody"))], &ann, false);
     assert!(notes.len() == 2 && notes.iter().all(|note| note.title.ends_with("(SIMULATED)")), "{notes:?}");
 }
 
 #[test]
 fn a_button_works_once_for_its_own_alarm_and_not_after_a_restart() {
-    let (mut told, ann) = (Told::default(), ann(true));
+    let (mut told, ann) = (Notified::default(), ann(true));
     let (calls, alarm) = ([call(u64::MAX, "high", &with("asked"))], (u64::MAX, u64::MAX));
-    let ticket = |told: &mut Told| {
+    let ticket = |told: &mut Notified| {
         let data = sent(told, &calls, &ann, false).remove(0).buttons.remove(0).1;
         assert!(data.len() <= 64, "{data}");
         data.rsplit_once(':').unwrap().1.to_owned()
@@ -178,7 +178,7 @@ fn a_button_works_once_for_its_own_alarm_and_not_after_a_restart() {
     assert!(!told.spend((u64::MAX, 5), &first), "its number again, after a restore");
     assert!(told.spend(alarm, &first) && !told.spend(alarm, &first));
     let second = ticket(&mut told);
-    let mut told: Told = serde_json::from_str(&json_of(&told)).unwrap();
+    let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
     assert!(!told.spend(alarm, "") && !told.spend(alarm, &second));
     let third = ticket(&mut told);
     assert!(told.spend(alarm, &third));
@@ -189,12 +189,12 @@ fn a_telephone_number_goes_only_where_names_do() {
     let mut calls = [call(1, "high", &with("asked"))];
     calls[0].alarm.phone = Some("030 1234".into());
     for names in [false, true] {
-        let notes = sent(&mut Told::default(), &calls, &Reader { names, ..ann(false) }, false);
+        let notes = sent(&mut Notified::default(), &calls, &Reader { names, ..ann(false) }, false);
         assert_eq!(format!("{notes:?}").contains("030 1234"), names);
     }
 }
 
-fn rings(told: &mut Told, calls: &[Calling], reader: &Reader, is_quiet: bool) -> usize {
+fn rings(told: &mut Notified, calls: &[Calling], reader: &Reader, is_quiet: bool) -> usize {
     sent(told, calls, reader, is_quiet).iter().filter(|note| note.rings.is_some()).count()
 }
 
@@ -204,7 +204,7 @@ fn ann_at(second: u64) -> Reader {
 
 #[test]
 fn a_reminder_rings_its_former_owner_in_quiet_hours() {
-    let mut told = Told::default();
+    let mut told = Notified::default();
     let reminder = Calling { asked_since: UnixMillis(2), ..call(1, "medium", &with("asked")) };
     let course = [call(1, "medium", &with("asked")), call(1, "medium", &with("taken")), reminder];
     assert_eq!(course.map(|call| rings(&mut told, &[call], &ann(true), true)), [1, 0, 1]);
@@ -216,7 +216,7 @@ fn a_medium_alarm_rings_when_it_returns() {
     let mut latched = calls.clone();
     latched[0].alarm.state = State::Latched;
     for (between, is_delivered) in [(&[][..], true), (&[], false), (&latched, true)] {
-        let (mut told, ann) = (Told::default(), ann(true));
+        let (mut told, ann) = (Notified::default(), ann(true));
         sent(&mut told, &calls, &ann, false);
         told.look(between, &ann);
         if is_delivered {
@@ -229,7 +229,7 @@ fn a_medium_alarm_rings_when_it_returns() {
 #[test]
 fn many_unanswered_alarms_take_turns_at_one_repeat_a_minute() {
     let calls = Vec::from_iter((1..=20).map(|number| call(number, "high", &with("unanswered"))));
-    let mut told = Told::default();
+    let mut told = Notified::default();
     assert_eq!(rings(&mut told, &calls, &ann_at(0), false), 20);
     let repeats = (10..22 * 60).step_by(10).map(|second| rings(&mut told, &calls, &ann_at(second), false));
     assert_eq!(repeats.sum::<usize>(), 20);
@@ -238,7 +238,8 @@ fn many_unanswered_alarms_take_turns_at_one_repeat_a_minute() {
 
 #[test]
 fn repeats_neither_pile_up_nor_reach_the_history_during_an_outage() {
-    let (mut told, calls) = (Told::default(), [1, 2].map(|number| call(number, "high", &with("unanswered"))));
+    let (mut told, calls) =
+        (Notified::default(), [1, 2].map(|number| call(number, "high", &with("unanswered"))));
     sent(&mut told, &calls, &ann_at(0), false);
     for ann in (2..60).map(|minute| ann_at(minute * 60)) {
         told.look(&calls, &ann);
@@ -250,7 +251,7 @@ fn repeats_neither_pile_up_nor_reach_the_history_during_an_outage() {
 
 #[test]
 fn an_alarm_repeats_after_the_clock_is_set_back() {
-    let (mut told, calls) = (Told::default(), [call(1, "high", &with("unanswered"))]);
+    let (mut told, calls) = (Notified::default(), [call(1, "high", &with("unanswered"))]);
     assert_eq!(
         [9_000, 9_120, 100, 101].map(|second| rings(&mut told, &calls, &ann_at(second), false)),
         [1, 1, 1, 0]
@@ -262,7 +263,7 @@ struct Nurse {
     name: &'static str,
     rota: (u64, u64),
     quiet: (u64, u64),
-    phone: Told,
+    phone: Notified,
     /// The alarm's age in seconds when the phone last rang.
     rang: Option<u64>,
 }
@@ -279,7 +280,7 @@ async fn an_unaccepted_alarm_keeps_ringing_under_any_rota_and_quiet_hours() {
             for (kind, (first, count)) in [(HoursKind::Rota, rota), (HoursKind::Quiet, quiet)] {
                 clinic.set_hours(name, kind, &format!("{first}-{}", (first + count) % 24)).await;
             }
-            nurses.push(Nurse { name, rota, quiet, phone: Told::default(), rang: None });
+            nurses.push(Nurse { name, rota, quiet, phone: Notified::default(), rang: None });
         }
         // Shortly before Ann's shift begins or ends.
         let start = (24 + nurses[0].rota.0 + below(2) * nurses[0].rota.1) * 3_600 - below(600);
@@ -332,7 +333,7 @@ async fn an_unaccepted_alarm_keeps_ringing_under_any_rota_and_quiet_hours() {
 
 #[test]
 fn alarm_that_joins_another_call_updates_it_and_is_not_reported_as_over() {
-    let (mut told, ann) = (Told::default(), ann(false));
+    let (mut told, ann) = (Notified::default(), ann(false));
     let [first, second] = [1, 2].map(|number| call(number, "high", &with("asked")));
     assert_eq!(sent(&mut told, &[first.clone(), second], &ann, false).len(), 2);
     let notes = sent(&mut told, &[Calling { included: vec![2], ..first }], &ann, false);
@@ -342,7 +343,7 @@ fn alarm_that_joins_another_call_updates_it_and_is_not_reported_as_over() {
 
 #[test]
 fn nothing_is_reported_as_over_while_the_patient_is_in_arrest() {
-    let (mut told, ann) = (Told::default(), ann(true));
+    let (mut told, ann) = (Notified::default(), ann(true));
     let [first, mut arrest] = [1, 2].map(|number| call(number, "high", &with("asked")));
     arrest.alarm.condition = "no_heartbeat".parse().unwrap();
     sent(&mut told, &[first], &ann, false);

@@ -37,7 +37,7 @@ enum Waiting {
 }
 
 #[derive(Debug)]
-struct OnItsWay {
+struct InFlight {
     alert: Arc<Alert>,
     epoch: Option<Epoch>,
     /// How old it was when it was taken up here: more than nothing after a restart of the gateway.
@@ -58,7 +58,7 @@ struct OnItsWay {
 /// Alerts that were raised since this start, or that a patient still waits for.
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
-    alerts: BTreeMap<AlertId, OnItsWay>,
+    alerts: BTreeMap<AlertId, InFlight>,
 }
 
 /// Latency figures of an alert, in milliseconds; `None` before the first receipt.
@@ -104,14 +104,14 @@ impl Deliveries {
         let (age, no_receipts, latencies) = (Duration::ZERO, BTreeMap::new(), Vec::new());
         let unread = recipients.clone();
         let on_its_way =
-            OnItsWay { alert, epoch, age, since: now, heard: now, waiting, unread, no_receipts, latencies };
+            InFlight { alert, epoch, age, since: now, heard: now, waiting, unread, no_receipts, latencies };
         self.alerts.insert(on_its_way.alert.id(), on_its_way);
     }
 
     /// A patient that came back waits for an alert from the store: `sent` just now, or [`Self::send_due`] will.
     pub(crate) fn catch_up(&mut self, alert: &Arc<Alert>, patient: &PatientId, sent: bool, now: Now) {
         let Now { wall, mono: now } = now;
-        let on_its_way = self.alerts.entry(alert.id()).or_insert_with(|| OnItsWay {
+        let on_its_way = self.alerts.entry(alert.id()).or_insert_with(|| InFlight {
             alert: Arc::clone(alert),
             epoch: None,
             age: wall.since(alert.created()),

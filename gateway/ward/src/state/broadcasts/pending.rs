@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use gateway_model::{actor::By, journal::Happening, storage::Unrecorded};
+use gateway_model::{actor::Actor, journal::JournalEvent, storage::Unrecorded};
 use gateway_store::alerts::{AlertProgress, ReceiptOutcome, RecipientProgress};
 use protocol::{
     alert::{Alert, Receipt, Stage},
@@ -20,7 +20,7 @@ pub(crate) struct Raised {
     pub(crate) recipients: BTreeSet<PatientId>,
     /// Those whom it concerns and who have no computer.
     pub(crate) without: BTreeSet<PatientId>,
-    pub(crate) by: Option<By>,
+    pub(crate) by: Option<Actor>,
 }
 
 /// A receipt that came.
@@ -30,7 +30,7 @@ pub(crate) struct Received {
     /// When it came.
     pub(crate) at: UnixMillis,
     /// What is told of it, and of those that it went further than before they were written.
-    pub(crate) happenings: Vec<Happening>,
+    pub(crate) happenings: Vec<JournalEvent>,
 }
 
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use alarms::{Alarm, Step};
-use gateway_model::actor::By;
+use gateway_model::actor::Actor;
 use gateway_store::ecg::Source;
 use protocol::{
     error::Fault,
@@ -109,7 +109,7 @@ impl Devices {
         let here = |device: &DeviceId| !self.only_sends(*device) && sessions.is_connected(*device);
         let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
         let request = WaveformRequest { signal: Signal::ECG, seconds: SECONDS };
-        let by = By::program(&format!("alarm {}", alarm.number));
+        let by = Actor::program(&format!("alarm {}", alarm.number));
         let request = self.entry(device, now.mono).waveforms.ask(request, &by, now.mono);
         if sessions.instruct(device, Instruction::Waveform(request)) {
             self.recordings.begin(alarm.number, device, now.mono);

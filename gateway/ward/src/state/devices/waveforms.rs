@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use gateway_model::actor::By;
+use gateway_model::actor::Actor;
 use protocol::{
     error::Fault,
     opcode::Opcode,
@@ -21,7 +21,7 @@ const SHORTEST: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 struct Asked {
     /// Who waits for it, and until when.
-    viewers: Vec<(By, Monotonic)>,
+    viewers: Vec<(Actor, Monotonic)>,
     since: Monotonic,
     until: Monotonic,
     /// How much of the signal came.
@@ -38,13 +38,13 @@ impl Waveforms {
     pub(crate) fn ask(
         &mut self,
         WaveformRequest { signal, seconds }: WaveformRequest,
-        by: &By,
+        by: &Actor,
         now: Monotonic,
     ) -> WaveformRequest {
         let none = Asked { viewers: Vec::new(), since: now, until: now, taken: Duration::ZERO };
         let asked = self.0.entry(signal).or_insert(none);
         let has_asked = asked.viewers.iter().any(|(viewer, _)| viewer == by);
-        let is_same = |viewer: &By| viewer == by || (!has_asked && viewer.is_person_of(by));
+        let is_same = |viewer: &Actor| viewer == by || (!has_asked && viewer.is_person_of(by));
         asked.viewers.retain(|(viewer, until)| {
             *until > now && !(if seconds == 0 { is_same(viewer) } else { viewer == by })
         });
@@ -58,7 +58,7 @@ impl Waveforms {
     }
 
     /// Whether somebody waits for a signal already.
-    pub(crate) fn are_watched_by(&self, signal: Signal, by: &By, now: Monotonic) -> bool {
+    pub(crate) fn are_watched_by(&self, signal: Signal, by: &Actor, now: Monotonic) -> bool {
         let viewers = self.0.get(&signal).into_iter().flat_map(|asked| &asked.viewers);
         viewers.into_iter().any(|(viewer, until)| viewer == by && *until > now)
     }
@@ -112,7 +112,7 @@ mod tests {
 
     fn asked(seconds: u16) -> Waveforms {
         let mut waveforms = Waveforms::default();
-        waveforms.ask(WaveformRequest { signal: Signal::ECG, seconds }, &By::program("a"), Monotonic(0));
+        waveforms.ask(WaveformRequest { signal: Signal::ECG, seconds }, &Actor::program("a"), Monotonic(0));
         waveforms
     }
 
@@ -125,7 +125,7 @@ mod tests {
         assert!(waveforms.take(&batch(Signal::PPG_RED, 100), Monotonic(1_000)).is_err());
         waveforms.ask(
             WaveformRequest { signal: Signal::ECG, seconds: 0 },
-            &By::program("a"),
+            &Actor::program("a"),
             Monotonic(20_000),
         );
         assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(), "on its way");
@@ -137,7 +137,7 @@ mod tests {
         let mut waveforms = Waveforms::default();
         let mut ask = |who, seconds, now| {
             let request = WaveformRequest { signal: Signal::ECG, seconds };
-            waveforms.ask(request, &By::program(who), Monotonic(now)).seconds
+            waveforms.ask(request, &Actor::program(who), Monotonic(now)).seconds
         };
         assert_eq!(ask("a nurse", 60, 0), 60);
         assert_eq!(ask("a doctor", 10, 1_000), 59, "the device goes on for who waits longest");

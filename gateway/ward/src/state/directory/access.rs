@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gateway_model::{
-    actor::By,
+    actor::Actor,
     event::rfc3339,
     view::{AccessView, GrantView},
 };
@@ -39,7 +39,7 @@ pub enum Tie {
 pub(crate) struct EmergencyAccess {
     pub(crate) grant: Grant,
     pub(crate) entry: Entry,
-    pub(crate) by: By,
+    pub(crate) by: Actor,
 }
 
 /// By patient and holder, as the disk had them last.
@@ -60,7 +60,7 @@ impl Directory {
     /// `is_called`: whether one of the patient's alarms calls staff.
     pub(crate) fn tie(
         &self,
-        by: &By,
+        by: &Actor,
         patient: &PatientId,
         is_called: impl Fn() -> bool,
         now: UnixMillis,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gateway_model::{
     event::rfc3339,
-    journal::{ChannelStep, Happening},
+    journal::{ChannelStep, JournalEvent},
     view::{ChannelKind, ChannelView},
 };
 use gateway_store::channels::Contact;
@@ -55,7 +55,7 @@ impl Health {
                 Some(ChannelStep::Down { trouble })
             }
         };
-        self.events.extend(step.map(|step| Happening::Channel { channel: channel.into(), step }));
+        self.events.extend(step.map(|step| JournalEvent::Channel { channel: channel.into(), step }));
     }
 
     pub(crate) fn reset_channel(&mut self, channel: &str) {

@@ -5,7 +5,7 @@ mod channels;
 use std::collections::BTreeMap;
 
 use gateway_model::{
-    journal::Happening,
+    journal::JournalEvent,
     view::{CentralStatus, ChannelKind, MqttStatus},
 };
 use gateway_store::upkeep::Figures;
@@ -25,7 +25,7 @@ pub struct Health {
     storage: Figures,
     /// Since the gateway started.
     samples_stored: u64,
-    events: Vec<Happening>,
+    events: Vec<JournalEvent>,
 }
 
 impl Health {
@@ -49,7 +49,7 @@ impl Health {
         let Some(status) = self.brokers.get_mut(index) else { return };
         if status.connected != connected || status.is_untried() {
             let MqttStatus { broker, topics, .. } = status.clone();
-            self.events.push(Happening::Mqtt { broker, topics, connected, trouble: trouble.clone() });
+            self.events.push(JournalEvent::Mqtt { broker, topics, connected, trouble: trouble.clone() });
         }
         (status.connected, status.trouble) = (connected, trouble);
     }
@@ -59,7 +59,7 @@ impl Health {
         if (connected || trouble.is_some())
             && self.central_was_connected.replace(connected) != Some(connected)
         {
-            self.events.push(Happening::Central { connected, trouble });
+            self.events.push(JournalEvent::Central { connected, trouble });
         }
         self.central = Some(status);
     }
@@ -88,7 +88,7 @@ impl Health {
         self.samples_stored
     }
 
-    pub(crate) fn take_events(&mut self) -> Vec<Happening> {
+    pub(crate) fn take_events(&mut self) -> Vec<JournalEvent> {
         std::mem::take(&mut self.events)
     }
 }

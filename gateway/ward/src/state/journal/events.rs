@@ -1,6 +1,6 @@
 //! Delivery of events to subscribers. It never blocks, so it may be used under the ward's lock.
 
-use gateway_model::{event::WardEvent, journal::Happening};
+use gateway_model::{event::WardEvent, journal::JournalEvent};
 use tokio::sync::{Mutex, Notify, broadcast};
 
 /// Events that a slow subscriber may lag behind before it loses some.
@@ -9,7 +9,7 @@ const CAPACITY: usize = 4_096;
 #[derive(Debug)]
 pub(crate) struct EventBus {
     all: broadcast::Sender<WardEvent>,
-    journal_only: broadcast::Sender<Happening>,
+    journal_only: broadcast::Sender<JournalEvent>,
     /// The queue has new entries.
     pub(crate) queued: Notify,
     /// The queue is empty.
@@ -44,7 +44,7 @@ impl EventBus {
         self.all.subscribe()
     }
 
-    pub(crate) fn subscribe_to_journal(&self) -> broadcast::Receiver<Happening> {
+    pub(crate) fn subscribe_to_journal(&self) -> broadcast::Receiver<JournalEvent> {
         self.journal_only.subscribe()
     }
 

@@ -10,7 +10,7 @@ use std::{
     },
 };
 
-use gateway_model::journal::Happening;
+use gateway_model::journal::JournalEvent;
 use gateway_store::{alarms::Episode, ecg::Source};
 use protocol::{id::PatientId, time::UnixMillis, waveform::Waveform};
 
@@ -24,7 +24,7 @@ const AT_ONCE: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) at: UnixMillis,
-    pub(crate) happening: Happening,
+    pub(crate) happening: JournalEvent,
     /// The journal row to which an alarm's event was written, or 0. That transaction may have been rolled back.
     pub(crate) row: AtomicU64,
 }
@@ -62,7 +62,7 @@ impl JournalQueue {
         newest.filter(|alarm| alarm.condition.is_physiological()).filter_map(|alarm| alarm.patient.as_ref())
     }
 
-    pub(crate) fn note(&mut self, at: UnixMillis, happening: Happening) {
+    pub(crate) fn note(&mut self, at: UnixMillis, happening: JournalEvent) {
         if self.waiting.len() < MOST {
             self.waiting.push_back(Arc::new(Queued { at, happening, row: AtomicU64::new(0) }));
         } else {
@@ -105,7 +105,7 @@ impl JournalQueue {
     }
 
     pub(crate) fn alarm_events(&self, of: &PatientId) -> Vec<Arc<Queued>> {
-        let is_theirs = |event: &&Arc<Queued>| matches!(&event.happening, Happening::Alarm { patient: Some(patient), .. } if patient == of);
+        let is_theirs = |event: &&Arc<Queued>| matches!(&event.happening, JournalEvent::Alarm { patient: Some(patient), .. } if patient == of);
         self.waiting.iter().filter(is_theirs).cloned().collect()
     }
 
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn failed_writes_keep_the_order_and_overflow_is_counted_once() {
         let (mut queue, most) = (JournalQueue::default(), MOST as u64);
-        (0..most + 3).for_each(|time| queue.note(UnixMillis(time), Happening::KeyRotated {}));
+        (0..most + 3).for_each(|time| queue.note(UnixMillis(time), JournalEvent::KeyRotated {}));
         queue.finish(None);
         assert_eq!(queue.left(), MOST);
         let (mut times, mut dropped) = (Vec::new(), 0);

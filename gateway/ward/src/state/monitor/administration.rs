@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use alarms::{Condition, Coverage, Latch, Sign};
-use gateway_model::{actor::By, person::Person};
+use gateway_model::{actor::Actor, person::Person};
 use protocol::{
     id::{DeviceId, PatientId},
     time::Now,
@@ -20,7 +20,7 @@ impl Monitor {
         cx: Context<'_>,
         patient: &PatientId,
         reason: Latch,
-        by: Option<&By>,
+        by: Option<&Actor>,
         now: Now,
         change: impl FnOnce(&mut Self),
     ) {
@@ -50,7 +50,7 @@ impl Monitor {
         cx: Context<'_>,
         before: &Person,
         person: &Person,
-        by: Option<&By>,
+        by: Option<&Actor>,
         now: Now,
     ) {
         let patient = &person.patient;
@@ -77,7 +77,7 @@ impl Monitor {
     }
 
     /// Stops monitoring a patient who is on standby or has been discharged.
-    pub(crate) fn suspend(&mut self, cx: Context<'_>, patient: &PatientId, by: Option<&By>, now: Now) {
+    pub(crate) fn suspend(&mut self, cx: Context<'_>, patient: &PatientId, by: Option<&Actor>, now: Now) {
         let has_left = !cx.directory.contains(patient);
         let reason = if has_left { Latch::Discharge } else { Latch::Standby };
         self.administer(cx, patient, reason, by, now, |monitor| {
@@ -99,7 +99,7 @@ impl Monitor {
         cx: Context<'_>,
         patient: &PatientId,
         device: DeviceId,
-        by: Option<&By>,
+        by: Option<&Actor>,
         now: Now,
     ) {
         self.administer(cx, patient, Latch::DeviceRemoved, by, now, |monitor| {
@@ -141,7 +141,7 @@ impl Monitor {
         cx: Context<'_>,
         patient: &PatientId,
         record: Option<Person>,
-        by: &By,
+        by: &Actor,
         now: Now,
     ) {
         self.departed.extend(record.map(|record| (patient.clone(), record)));
@@ -155,7 +155,7 @@ impl Monitor {
         cx: Context<'_>,
         patient: &PatientId,
         sign: Sign,
-        by: &By,
+        by: &Actor,
         now: Now,
     ) -> Vec<Sign> {
         self.administer(cx, patient, Latch::Unmonitored, Some(by), now, |monitor| {

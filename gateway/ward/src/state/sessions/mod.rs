@@ -7,8 +7,8 @@ pub(crate) mod roster;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crypto::{Secret, purpose};
-use gateway_model::actor::By;
-use gateway_store::incarnations::Lives;
+use gateway_model::actor::Actor;
+use gateway_store::incarnations::Incarnations;
 use host::entropy::system_rng;
 use protocol::{
     error::Fault,
@@ -40,7 +40,7 @@ pub(crate) struct Link {
 
 impl Link {
     /// Takes the actor who requested the pending renewal.
-    pub(crate) fn take_requester(&mut self) -> Option<By> {
+    pub(crate) fn take_requester(&mut self) -> Option<Actor> {
         self.renewal.as_mut()?.by.take()
     }
 
@@ -54,7 +54,7 @@ impl Link {
 #[derive(Debug)]
 pub(crate) struct Renewal {
     pub(crate) at: Monotonic,
-    pub(crate) by: Option<By>,
+    pub(crate) by: Option<Actor>,
     pub(crate) awaits_request: bool,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Sessions {
     revoked_certificates: BTreeSet<[u8; 16]>,
     /// Installed certificates that have expired or soon will.
     certificates_ending: usize,
-    lives: Lives,
+    lives: Incarnations,
     is_stopping: bool,
     /// This gateway only displays a backup.
     is_viewer: bool,
@@ -98,7 +98,7 @@ impl Sessions {
             void_tokens: BTreeSet::new(),
             revoked_certificates: BTreeSet::new(),
             certificates_ending: 0,
-            lives: Lives::FIRST,
+            lives: Incarnations::FIRST,
             is_stopping: false,
             is_viewer: false,
         }
@@ -208,11 +208,11 @@ impl Sessions {
         self.absences.remove(patient);
     }
 
-    pub(crate) const fn lives(&self) -> Lives {
+    pub(crate) const fn lives(&self) -> Incarnations {
         self.lives
     }
 
-    pub(crate) const fn set_lives(&mut self, lives: Lives) {
+    pub(crate) const fn set_lives(&mut self, lives: Incarnations) {
         self.lives = lives;
     }
 

@@ -1,8 +1,8 @@
 //! Credentials that must be refused, whatever the store says.
 
 use gateway_model::{
-    actor::By,
-    journal::{Happening, Step},
+    actor::Actor,
+    journal::{JournalEvent, Step},
 };
 use gateway_store::clients::EnrolledClient;
 use protocol::{
@@ -18,16 +18,16 @@ pub(crate) struct Revoked {
     pub(crate) client: ClientId,
     pub(crate) patient: PatientId,
     pub(crate) key: KeyId,
-    pub(crate) by: Option<By>,
+    pub(crate) by: Option<Actor>,
     pub(crate) at: UnixMillis,
     pub(crate) is_lost: bool,
 }
 
 impl Revoked {
-    pub(crate) fn happening(&self) -> Happening {
+    pub(crate) fn happening(&self) -> JournalEvent {
         let step =
             Step::Revoked { client: Some(self.client.clone()), by: self.by.clone(), lost: self.is_lost };
-        Happening::Pairing { step, kind: self.client.kind(), patient: self.patient.clone() }
+        JournalEvent::Pairing { step, kind: self.client.kind(), patient: self.patient.clone() }
     }
 }
 

@@ -33,7 +33,7 @@ async fn a_stopped_heart_is_an_alarm_until_it_beats_for_a_while_and_a_pulse_spea
     assert_eq!((&*over.text, over.plain_text()), ("the heart beats again: go soon", "NO HEARTBEAT"));
     assert_eq!(
         noted(&bed.ward, |happening| {
-            matches!(happening, Happening::Alarm { condition: Condition::NoHeartbeat, .. })
+            matches!(happening, JournalEvent::Alarm { condition: Condition::NoHeartbeat, .. })
         })
         .await,
         [
