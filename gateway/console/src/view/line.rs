@@ -33,8 +33,8 @@ pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)>
 
 /// Columns that where and who should have.
 const WHO: usize = 18;
-/// Columns of an alarm's text that a count never takes: `at 14:03:22 NO HEARTBEAT…`.
-const TEXT: usize = 25;
+/// Columns of an alarm's text that a count never takes: `at 14:03:22 VENTRICULAR FIBRILLATION…`.
+const TEXT: usize = 37;
 
 /// Draws it; whether it had room for the keys.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
