@@ -4,6 +4,7 @@
 //! A rate is told only where independent ways to read it agree.
 
 mod baseline;
+mod beats;
 mod impedance;
 mod modulation;
 mod rhythm;

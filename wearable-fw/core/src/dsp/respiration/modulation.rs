@@ -1,6 +1,6 @@
 //! Respiration from the optical pulse: breathing shifts its baseline, its amplitude and its interval.
 //!
-//! Owns the beats it samples these at, and the decision. Knows one wavelength and no accelerometer.
+//! Samples these at each of the `beats` and decides on a rate. Uses one wavelength and no accelerometer.
 //!
 //! Chain: absorbance at 25 Hz; beats at the steepest rise; baseline, amplitude and interval of each (Karlen 2013,
 //! doi 10.1109/TBME.2013.2246160; Charlton 2018, doi 10.1109/RBME.2017.2763681), interpolated to 4 Hz and
@@ -19,14 +19,11 @@ use super::super::filter::{Ring, eighths, sort};
 use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
 use super::baseline::{Baseline, Line, SPAN};
+use super::beats::{Beats, Modulations, NO_BEAT, REACH};
 use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, ratio};
 
-/// A beat's rise is the steepest within 0.28 s either side, or 0.2 s at a [`RAPID`] pulse.
-const REACH: usize = 7;
 /// The interval of a pulse of 160 /min, 25 Hz samples in Q8.
 const RAPID: i32 = 2400;
-/// Without a beat for 3 s there is no pulse and no rate.
-const NO_BEAT: i32 = 75;
 /// A gap of a quarter of the window is bridged; after a longer one the window starts anew.
 const BRIDGED: i32 = 300;
 /// [`Line::lead`] from which a line is present, confirms the seen rate, and replaces it.
@@ -113,107 +110,6 @@ const DISTORTED: i32 = 550;
 const PACE_WEIGHT: i32 = 170;
 /// A faster pulse, in tenths per minute, is clear of all breathing in the measuring range.
 const HIDING_PULSE: i32 = 1100;
-
-/// Baseline, amplitude (absorbance, Q20) and interval (25 Hz samples, Q8) of a beat.
-type Modulations = [i32; 3];
-
-/// Finds beats and what they carry.
-#[derive(Clone, Debug)]
-struct Beats {
-    absorbances: [i32; 3],
-    /// Sums of three absorbances, newest last; the second is examined.
-    smooth: [i32; REACH + 2],
-    /// Rises of these over three samples, newest last; the centre is examined.
-    rises: [i32; 2 * REACH + 1],
-    heights: Ring<8>,
-    /// Whether there was a beat within [`NO_BEAT`], and samples since it.
-    beating: bool,
-    since: i32,
-    /// Place of the last beat between samples, Q8.
-    fraction: i32,
-    lowest: i32,
-    highest: i32,
-    sum: i64,
-    /// Foot and peak of the newest rise, from the last beat's mean in 1/1024 of that rise, and the interval.
-    shape: [i32; 3],
-}
-
-impl Beats {
-    const fn new(absorbance: i32) -> Self {
-        Self {
-            absorbances: [absorbance; 3],
-            smooth: [3 * absorbance; REACH + 2],
-            rises: [0; 2 * REACH + 1],
-            heights: Ring::new(),
-            beating: false,
-            since: 0,
-            fraction: 0,
-            lowest: 0,
-            highest: 0,
-            sum: 0,
-            shape: [0; 3],
-        }
-    }
-
-    /// Examines the sample [`REACH`] ago: if a beat begins there, what the beat before it carried.
-    #[expect(clippy::cast_possible_truncation, reason = "a mean of i32 is an i32")]
-    fn push(&mut self, absorbance: i32, is_rapid: bool) -> Option<Modulations> {
-        self.absorbances = [self.absorbances[1], self.absorbances[2], absorbance];
-        self.smooth.copy_within(1.., 0);
-        self.smooth[REACH + 1] = self.absorbances.iter().sum();
-        self.rises.copy_within(1.., 0);
-        self.rises[2 * REACH] = self.smooth[REACH + 1] - self.smooth[REACH - 2];
-
-        let smooth = self.smooth[1];
-        let extreme = extreme(self.smooth[0], smooth, self.smooth[2]);
-        self.lowest = self.lowest.min(extreme);
-        self.highest = self.highest.max(extreme);
-        self.sum += i64::from(smooth);
-        self.since += 1;
-        if self.since > NO_BEAT {
-            (self.beating, self.heights, self.since) = (false, Ring::new(), 0);
-        }
-
-        let [before, rise, after] = [self.rises[REACH - 1], self.rises[REACH], self.rises[REACH + 1]];
-        // A rapid pulse has no separate second wave to reject, but taller neighbours within reach.
-        let eased = usize::from(is_rapid);
-        let steepest =
-            (2 * eased..2 * (REACH - eased) + 1).all(|at| self.rises[at] < rise + i32::from(at >= REACH));
-        if !steepest || rise <= 0 || rise < eighths(&self.heights, 4) >> (1 + eased) {
-            return None;
-        }
-        self.heights.push(rise);
-        let fraction = (128 * i64::from(after - before) / i64::from(2 * rise - before - after)) as i32;
-        // What `smooth` adds to the sum's integral up to `fraction` after it.
-        let edge = i64::from(smooth) * i64::from(fraction - 128);
-        let beat = self.beating.then(|| {
-            let interval = self.since * 256 + fraction - self.fraction;
-            let baseline = (self.sum * 256 + edge) / (3 * i64::from(interval));
-            let level = |value: i32| ratio((value - 3 * baseline as i32) * 16, rise >> 6);
-            // The foot lies 0.18 s before the steepest rise, between two samples.
-            let slope = (self.rises[REACH - 4] + self.rises[REACH - 5]) / 48;
-            let foot = smooth - rise - self.rises[REACH - 3] + slope * fraction / 32;
-            let peak = self.smooth[1..7]
-                .windows(3)
-                .fold(extreme, |peak, around| peak.max(self::extreme(around[0], around[1], around[2])));
-            self.shape = [level(foot), level(peak), interval];
-            [baseline as i32, (self.highest - self.lowest) / 3, interval]
-        });
-        (self.beating, self.since, self.fraction) = (true, 0, fraction);
-        (self.lowest, self.highest, self.sum) = (extreme, extreme, -edge / 256);
-        beat
-    }
-}
-
-/// The middle of three values or, where it is the largest or the smallest, the vertex of the parabola through them.
-fn extreme(before: i32, middle: i32, after: i32) -> i32 {
-    if (middle > before) == (middle > after) && 2 * middle != before + after {
-        let [slope, bend] = [i64::from(after - before), i64::from(2 * middle - before - after)];
-        middle + i32::try_from(slope * slope / (8 * bend)).unwrap_or(0)
-    } else {
-        middle
-    }
-}
 
 /// The three modulations on a common clock of 4 Hz.
 #[derive(Clone, Debug)]
@@ -319,8 +215,7 @@ impl Window {
     #[inline(never)] // Saves flash.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
         let beat = self.beats.push(absorbance, self.is_rapid).filter(|beat| beat[1] >= FAINT / 2);
-        let smooth = &self.beats.smooth;
-        self.baseline.push((smooth[REACH + 1] + smooth[REACH - 2] + smooth[REACH - 5]) / 9);
+        self.baseline.push(self.beats.mean());
         self.since += 256;
         if self.since > BRIDGED * 256 {
             self.restart(absorbance);
