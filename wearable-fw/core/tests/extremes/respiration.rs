@@ -70,7 +70,8 @@ fn limit(patient: &Patient, seed: u64) -> Option<&'static str> {
 fn dangerous_breathing_raises_the_right_alarm_unless_the_pulse_hides_it() {
     let mut failures = Failures::default();
     let (mut right, mut withheld) = (0, BTreeMap::new());
-    for seed in 0..PATIENTS {
+    // Seed 50 200 breathes so slowly that the beats change shape.
+    for seed in (0..PATIENTS).chain([50_200]) {
         let mut patient = patient(seed);
         let truth = dangerous_rate(&mut patient, seed);
         let seen = endanger(&mut patient, seed, truth, &mut failures);
@@ -83,7 +84,7 @@ fn dangerous_breathing_raises_the_right_alarm_unless_the_pulse_hides_it() {
             }
         };
         if lasts(seen.iter().flatten().map(is_far), 15) {
-            right += 1;
+            right += u64::from(seed < PATIENTS);
         } else if let Some(limit) = limit(&patient, seed)
             && lasts(seen.iter().map(Option::is_none), 60)
         {
@@ -112,7 +113,8 @@ fn breathing_in_step_with_the_pulse_never_reads_as_slow() {
 #[test]
 fn dangerous_breathing_never_reads_as_normal_in_atrial_fibrillation() {
     let mut failures = Failures::default();
-    for seed in 0..PATIENTS / 2 {
+    // By chance, seed 1570 has a weak line at a normal rate, and seed 50 121 is briefly regular.
+    for seed in (0..PATIENTS / 2).chain([1570, 50_121]) {
         let mut patient = patient(seed);
         let spread = patient.between(0.15, 0.4);
         patient.rhythm = (0..400).map(|_| patient.between(1.0 - spread, 1.0 + spread)).collect();
@@ -157,13 +159,16 @@ fn pulsus_alternans_does_not_read_as_fast_breathing() {
 fn any_measurable_rate_returns_within_30_s_after_a_gap() {
     let gaps = [Gap::Arrest, Gap::SensorsOff, Gap::Shaking, Gap::Rocking];
     let (mut failures, mut count) = (Failures::default(), 0);
-    for (seed, gap) in (0..PATIENTS).zip(gaps.into_iter().cycle()) {
+    // The added seeds breathe close to a harmonic of the pulse.
+    for seed in (0..PATIENTS).chain([1547, 50_235, 50_332, 50_364]) {
+        let gap = *gaps.get(seed as usize % gaps.len()).unwrap();
         let mut patient = patient(seed);
         patient.respiration = patient.between(5.0, if seed % 3 == 0 { 100.0 } else { 40.0 });
         let expected = near(patient.respiration);
         let is_right = |rate: &Option<f64>| rate.is_some_and(|rate| expected.contains(&rate));
         // Only a rate that was measured steadily can return.
         if !rates(&mut patient, 80).iter().skip(50).all(is_right) {
+            assert!(seed < PATIENTS, "regression seed {seed} has no steady rate");
             continue;
         }
         let seconds = 150_f64.powf(patient.between(0.0, 1.0)) as i32;
@@ -171,7 +176,7 @@ fn any_measurable_rate_returns_within_30_s_after_a_gap() {
         patient.run(seconds.try_into().unwrap());
         patient.gap = None;
         patient.run(29);
-        count += 1;
+        count += u64::from(seed < PATIENTS);
         let seen = rates(&mut patient, 4);
         if !seen.iter().all(is_right) {
             failures.0.push(format!("{} reads {seen:?} after {gap:?}", case(&patient, seed)));

@@ -121,6 +121,10 @@ struct Window {
     is_rapid: bool,
     /// Recent renewals in which the baseline showed fast breathing.
     fast: u8,
+    /// Whether the intervals were [`UNEVEN`] at the last renewal. Their scatter can dip by chance.
+    was_uneven: bool,
+    /// The rate of the last renewal in tenths per minute, or 0.
+    published: i32,
     /// Recent renewals that found a rate, less those that did not.
     support: i32,
     /// Beats since the start or a pause, up to [`LEARNING`].
@@ -179,6 +183,8 @@ impl Window {
             breathed: false,
             is_rapid: false,
             fast: 0,
+            was_uneven: false,
+            published: 0,
             support: 0,
             learnt: 0,
             outliers: 0,
@@ -229,9 +235,13 @@ impl Window {
         self.amplitudes.push(amplitude);
         self.intervals.push(interval);
         self.is_rapid = eighths(&self.intervals, 2) < RAPID;
-        let is_gap = distance * 10 > 18 * eighths(&self.intervals, 4);
+        let longest = 18 * eighths(&self.intervals, 4);
+        let is_gap = distance * 10 > longest;
         if is_gap && distance + self.since > PAUSE {
             self.learnt = 0;
+        } else if interval > PAUSE && interval * 10 > longest {
+            // A slow pulse can drop a beat without a gap. The changes to and from that interval are not scatter.
+            self.learnt = self.learnt.min(LEARNING - 2);
         }
         self.learn(&beat);
         let last = self.modulations;
@@ -272,6 +282,7 @@ impl Window {
             self.baseline.forget_lines();
             reading = self.rate(amplitude);
         }
+        self.published = reading.map_or(0, |(tenths, _)| tenths);
         let reason = if amplitude < FAINT { Reason::LowPerfusion } else { Reason::LowQuality };
         Some(reading.ok_or(reason).map(|(tenths, quality)| Measurement {
             value: rhythm::rate(tenths),
@@ -430,6 +441,8 @@ impl Window {
         let scatter = ratio(step * 100, interval);
         let irregular =
             scatter > ARRHYTHMIC || (excess < TIMING_ONLY.max(scatter * 3 / 2) && step > 4 * LEAST_INTERVAL);
+        let uneven = irregular || scatter >= UNEVEN || self.was_uneven;
+        self.was_uneven = scatter >= UNEVEN;
         let beyond_timing = !irregular && excess >= BEYOND_TIMING;
         let mut found = self.candidates(amplitude, interval, fastest, irregular);
         // An irregular pulse spreads far below its mean rate.
@@ -479,7 +492,6 @@ impl Window {
             return (too_slow && credible && !is_hidden).then_some((0, UNCONFIRMED));
         }
         let line = self.baseline.strongest(median, pulse, self.len)?;
-        let uneven = irregular || scatter >= UNEVEN;
         let confirmed = line.rate == median
             && line.lead >= CLEAR
             && median * 100 <= pulse * TRIGEMINY
@@ -491,9 +503,12 @@ impl Window {
             (beyond_timing || (confirmed && !irregular && line.lead >= DOMINANT)) && votes >= VOTES + 2;
         // Close to half the beats is what alternates (bigeminy, beats counted twice): tenths, four fifths of `fastest`.
         if median > fastest as i32 * 8 || self.may_be_alias(median, line, beyond_timing) {
-            let dominant =
-                beyond_timing && line.lead >= DOMINANT >> u8::from(is_alias) && !agree(2 * line.rate, pulse);
-            let gain = if is_hidden { LASTING } else { 1 };
+            // The lead fluctuates near a harmonic, so a published line needs less than a new one.
+            let least =
+                if is_alias && self.fast >= LASTING { DOMINANT / 3 } else { DOMINANT >> u8::from(is_alias) };
+            let dominant = beyond_timing && line.lead >= least && !agree(2 * line.rate, pulse);
+            // Very slow breathing also distorts the beats, but moves their baseline more than their height.
+            let gain = if is_hidden && self.steps[1] > self.steps[0] { LASTING } else { 1 };
             self.fast = if dominant { (self.fast + gain).min(2 * LASTING) } else { self.fast / 2 };
             return (self.fast >= LASTING && dominant).then_some((line.rate, UNCONFIRMED));
         }
@@ -511,7 +526,7 @@ impl Window {
     }
 
     /// Whether a line of the baseline belongs to the pulse, at its present rate or one that it had for a quarter of
-    /// the window. Rates are in tenths per minute.
+    /// the window. Only the present rate can mask the published line. Rates are in tenths per minute.
     fn is_pulse(&self, rate: i32, pulse: i32) -> bool {
         let is_harmonic = |pulse: i32| (rate + PULSE_WIDTH) % pulse.max(1) < 2 * PULSE_WIDTH;
         let mut interval = self.values[2];
@@ -520,7 +535,8 @@ impl Window {
             is_harmonic(ratio(600 * 25 * 256, interval))
         });
         // The averages remove a harmonic above 140 /min, and the stronger fundamental above 150.
-        rate < (pulse + 100).clamp(1400, 1500) && (is_harmonic(pulse) || earlier.count() > SHORTEST / 4)
+        rate < (pulse + 100).clamp(1400, 1500)
+            && (is_harmonic(pulse) || (!agree(rate, self.published) && earlier.count() > SHORTEST / 4))
     }
 
     const fn may_be_alias(&self, seen: i32, line: Line, beyond_timing: bool) -> bool {
