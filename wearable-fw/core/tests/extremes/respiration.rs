@@ -15,6 +15,14 @@ fn patient(seed: u64) -> Patient {
     patient
 }
 
+/// The same patient in atrial fibrillation.
+fn fibrillating(seed: u64) -> Patient {
+    let mut patient = patient(seed);
+    let spread = patient.between(0.15, 0.4);
+    patient.rhythm = (0..400).map(|_| patient.between(1.0 - spread, 1.0 + spread)).collect();
+    patient
+}
+
 /// The rate per minute in each of the next `seconds`.
 fn rates(patient: &mut Patient, seconds: usize) -> Vec<Option<f64>> {
     patient.run(seconds).iter().map(|readings| Some(f64::from(RESPIRATION(readings).ok()?) / 10.0)).collect()
@@ -115,13 +123,24 @@ fn dangerous_breathing_never_reads_as_normal_in_atrial_fibrillation() {
     let mut failures = Failures::default();
     // By chance, seed 1570 has a weak line at a normal rate, and seed 50 121 is briefly regular.
     for seed in (0..PATIENTS / 2).chain([1570, 50_121]) {
-        let mut patient = patient(seed);
-        let spread = patient.between(0.15, 0.4);
-        patient.rhythm = (0..400).map(|_| patient.between(1.0 - spread, 1.0 + spread)).collect();
+        let mut patient = fibrillating(seed);
         let truth = dangerous_rate(&mut patient, seed);
         endanger(&mut patient, seed, truth, &mut failures);
     }
     failures.assert_none();
+}
+
+#[test]
+fn normal_breathing_mostly_has_a_rate_within_30_s_in_atrial_fibrillation() {
+    let mut measured = 0;
+    for seed in 0..150 {
+        let mut patient = fibrillating(seed);
+        patient.respiration = patient.between(10.0, 25.0);
+        let expected = near(patient.respiration);
+        measured += u32::from(rates(&mut patient, 30).iter().flatten().any(|rate| expected.contains(rate)));
+    }
+    println!("{measured} of 150 within 30 s");
+    assert!(measured >= 125);
 }
 
 #[test]

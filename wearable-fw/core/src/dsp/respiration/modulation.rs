@@ -20,7 +20,7 @@ use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
 use super::baseline::{Baseline, Line, SPAN};
 use super::beats::{Beats, Modulations, NO_BEAT, REACH};
-use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, ratio};
+use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, agree, ratio};
 
 /// The interval of a pulse of 160 /min, 25 Hz samples in Q8.
 const RAPID: i32 = 2400;
@@ -53,6 +53,8 @@ const UNEVEN: i32 = 8;
 /// [`Window::support`] of an established rate: five renewals, or two that the baseline confirms.
 const ESTABLISHED: i32 = 6;
 const MOST_SUPPORT: i32 = 16;
+/// Share of the power near a rate, 1/10 000, from which a [`PROMINENT`] lead over its aliases gives that support.
+const CONCENTRATED: i32 = 3000;
 /// Below this quality, a window with a gap is worth less than the signal after the gap.
 const DOUBTFUL: Quality = Quality(40);
 /// Breathing at rest, tenths per minute. Vasomotion and ectopic patterns imitate the rates on either side.
@@ -78,8 +80,6 @@ const MOST_PART: i32 = 5;
 const MOST_INTERVAL_PART: i32 = 20;
 /// Share of intervals (per mille, over 16 beats) off their median by 30 %: noise has half of them there.
 const NOISE: i32 = 330;
-/// Rates agree within the resolution of a window of 48 s, tenths per minute.
-const AGREEMENT: i32 = 25;
 /// Rates that agree: one modulation has three.
 const VOTES: usize = 4;
 /// Spectra that the evidence is a mean of: three every 2 s, 32 s of windows of 48 s.
@@ -484,8 +484,9 @@ impl Window {
             if is_resting && (votes > VOTES || self.support >= ESTABLISHED) { 0 } else { ABOVE_CHANCE };
         let needed = if irregular { ABOVE_CHANCE_IRREGULAR * scatter.clamp(15, 50) } else { needed };
         let needed = if is_early { needed.max(ABOVE_CHANCE_EARLY) } else { needed };
-        // An alias may show in the amplitude alone.
-        if votes < VOTES >> u8::from(is_alias) || power < Spectrum::chance(median, fastest) + needed {
+        // An alias may show in the amplitude alone. Uneven beats may leave only the baseline readable.
+        let needs_fewer = is_alias || (uneven && is_resting && own_lead >= DOMINANT);
+        if votes < VOTES >> u8::from(needs_fewer) || power < Spectrum::chance(median, fastest) + needed {
             // Baseline and amplitude have stopped moving, or move more slowly than can be counted.
             let too_slow = !found.countable || is_too_slow(&self.evidence);
             let credible = beyond_timing || (self.breathed && !(irregular && found.modulated));
@@ -513,7 +514,8 @@ impl Window {
             return (self.fast >= LASTING && dominant).then_some((line.rate, UNCONFIRMED));
         }
         self.fast /= 2;
-        self.support = (self.support + if confirmed { 4 } else { 2 }).min(MOST_SUPPORT);
+        let stands_out = line.rate == median && line.lead >= PROMINENT && power >= CONCENTRATED;
+        self.support = (self.support + if confirmed || stands_out { 4 } else { 2 }).min(MOST_SUPPORT);
         // One renewal does not turn fast breathing into a normal rate, nor does a narrow vote against a fast line.
         let may_be_fast = (self.fast > 0 && is_resting) || (fast_lead >= PROMINENT && votes < VOTES + 2);
         // Uneven beats agree on a rate by chance, but not for long.
@@ -550,11 +552,6 @@ impl Window {
         };
         line.rate != seen && line.over_seen >= needed
     }
-}
-
-/// Whether two rates in tenths per minute are the same within [`AGREEMENT`].
-const fn agree(one: i32, other: i32) -> bool {
-    -AGREEMENT <= one - other && one - other <= AGREEMENT
 }
 
 fn is_too_slow(spectrum: &Spectrum) -> bool {

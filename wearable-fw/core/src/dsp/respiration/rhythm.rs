@@ -37,6 +37,14 @@ pub(super) fn rate(tenths: i32) -> Rate {
     Rate::clamped(u64::try_from(tenths).unwrap_or(0), 50..=1200)
 }
 
+/// Rates agree within the resolution of a window of 48 s, tenths per minute.
+const AGREEMENT: i32 = 25;
+
+/// Whether two rates in tenths per minute are the same within [`AGREEMENT`].
+pub(super) const fn agree(one: i32, other: i32) -> bool {
+    -AGREEMENT <= one - other && one - other <= AGREEMENT
+}
+
 /// The quotient, with a divisor of at least 1. It cannot panic, which saves flash.
 pub(super) const fn ratio(dividend: i32, divisor: i32) -> i32 {
     if divisor > 0 { dividend / divisor } else { dividend }
