@@ -185,6 +185,7 @@ int32_t vw_device_push(vw_device *device, const vw_value *values, size_t count, 
  * Rhythm analysis. A device that is made with vw_device_new_monitor passes its raw signals to vw_device_signal and calls
  * vw_device_measure every second, in place of vw_device_urgent and vw_device_push. The library then sends findings at once,
  * stores the ECG around them, and shows the live ECG on request. On other devices these functions return VW_E_ARGUMENT.
+ * If it recognises neither a heartbeat nor a pulse for about 20 s, the rhythm has the reason "low perfusion", which calls staff.
  */
 typedef struct vw_signals {
     uint16_t ecg_hz;          /* 100 to 500. */
@@ -208,7 +209,7 @@ int32_t vw_device_new_monitor(const vw_config *config, const vw_signals *signals
 int32_t vw_device_signal(vw_device *device, uint32_t signal, const int32_t *numbers, size_t count, uint64_t now_ms);
 
 /* Reports whether the ECG electrodes have contact (1, as at the start) or not (0). Without it a loose electrode can look
-   like asystole. */
+   like asystole, and its noise can call staff. */
 int32_t vw_device_electrodes(vw_device *device, uint8_t on);
 
 #define VW_MOST_OWN_VALUES 25

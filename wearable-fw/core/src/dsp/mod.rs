@@ -134,7 +134,7 @@ pub enum Reason {
     FingerOff,
     /// An ECG electrode is off.
     LeadOff,
-    /// The pulse is too weak.
+    /// The pulse is too weak. For the rhythm: neither a heartbeat nor a pulse was recognised for about 20 s.
     LowPerfusion,
     /// Good electrodes and no beat for 4 s.
     NoBeat,

@@ -14,6 +14,7 @@ mod pulses;
 mod rates;
 mod standstill;
 mod trace;
+mod unconfirmed;
 mod ventricular;
 
 pub(super) use self::analysis::Analysis;

@@ -78,6 +78,15 @@ fn a_lasting_unusable_ecg_is_sent_live_and_a_brief_artefact_is_soon_forgotten() 
     }
 }
 
+#[test]
+fn an_unconfirmed_heartbeat_is_sent_at_once_even_after_a_long_unusable_ecg() {
+    for (seed, seconds) in [(0, 0), (1, 720)] {
+        let mut world = with_random_intervals(seed);
+        sent_at_once(&mut world, Err(Reason::LOW_QUALITY), seconds);
+        assert_eq!(sent_at_once(&mut world, Err(Reason::LOW_PERFUSION), 120), 120);
+    }
+}
+
 /// A triangle wave of 2 mV on an electrode offset, microvolt.
 fn ecg(ms: u64) -> i32 {
     5_000 + 6 * (i32::try_from(ms % 678).unwrap() - 339).abs()

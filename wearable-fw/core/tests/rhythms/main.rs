@@ -279,7 +279,7 @@ fn a_pulse_that_cannot_be_measured_is_not_lost() {
 fn an_unreadable_ecg_gives_its_reason() {
     for patient in resting() {
         for (heart, finger, reason) in [
-            (Heart::Noise, Off, Reason::LowQuality),
+            (Heart::Noise, Unchanged, Reason::LowQuality),
             (Heart::LeadOff, Off, Reason::LeadOff),
             (Heart::Flutter, Unchanged, Reason::LowQuality),
         ] {
@@ -497,6 +497,48 @@ fn beats_that_are_missed_after_noise_do_not_delay_asystole() {
                 assert_arrest(Rhythm::Asystole, &patient.clone().run(20, heart, finger));
             }
             patient.run(3, Ventricular(90.0), Off);
+        }
+    }
+}
+
+fn is_unconfirmed(second: &Readings) -> bool {
+    second.rhythm == Err(Reason::LowPerfusion)
+}
+
+#[test]
+fn noise_without_a_pulse_leaves_the_heartbeat_unconfirmed_until_it_is_steady() {
+    for mut patient in resting() {
+        assert!(patient.clone().run(30, Heart::Noise, Shaken).iter().any(is_unconfirmed));
+        let onset = patient.run(30, Heart::Noise, Off);
+        assert_quiet(&onset);
+        assert!(!onset[..18].iter().any(is_unconfirmed));
+        for (seconds, heart) in [(10, Heart::Noise), (4, Sinus(RESTING)), (10, Heart::Noise)] {
+            let readings = patient.run(seconds, heart, Off);
+            assert!(
+                readings.iter().all(|second| is_unconfirmed(second) && second.heart_rate.is_err()),
+                "{:?}",
+                rhythms(&readings)
+            );
+        }
+        assert_eq!(rhythms(&patient.run(1, Heart::LeadOff, Off)), [Err(Reason::LeadOff)]);
+        assert!(patient.run(3, Heart::Noise, Off).iter().all(is_unconfirmed));
+        assert_from(25, &patient.run(30, Sinus(RESTING), Off), |rhythm| rhythm == Rhythm::NoFinding);
+    }
+}
+
+#[test]
+fn heartbeat_is_not_unconfirmed_with_a_pulse_a_finding_or_a_lead_off() {
+    for patient in resting() {
+        for (heart, finger) in [
+            (Heart::Noise, Unchanged),
+            (Heart::LeadOff, Off),
+            (Sinus(15.0), Off),
+            (Ventricular(45.0), Off),
+            (Fibrillation(0.5), Off),
+        ] {
+            let mut patient = patient.clone();
+            let readings = [patient.run(40, heart, finger), patient.run(20, Sinus(RESTING), finger)].concat();
+            assert!(!readings.iter().any(is_unconfirmed), "{heart:?}: {:?}", rhythms(&readings));
         }
     }
 }

@@ -12,6 +12,7 @@ use super::{
     rates::Rates,
     standstill::Standstill,
     trace::Trace,
+    unconfirmed::Unconfirmed,
     ventricular::{SLOWEST_MS, SUSTAINED, Ventricular},
 };
 use crate::dsp::{
@@ -30,6 +31,8 @@ const CONFIRMATION: u32 = 4 * HZ;
 const RECOVERY: u32 = 6 * HZ;
 const PAUSED: u8 = 3;
 
+/// Ticks of similar pulses, regular or not, that confirm a heartbeat.
+const CIRCULATING: u32 = 3 * HZ;
 /// Seconds without a pulse that make a ventricular tachycardia pulseless.
 const STOPPED: u8 = 4;
 /// Seconds without a normal beat after which the ECG no longer suggests a circulation.
@@ -52,6 +55,7 @@ pub(in crate::dsp) struct Analysis {
     since_normal: u8,
     /// Trusted normal beats less abnormal beats in this second.
     normal: i8,
+    unconfirmed: Unconfirmed,
     now: u32,
     light_samples: u32,
     oscillation: Oscillation,
@@ -81,6 +85,7 @@ impl Analysis {
             irregularity: Irregularity::new(),
             pulses: Pulses::default(),
             circulation: Circulation::default(),
+            unconfirmed: Unconfirmed::default(),
             now: 0,
             light_samples: 0,
             since_normal: 0,
@@ -93,8 +98,15 @@ impl Analysis {
     pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick, ecg: &Ecg) -> bool {
         if tick.is_first {
             // Without the dominant complex, a VT in progress would be learnt as normal.
-            let complexes = if ecg.is_reapplied() { Complexes::default() } else { self.complexes };
-            *self = Self { complexes, pulses: self.pulses, circulation: self.circulation, ..Self::new() };
+            let (complexes, unconfirmed) =
+                if ecg.is_reapplied() { Default::default() } else { (self.complexes, self.unconfirmed) };
+            *self = Self {
+                complexes,
+                unconfirmed,
+                pulses: self.pulses,
+                circulation: self.circulation,
+                ..Self::new()
+            };
         }
         self.now = self.now.wrapping_add(1);
         self.trace.push(tick.microvolt);
@@ -114,6 +126,7 @@ impl Analysis {
         // After noise, it refuses or distrusts the patient's beats until it has adapted again.
         if self.since_normal > 1 && self.complexes.recognises(&self.trace, DECIDED) {
             self.obscured.push_beat();
+            self.unconfirmed.has_beat = true;
             if self.ventricular.is_new(passed) {
                 self.standstill.push_missed_beat();
             }
@@ -127,6 +140,9 @@ impl Analysis {
         self.light_samples = (self.light_samples + 1) % RATE_HZ;
         if self.light_samples == 0 {
             self.pulses.average = pulse.rate().ok().filter(|_| !is_moving).map(|rate| rate.value);
+            if pulse.rate().is_ok() || self.pulses.has_continued_for(CIRCULATING) {
+                self.unconfirmed = Unconfirmed::default();
+            }
             // Movement can hide or imitate a pulse, so it counts neither way.
             if !is_moving {
                 self.circulation.step(&self.pulses, self.since_normal < ABNORMAL);
@@ -162,6 +178,7 @@ impl Analysis {
             self.normal += if is_recognised { (is_trusted && ms >= FLUTTER_MS).into() } else { -1 };
             self.ventricular.push(tick, class, &self.pulses);
         }
+        self.unconfirmed.has_beat |= is_trusted || is_recognised;
         // A sudden rise in rate lowers the beat detector's confidence, but a normal complex is no artefact.
         self.rates.push(ms, is_trusted || (is_recognised && ms < SLOWEST_MS), is_complete);
         self.rates.is_overloaded = self.overload.is_recent();
@@ -206,6 +223,11 @@ impl Analysis {
         if let Some(period) = self.oscillation.tachycardia_ms() {
             self.ventricular.confirm(self.now, span, period);
         }
+        self.unconfirmed.step();
+        // Such a finding calls staff itself, and the recovery from it must not call again.
+        if !matches!(self.rhythm(ecg), Err(_) | Ok(Rhythm::NoFinding | Rhythm::AtrialFibrillation)) {
+            self.unconfirmed = Unconfirmed::default();
+        }
     }
 
     /// Whether an obscured ECG shows neither sharp complexes nor those of a VT.
@@ -225,6 +247,7 @@ impl Analysis {
         match state {
             Err(reason @ (Reason::NoSignal | Reason::LeadOff)) => return Err(reason),
             _ if self.oscillation.is_fibrillation() => return Ok(Rhythm::VentricularFibrillation),
+            Err(Reason::Saturated) if self.unconfirmed.is_reported => return Err(Reason::LowPerfusion),
             Err(Reason::Saturated) => return Err(Reason::Saturated),
             _ if self.is_asystole(ecg) => return Ok(Rhythm::Asystole),
             _ => {}
@@ -234,6 +257,7 @@ impl Analysis {
             state,
         ) {
             (Some(finding), _) => Ok(finding),
+            _ if self.unconfirmed.is_reported => Err(Reason::LowPerfusion),
             (None, Err(reason)) => Err(reason),
             _ if self.oscillation.is_artefact() => Err(Reason::LowQuality),
             _ if self.irregularity.is_fibrillation() => Ok(Rhythm::AtrialFibrillation),
@@ -262,6 +286,8 @@ impl Analysis {
                 })
             }
             Err(Reason::LowQuality) if self.oscillation.is_artefact() => Err(Reason::LowQuality),
+            // A rate counted from noise would pass for a sign of life.
+            Err(Reason::LowPerfusion) if counted.is_ok() => Err(Reason::LowQuality),
             // The gateway would raise asystole from "no beat" alone.
             _ if matches!(counted, Err(Reason::NoBeat)) && self.standstill.has_missed_beat() => {
                 Err(Reason::LowQuality)
