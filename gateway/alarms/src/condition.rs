@@ -83,7 +83,7 @@ pub enum Condition {
     Consciousness,
     /// A device's rhythm analysis has found this.
     Rhythm(Arrhythmia),
-    /// The ECG is too noisy for rhythm analysis, or has been lost.
+    /// The ECG is too noisy for rhythm analysis, or has been lost. Without a pulse, this may hide a cardiac arrest.
     CannotAnalyse,
 }
 
@@ -223,7 +223,7 @@ impl Condition {
             Self::SignLost(sign) => format!("{} not measured: check the sensor", sign.label()),
             Self::Question => "question not answered".into(),
             Self::Rhythm(kind) => kind.names().1.into(),
-            Self::CannotAnalyse => "cannot analyse ECG: check the electrodes".into(),
+            Self::CannotAnalyse => "ECG unreadable, cannot confirm heartbeat: check the patient".into(),
         }
     }
 

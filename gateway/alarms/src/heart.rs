@@ -145,6 +145,16 @@ impl Watch {
         self.reports(now).any(|(_, report)| report.has_pulse)
     }
 
+    /// Whether a device recognises neither a heartbeat in its ECG nor a pulse, and no other reading shows one.
+    pub(crate) fn is_heartbeat_unconfirmed(&self, now: Monotonic) -> bool {
+        let is_current = |at, limit| At::from(now).since(at) <= limit;
+        self.devices.values().any(|worn| {
+            worn.report.is_some_and(|(at, report)| {
+                report.rhythm == Some(Err(Reason::LOW_PERFUSION)) && is_current(at, worn.limit)
+            })
+        }) && !self.has_pulse(now)
+    }
+
     /// Treats a restored asystole as confirmed, so that a plain heart rate does not end it.
     pub fn confirm_asystole(&mut self) {
         self.asystole.iter_mut().for_each(|asystole| asystole.is_confirmed = true);

@@ -177,6 +177,47 @@ async fn unreadable_ecg_escalates_despite_a_good_pulse_until_it_is_unmonitored()
     }
 }
 
+/// Noise without the finger sensor, with this reason on the rhythm.
+fn noise(reason: Reason) -> Vec<Quantity> {
+    vec![
+        HR.reading(Err(Reason::LOW_QUALITY)),
+        SPO2.reading(Err(Reason::FINGER_OFF)),
+        KnownQuantity::RHYTHM.reading(Err(reason)),
+    ]
+}
+
+#[tokio::test]
+async fn unconfirmed_heartbeat_calls_at_once_and_escalates_across_a_restart() {
+    for restarts in [false, true] {
+        let mut scene = monitored().await;
+        scene.run(19, &noise(Reason::LOW_QUALITY));
+        scene.assert_quiet();
+        for (seconds, reason, priority) in [
+            (2, Reason::LOW_PERFUSION, "medium"),
+            (5, Reason::LEAD_OFF, "medium"),
+            (70, Reason::LOW_PERFUSION, "high"),
+        ] {
+            scene.run(seconds, &noise(reason));
+            assert_eq!(
+                [&scene.call()["condition"], &scene.call()["priority"]],
+                ["cannot_analyse_ecg", priority]
+            );
+            if restarts {
+                scene.restart().await;
+            }
+        }
+        scene.run(5, &sinus());
+        scene.assert_quiet();
+    }
+}
+
+#[tokio::test]
+async fn unconfirmed_heartbeat_still_raises_no_data() {
+    let mut scene = monitored().await;
+    scene.run(125, &noise(Reason::LOW_PERFUSION));
+    assert!(scene.calls().iter().any(|call| call["condition"] == "no_data" && call["priority"] == "high"));
+}
+
 #[tokio::test]
 async fn second_arrest_during_an_outage_calls_again() {
     let (mut scene, fibrillation) = (monitored().await, finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
