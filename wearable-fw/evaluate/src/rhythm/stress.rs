@@ -12,6 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use alarms::Priority;
 use wearable::{
     act::Body,
     recording::{Hints, Recording},
@@ -57,6 +58,14 @@ fn spike(shape: &[f64], time: f64) -> f64 {
     shape.get((time * f64::from(HZ)).round() as usize % 214).copied().unwrap_or(0.0)
 }
 
+/// Nearly Gaussian white noise of 1 mV RMS: the sum of four uniform values from a hash.
+fn muscle_noise(seed: u64, time: f64) -> f64 {
+    let mix = |bits: u64| (bits ^ bits >> 31).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let bits = mix(mix(mix(seed << 32 | (time * f64::from(HZ)).round() as u64)));
+    let sum: f64 = (0..4).map(|part| f64::from((bits >> (16 * part)) as u16) / 65_536.0).sum();
+    (sum - 2.0) * 3.0_f64.sqrt()
+}
+
 /// A record's ECG, in millivolts at each time.
 fn read(list: &Path, case: &Case) -> impl Fn(f64) -> f64 {
     let header = list.with_file_name(format!("{}.hea", case.name));
@@ -69,22 +78,34 @@ fn read(list: &Path, case: &Case) -> impl Fn(f64) -> f64 {
     }
 }
 
-/// Seconds to a high alarm, or infinity. Each signal starts at its own time 0.
+/// Each signal starts at its own time 0.
+fn play(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64, seconds: u32) -> bed::Log {
+    let (onset, samples) = (f64::from(ONSET), (seconds + 2) * HZ);
+    let mut file = format!(
+        "vitalward-recording 1\ntitle: SIMULATED\norigin: PhysioNet\nlicence: ODC-By 1.0\nkind: ecg\n\
+             rate-hz: {HZ}\nzero: 0\nstep: 1\nsamples: {samples}\n\n"
+    )
+    .into_bytes();
+    for sample in 0..samples {
+        let time = f64::from(sample) / f64::from(HZ);
+        let microvolt = 1000.0 * if time < onset { before(time) } else { vf(time - onset) };
+        file.extend_from_slice(&(microvolt as i16).to_le_bytes());
+    }
+    bed::play(vec![Recording::parse(&file).unwrap()], &[(0, Body::Finger(false))], seconds).unwrap()
+}
+
+/// Seconds to the first call of any kind, or infinity.
+fn call_delay(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64) -> f64 {
+    let log = play(before, vf, ONSET + LIMIT);
+    let delays =
+        log.alarms.iter().filter_map(|raised| Some(raised.reached(Priority::Medium)? - f64::from(ONSET)));
+    delays.filter(|delay| *delay > 0.0).fold(f64::INFINITY, f64::min)
+}
+
+/// Seconds to a high cardiac alarm, or infinity.
 fn alarm_delay(case: &Case, before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64) -> f64 {
     let play = |seconds: u32| {
-        let (onset, samples) = (f64::from(ONSET), (seconds + 2) * HZ);
-        let mut file = format!(
-            "vitalward-recording 1\ntitle: SIMULATED\norigin: PhysioNet\nlicence: ODC-By 1.0\nkind: ecg\n\
-             rate-hz: {HZ}\nzero: 0\nstep: 1\nsamples: {samples}\n\n"
-        )
-        .into_bytes();
-        for sample in 0..samples {
-            let time = f64::from(sample) / f64::from(HZ);
-            let microvolt = 1000.0 * if time < onset { before(time) } else { vf(time - onset) };
-            file.extend_from_slice(&(microvolt as i16).to_le_bytes());
-        }
-        let log =
-            bed::play(vec![Recording::parse(&file).unwrap()], &[(0, Body::Finger(false))], seconds).unwrap();
+        let (log, onset) = (play(&before, &vf, seconds), ONSET.into());
         let case = Case { onset, end: seconds.into(), ..case.clone() };
         delay(&Outcome { case, log, reference: Reference::default() }, Credit::New)
     };
@@ -93,7 +114,7 @@ fn alarm_delay(case: &Case, before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64
 }
 
 #[test]
-fn disturbed_fibrillation_raises_a_high_alarm_in_time() {
+fn disturbed_fibrillation_raises_an_alarm_in_time() {
     let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
     let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
     let Some(list) = cases::find(&root) else {
@@ -106,7 +127,7 @@ fn disturbed_fibrillation_raises_a_high_alarm_in_time() {
     let (episodes, ordinary) = (records(Group::VfWithoutFinger), records(Group::Ordinary));
     let mut others = ordinary.iter().map(|(_, ecg)| ecg).cycle();
     let mut missed = Vec::new();
-    println!("| change | cases | high within 10 s | slowest |");
+    println!("| change | cases | within 10 s | slowest |");
     let mut report = |change: &str, limit: u32, delays: Vec<(String, f64)>| {
         let prompt = delays.iter().filter(|(_, delay)| *delay <= 10.0).count();
         let (name, slowest) = delays.iter().max_by(|a, b| a.1.total_cmp(&b.1)).expect("no VF is listed");
@@ -128,7 +149,7 @@ fn disturbed_fibrillation_raises_a_high_alarm_in_time() {
         let starts = (0..).map(|index| case.end - f64::from(LIMIT + 10 * index));
         starts.take_while(|start| *start > case.onset).map(move |start| (case, vf, start))
     });
-    let delays = stretches.zip(others).map(|((case, vf, start), before)| {
+    let delays = stretches.zip(&mut others).map(|((case, vf, start), before)| {
         (format!("{} from {start:.0} s", case.name), alarm_delay(case, before, |time| vf(start + time)))
     });
     report("later stretches", LIMIT, delays.collect());
@@ -143,10 +164,28 @@ fn disturbed_fibrillation_raises_a_high_alarm_in_time() {
 
     // The overloads in this record end at 180 s.
     if let Some((case, vf)) = episodes.iter().find(|(case, _)| case.name == "cudb/cu11") {
-        let ecg = |time| 0.58 * vf(151.476 + time) + 2.48 * wave(43.0, time) + 0.45 * wave(86.0, time);
+        let from = |start: f64| {
+            move |time| 0.58 * vf(start + time) + 2.48 * wave(43.0, time) + 0.45 * wave(86.0, time)
+        };
+        let ecg = from(151.476);
         let delays =
             ordinary.iter().map(|(other, before)| (other.name.clone(), alarm_delay(case, before, ecg)));
         report("overloads and slow waves in cu11", OVERLOADED_LIMIT, delays.take(10).collect());
+        let delays = (125..150)
+            .zip(&mut others)
+            .map(|(start, before)| (format!("from {start} s"), call_delay(before, from(start.into()))));
+        report("any call: earlier starts in cu11", LIMIT, delays.collect());
     }
-    assert!(missed.is_empty(), "no high alarm in time: {missed:#?}");
+
+    let mut seeds = 1..;
+    for millivolt in [0.25, 0.5, 1.0, 2.0] {
+        let delays = episodes.iter().zip(&mut others).zip(&mut seeds).map(|(((case, vf), before), seed)| {
+            let ecg = |time: f64| {
+                0.5 * vf(case.onset + time % (case.end - case.onset)) + millivolt * muscle_noise(seed, time)
+            };
+            (case.name.clone(), call_delay(before, ecg))
+        });
+        report(&format!("any call: muscle noise of {millivolt} mV"), LIMIT, delays.collect());
+    }
+    assert!(missed.is_empty(), "no alarm in time: {missed:#?}");
 }
