@@ -141,7 +141,7 @@ impl Analysis {
         if self.light_samples == 0 {
             self.pulses.average = pulse.rate().ok().filter(|_| !is_moving).map(|rate| rate.value);
             if pulse.rate().is_ok() || self.pulses.has_continued_for(CIRCULATING) {
-                self.unconfirmed = Unconfirmed::default();
+                self.unconfirmed.push_pulse();
             }
             // Movement can hide or imitate a pulse, so it counts neither way.
             if !is_moving {

@@ -6,6 +6,8 @@
 const LIMIT: u8 = 20;
 /// Seconds that one second with a beat cancels.
 const CREDIT: u8 = 2;
+/// Seconds that a pulse leaves on the count, because the averaged pulse rate outlasts an arrest.
+const PULSE_LAG: u8 = 4;
 
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(align(4))] // Copying one word saves flash.
@@ -18,6 +20,10 @@ pub(super) struct Unconfirmed {
 }
 
 impl Unconfirmed {
+    pub(super) fn push_pulse(&mut self) {
+        (self.seconds, self.is_reported) = (self.seconds.min(PULSE_LAG), false);
+    }
+
     /// Evaluates the last second.
     pub(super) fn step(&mut self) {
         if core::mem::take(&mut self.has_beat) {
