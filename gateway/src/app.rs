@@ -22,6 +22,7 @@ pub use gateway_model::settings::{DATABASE, Facts};
 use gateway_model::{
     actor::Actor,
     event::WardEvent,
+    exit,
     journal::JournalEvent,
     limits::{Limits, raise_descriptor_limit},
     storage::Unrecorded,
@@ -47,7 +48,7 @@ use tokio::{
 };
 
 use self::integrations::Integrations;
-use crate::{config::Config, error, replication, simulated_device::simulate};
+use crate::{config::Config, replication, simulated_device::simulate};
 
 /// How soon what cannot be recorded is noted.
 const NOTE_INTERVAL: Duration = Duration::from_millis(100);
@@ -232,7 +233,7 @@ impl Gateway {
         async move {
             let name = dead.wait_for(Option::is_some).await.ok().and_then(|dead| *dead);
             let name = name.unwrap_or("the gateway");
-            error::failed(format!("{name} died, so the gateway ends; start it again"))
+            exit::failed(format!("{name} died, so the gateway ends; start it again"))
         }
     }
 
@@ -443,7 +444,7 @@ fn refuse_long_path(folder: &Path) -> Result<(), Stop> {
     if length <= LONGEST {
         return Ok(());
     }
-    Err(error::configuration(format!(
+    Err(exit::configuration(format!(
         "the path of the data folder has {length} bytes, and its database can have at most {LONGEST}; choose a shorter --data-dir"
     )))
 }
@@ -474,7 +475,7 @@ async fn identity(
 
 async fn bind(address: SocketAddr) -> anyhow::Result<(TcpListener, SocketAddr)> {
     let refused = |error: std::io::Error| {
-        error::unavailable(format!(
+        exit::unavailable(format!(
             "cannot listen on {address}: {error}; is another gateway running? Choose another address with --listen and --wearable-listen"
         ))
     };
@@ -496,8 +497,7 @@ async fn open_store(config: &Config) -> anyhow::Result<(DataDir, Store, &'static
     let (secret, protection) = (key.key, key.protection);
 
     let opened = tokio::task::spawn_blocking(move || Store::open(&path, &secret, &doctor)).await?;
-    let store =
-        opened.map_err(|error| error::configuration(format!("{error}{}", advice(data_dir.path()))))?;
+    let store = opened.map_err(|error| exit::configuration(format!("{error}{}", advice(data_dir.path()))))?;
     Ok((data_dir, store.keeping(config.keep), protection))
 }
 

@@ -10,10 +10,11 @@ use std::{
     time::Duration,
 };
 
+use gateway_model::exit;
 use gateway_store::keyfile::Password;
 use host::exit::{Exit, Stop};
 
-use crate::{cli::Start, error};
+use crate::cli::Start;
 
 /// In the data folder: what the gateway has to say to nobody.
 pub const LOG: &str = "gateway.log";
@@ -31,11 +32,11 @@ pub const LOG_INTERVAL: Duration = Duration::from_secs(600);
 pub async fn start(start: &Start, secret: Option<Password>) -> Result<(), Stop> {
     let line = start.command_line();
     let started = tokio::task::spawn_blocking(move || spawn(&line, secret.as_ref()));
-    started.await.unwrap_or_else(|error| Err(error::failed(error)))
+    started.await.unwrap_or_else(|error| Err(exit::failed(error)))
 }
 
 fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), Stop> {
-    let failed = |error: io::Error| error::failed(format!("the gateway cannot be started: {error}"));
+    let failed = |error: io::Error| exit::failed(format!("the gateway cannot be started: {error}"));
     let program = std::env::current_exe().map_err(failed)?;
     let mut command = Command::new(program);
     command.args(line).arg("--background").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());

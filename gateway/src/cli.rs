@@ -67,6 +67,7 @@ use gateway_console::client::{Client, Target};
 pub use gateway_console::pairing::pairing_line;
 use gateway_model::{
     control::Login,
+    exit,
     request::{Operation, Request},
 };
 use host::{
@@ -100,7 +101,6 @@ pub use self::{
     verb::Verb,
     wearables::FirmwareVerb,
 };
-use crate::error;
 
 /// The clinic's gateway: devices send it vitals, it raises alarms, and emergencies go out with proof of who received
 /// them. Not a medical device.
@@ -167,7 +167,7 @@ impl Common {
         if self.who.is_none() {
             return Ok(self.target());
         }
-        Err(error::usage("--as is for verbs; the screen itself asks who you are where that matters"))
+        Err(exit::usage("--as is for verbs; the screen itself asks who you are where that matters"))
     }
 
     /// Connects to it, as who asks.
@@ -250,7 +250,7 @@ fn progress(said: &str) {
 
 fn answered(text: &str) -> Result<(), Stop> {
     written(writeln!(io::stdout(), "{text}"))
-        .map_err(|error| error::partial(format!("it is done, but {error}")))
+        .map_err(|error| exit::partial(format!("it is done, but {error}")))
 }
 
 #[cfg(test)]

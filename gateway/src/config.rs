@@ -16,7 +16,10 @@ use gateway_integrations::{
     mqtt::settings::MqttSettings,
 };
 pub use gateway_model::settings::{CLOCK_TOLERANCE, Profile, WEB_PORT, WebListen, parse_listen};
-use gateway_model::settings::{address, length};
+use gateway_model::{
+    exit,
+    settings::{address, length},
+};
 use gateway_store::retention::Keep;
 pub use host::command_line::parse_duration;
 use host::{
@@ -27,8 +30,6 @@ use host::{
 use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Serialize};
-
-use crate::error;
 
 /// Default port for patients.
 pub const PATIENTS_PORT: u16 = 7300;
@@ -188,7 +189,7 @@ impl ConfigFile {
     /// # Errors
     /// A [`Stop`] with [`Exit::Configuration`] that names the place.
     pub fn read(path: &Path) -> Result<Self, Stop> {
-        let wrong = |why: String| error::in_file(Exit::Configuration, path, why);
+        let wrong = |why: String| exit::in_file(Exit::Configuration, path, why);
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
         let mut read: Self = toml::from_str(&text).map_err(|error| {
             if text.lines().any(|line| line.trim() == "[mqtt]") {
@@ -235,7 +236,7 @@ impl ConfigFile {
     pub fn apply(&self, config: &mut Config) -> Result<(), Stop> {
         let duration = |name: &str, text: &Option<String>, default: Duration| {
             let parsed = text.as_deref().map_or(Ok(default), parse_duration);
-            parsed.map_err(|why| error::configuration(format!("{name}: {why}")))
+            parsed.map_err(|why| exit::configuration(format!("{name}: {why}")))
         };
         config.clock_tolerance = duration("clock_tolerance", &self.clock_tolerance, config.clock_tolerance)?;
         config.keep.all = duration("thin_vitals_after", &self.thin_vitals_after, config.keep.all)?;
@@ -248,12 +249,12 @@ impl ConfigFile {
         config.secret_file = self.secret_file.clone().or_else(|| config.secret_file.take());
         config.require_post_quantum = self.require_post_quantum.unwrap_or(config.require_post_quantum);
         if let Some(address) = &self.address {
-            config.address = Some(parse_reached(address).map_err(error::configuration)?);
+            config.address = Some(parse_reached(address).map_err(exit::configuration)?);
         }
         config.mdns = self.mdns.unwrap_or(config.mdns);
         if let Some(text) = &self.code_lifetime {
             config.code_lifetime =
-                parse_lifetime(text).map_err(|why| error::configuration(format!("code_lifetime: {why}")))?;
+                parse_lifetime(text).map_err(|why| exit::configuration(format!("code_lifetime: {why}")))?;
         }
         config.profile = self.profile.or(config.profile);
         config.score = self.score.clone().or_else(|| config.score.take());

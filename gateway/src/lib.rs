@@ -15,7 +15,6 @@ pub mod background;
 pub mod cli;
 mod compat;
 pub mod config;
-mod error;
 mod production;
 mod replication;
 mod selftest;

@@ -2,14 +2,11 @@
 
 use std::path::Path;
 
-use gateway_model::settings::Profile;
+use gateway_model::{exit, settings::Profile};
 use host::{exit::Stop, file};
 use toml::de::DeTable;
 
-use crate::{
-    config::{Config, MAX_FILE},
-    error,
-};
+use crate::config::{Config, MAX_FILE};
 
 /// Names all at once that is unfit in the settings file at `path`.
 pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
@@ -35,7 +32,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
             line_of(&text, table, number, key).map(|line| format!(", line {line}")).unwrap_or_default();
         format!("\n  {}{line}: {key}: {mend}", path.display())
     });
-    Err(error::configuration(format!("the profile production refuses:{}", lines.collect::<String>())))
+    Err(exit::configuration(format!("the profile production refuses:{}", lines.collect::<String>())))
 }
 
 /// `number`: which of several tables of that name.

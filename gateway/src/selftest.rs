@@ -15,14 +15,13 @@ use crypto::{
     selftest::{SUITES, Suite, Tally},
     sha256,
 };
+use gateway_model::exit;
 use host::{
     Clock,
     entropy::system_rng,
     exit::{Exit, Stop, written},
 };
 use serde::Serialize;
-
-use crate::error;
 
 /// What `--json` prints.
 #[derive(Debug, Serialize)]
@@ -168,7 +167,7 @@ impl Report {
         if wrong.is_empty() {
             return Ok(Exit::Done);
         }
-        Err(error::failed(format!("this program computes wrongly here; do not use it: {}", wrong.join("; "))))
+        Err(exit::failed(format!("this program computes wrongly here; do not use it: {}", wrong.join("; "))))
     }
 }
 

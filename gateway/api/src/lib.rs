@@ -27,6 +27,7 @@ use gateway_model::{
     certificate::Certificates,
     errors::{ErrorCode, usage},
     event::rfc3339,
+    exit,
     limits::Limits,
     request::Request,
     settings::Facts,
@@ -36,10 +37,7 @@ use gateway_model::{
 use gateway_replication::backup::Backup;
 use gateway_store::StoreError;
 use gateway_ward::Ward;
-use host::{
-    Boxed,
-    exit::{Exit, Stop},
-};
+use host::{Boxed, exit::Stop};
 use protocol::id::{DeviceId, PatientId};
 use serde::Serialize;
 use serde_json::Value;
@@ -194,7 +192,7 @@ impl Api {
 }
 
 fn value(from: &impl Serialize) -> Result<Value, Stop> {
-    serde_json::to_value(from).map_err(|error| Stop::new(Exit::Failed, error.to_string()))
+    serde_json::to_value(from).map_err(exit::failed)
 }
 
 fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {

@@ -3,12 +3,11 @@
 use std::{path::PathBuf, time::Duration};
 
 use crypto::sha256;
-use gateway_model::settings::{Unfit, is_default_secret};
-use host::{
-    entropy::random_bytes,
-    exit::{Exit, Stop},
-    file,
+use gateway_model::{
+    exit,
+    settings::{Unfit, is_default_secret},
 };
+use host::{entropy::random_bytes, exit::Stop, file};
 use jsonwebtoken::DecodingKey;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -41,7 +40,7 @@ impl ScoreSettings {
         let path = self.hs256_secret_file.display();
         let said =
             format!("hs256_secret_file {path}: {why}; put the old peer's secret there, or delete [score]");
-        Stop::new(Exit::Configuration, said)
+        exit::configuration(said)
     }
 
     /// What the profile `production` refuses of it.
@@ -77,7 +76,7 @@ impl Api {
         let (id, now) = (hex::encode(random_bytes::<16>()), self.now().wall.0 / 1_000);
         let expires = now.saturating_add(valid.as_secs());
         let token = Keys::new(self.ward.keyring().alert_key(), None).issue(&id, now, expires);
-        let token = token.ok_or_else(|| Stop::new(Exit::Failed, "no token could be signed; try again"))?;
+        let token = token.ok_or_else(|| exit::failed("no token could be signed; try again"))?;
         let hash = hash(&token);
         Ok((token, hash))
     }

@@ -14,6 +14,7 @@ use std::{
 use gateway_model::{
     control::{Asked, Login},
     event::{Parts, WardEvent},
+    exit,
     request::{Operation, Request},
     time,
 };
@@ -102,9 +103,9 @@ impl Target {
             },
             (0, _) => {
                 let said = format!("no gateway runs {where_}; for one that runs add {}", flags(others).await);
-                Err(Stop::new(Exit::Unavailable, said))
+                Err(exit::unavailable(said))
             }
-            _ => Err(Stop::new(Exit::Usage, format!("several gateways run; add {}", flags(meant).await))),
+            _ => Err(exit::usage(format!("several gateways run; add {}", flags(meant).await))),
         }
     }
 
@@ -163,22 +164,19 @@ async fn flags(gateways: Vec<Running>) -> String {
 
 fn not_running(where_: &str, id: Option<&str>) -> Stop {
     let id = id.map_or_else(String::new, |id| format!(" --id {id}"));
-    Stop::new(
-        Exit::Unavailable,
-        format!(
-            "no gateway runs {where_}; start one with: gateway{id}, or if its machine or folder was lost, with the backup: gateway restore DIR"
-        ),
-    )
+    exit::unavailable(format!(
+        "no gateway runs {where_}; start one with: gateway{id}, or if its machine or folder was lost, with the backup: gateway restore DIR"
+    ))
 }
 
 fn second_is_off() -> Stop {
     let said = "this is a second machine, and its program does not run; to follow again: gateway. If the first is gone: gateway take-over";
-    Stop::new(Exit::Unavailable, said).coded("is_second")
+    exit::unavailable(said).coded("is_second")
 }
 
 fn not_yours(what: &str) -> Stop {
     let said = format!("{what} is another user's; ask as that user or as root, with sudo");
-    Stop::new(Exit::Unavailable, said).coded(NOT_YOURS)
+    exit::unavailable(said).coded(NOT_YOURS)
 }
 
 /// Whether a request was refused for this field by an older gateway, which was not started again with its new program. Its screens must

@@ -10,11 +10,8 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use gateway_model::{arguments::PIECE, request::Request, view::PieceView};
-use host::{
-    entropy::random_bytes,
-    exit::{Exit, Stop},
-};
+use gateway_model::{arguments::PIECE, exit, request::Request, view::PieceView};
+use host::{entropy::random_bytes, exit::Stop};
 use protocol::{
     consult::{Attachment, BadFile, MAX_FILE},
     id::MessageId,
@@ -41,8 +38,7 @@ impl Outgoing {
     /// # Errors
     /// If the file is unreadable, too large or of an unsupported type.
     pub fn read(path: &Path) -> Result<Self, Stop> {
-        let refused =
-            |why: String| Stop::new(Exit::Usage, format!("{} cannot be attached: {why}", path.display()));
+        let refused = |why: String| exit::usage(format!("{} cannot be attached: {why}", path.display()));
         let unread = |error: io::Error| match error.kind() {
             ErrorKind::FileTooLarge => refused(BadFile::Large.to_string()),
             ErrorKind::NotFound => refused("there is no such file".into()),
@@ -74,7 +70,7 @@ impl Outgoing {
             let (patient, id, data) = (patient.to_owned(), id.to_owned(), STANDARD.encode(piece));
             let held = client.ask(&Request::Attach { patient, id, size: size.into(), offset, data }).await?;
             if held <= offset {
-                return Err(Stop::new(Exit::Failed, "the gateway does not take the file; send it again"));
+                return Err(exit::failed("the gateway does not take the file; send it again"));
             }
             offset = held;
         }
@@ -97,7 +93,7 @@ pub async fn save(
     message: u64,
     to: Option<&Path>,
 ) -> Result<(PathBuf, u32), Stop> {
-    let broken = || Stop::new(Exit::Failed, "the file did not come whole from the gateway; try again");
+    let broken = || exit::failed("the file did not come whole from the gateway; try again");
     let mut bytes = Vec::new();
     let of = loop {
         let offset = u32::try_from(bytes.len()).map_err(|_| broken())?;
@@ -123,9 +119,9 @@ fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Stop> {
     let failed = |error: io::Error| match error.kind() {
         ErrorKind::AlreadyExists => {
             let said = format!("not saved: {} is there already; give another name", path.display());
-            Stop::new(Exit::Failed, said).coded("exists")
+            exit::failed(said).coded("exists")
         }
-        _ => Stop::new(Exit::Failed, format!("not saved: {}: {error}", path.display())),
+        _ => exit::failed(format!("not saved: {}: {error}", path.display())),
     };
     let mut file = File::options().create_new(true).write(true).mode(0o600).open(path).map_err(failed)?;
     // Half a picture must not be taken for all of it.

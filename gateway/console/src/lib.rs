@@ -37,10 +37,10 @@ mod wishes;
 use std::{io, time::Duration};
 
 use alarms::Priority;
-use gateway_model::{event::WardEvent, journal::JournalEvent, request::operations as op, text::Tone};
+use gateway_model::{event::WardEvent, exit, journal::JournalEvent, request::operations as op, text::Tone};
 use host::{
     BoxedHere, Clock,
-    exit::{Exit, Stop},
+    exit::Stop,
     plain::{Form, is_terminal},
     signals::Signals,
     sound::Speaker,
@@ -314,9 +314,9 @@ const fn urgency(priority: Priority) -> alert::Priority {
 }
 
 fn went_away() -> Stop {
-    Stop::new(Exit::Unavailable, "the gateway went away")
+    exit::unavailable("the gateway went away")
 }
 
 fn broken(error: &io::Error) -> Stop {
-    Stop::new(Exit::Failed, format!("the terminal cannot be used: {error}; --headless needs none"))
+    exit::failed(format!("the terminal cannot be used: {error}; --headless needs none"))
 }

@@ -4,7 +4,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use gateway_model::{control::Login, event::WardEvent, request::Request};
+use gateway_model::{control::Login, event::WardEvent, exit, request::Request};
 use host::{
     control::{ANSWER_LIMIT, answered_within},
     exit::{Exit, Stop},
@@ -52,8 +52,7 @@ impl Link {
     /// # Errors
     /// A [`Stop`] that says how to start a gateway.
     pub(crate) async fn open(target: &Target) -> Result<Self, Stop> {
-        let broken =
-            |error: std::io::Error| Stop::new(Exit::Unavailable, format!("the gateway went away: {error}"));
+        let broken = |error: std::io::Error| exit::unavailable(format!("the gateway went away: {error}"));
         let events = target.connect().await?.watch(true).await.map_err(broken)?;
         let (replies, answers) = mpsc::channel(QUEUE);
         let (readings, questions) = mpsc::channel(QUEUE);

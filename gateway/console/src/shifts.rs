@@ -1,13 +1,11 @@
 //! How often alarms called somebody: shift by shift, bed by bed, and for what.
 
-use std::time::Duration;
-
 use gateway_model::{
+    text::duration,
     time,
     view::{CallsView, ShiftsView},
 };
 use host::{plain::local, text::begin};
-use protocol::time::Readable;
 
 use crate::table::wide_table;
 
@@ -19,9 +17,7 @@ const NAMED: usize = 8;
 /// The lines of three tables, for 76 columns.
 pub fn shifts(view: &ShiftsView) -> Vec<String> {
     let number = |count: u64| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
-    let after = |calls: &CallsView| {
-        calls.taken_after_ms.map_or_else(|| "-".into(), |ms| Readable(Duration::from_millis(ms)).to_string())
-    };
+    let after = |calls: &CallsView| calls.taken_after_ms.map_or_else(|| "-".into(), duration);
     let counts =
         |calls: &CallsView| [calls.alarms, calls.urgent, calls.unanswered].map(|count| count.to_string());
     let hour = |since: &str| time::parsed(since).and_then(local).map(|local| local.hour());

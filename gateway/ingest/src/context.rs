@@ -1,13 +1,12 @@
 //! What all connections of a gateway share.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use gateway_model::limits::Limits;
 use gateway_ward::Ward;
-use host::lock;
 use protocol::{
     credential::{ClientKind, Suite},
     replay::ReplayCache,
@@ -32,9 +31,5 @@ impl Context {
     /// Whether a wearable may have a session of this suite.
     pub(crate) const fn takes(&self, suite: Suite) -> bool {
         !self.require_post_quantum || matches!(suite.kind(), ClientKind::Patient) || suite.is_post_quantum()
-    }
-
-    pub(crate) fn replays(&self) -> MutexGuard<'_, ReplayCache> {
-        lock(&self.replays)
     }
 }

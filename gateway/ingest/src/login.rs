@@ -6,7 +6,7 @@ use std::{net::IpAddr, sync::Arc};
 use crypto::identity::VerifyingKey;
 use gateway_store::{clients::Standing, offers::Offer};
 use gateway_ward::{Admitted, Arrival, Welcome};
-use host::entropy::system_rng;
+use host::{entropy::system_rng, lock};
 use protocol::{
     endpoint::gateway::{Next, Work},
     error::{Fault, Refusal},
@@ -58,7 +58,7 @@ pub(crate) async fn step(
     match work {
         Work::Login(login) if !context.takes(login.suite()) => Err(Fault::DeniedNotPostQuantum.into()),
         Work::Login(login) => {
-            if context.replays().contains(&login.fingerprint()) {
+            if lock(&context.replays).contains(&login.fingerprint()) {
                 return Err(Fault::DeniedReplay.into());
             }
             let asked_for = ward.keyring().served_logins().find(|keys| login.is_for(&keys.key)).cloned();
@@ -88,7 +88,7 @@ pub(crate) async fn step(
             };
             let verified = context.limits.full_login(verify).await;
             let (established, frame) = verified.ok_or(Fault::DeniedBusy)??;
-            if !context.replays().insert(fingerprint, now.mono) {
+            if !lock(&context.replays).insert(fingerprint, now.mono) {
                 return Err(Fault::DeniedReplay.into());
             }
             if !is_new {

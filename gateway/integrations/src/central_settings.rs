@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use gateway_model::settings::Unfit;
-use host::exit::{Exit, Stop};
+use gateway_model::{exit, settings::Unfit};
+use host::exit::Stop;
 use serde::{Deserialize, Serialize};
 
 /// `[central]`. Files lie beside the settings file.
@@ -31,6 +31,6 @@ impl CentralSettings {
     }
 
     pub fn refusal(why: &str) -> Stop {
-        Stop::new(Exit::Configuration, format!("[central]: {why}"))
+        exit::configuration(format!("[central]: {why}"))
     }
 }

@@ -91,11 +91,7 @@ impl ChannelSettings {
     #[cfg(not(feature = "chat"))]
     pub fn refuse(&self) -> Result<(), host::exit::Stop> {
         let said = "this program was built without Telegram, ntfy, mail and webhooks; take them out of the settings file, or build it with --features chat";
-        if self.is_empty() {
-            Ok(())
-        } else {
-            Err(host::exit::Stop::new(host::exit::Exit::Configuration, said))
-        }
+        if self.is_empty() { Ok(()) } else { Err(gateway_model::exit::configuration(said)) }
     }
 
     /// What is not fit for patients: in which table, and in which of several.

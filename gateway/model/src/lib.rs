@@ -9,6 +9,7 @@ pub mod control;
 pub mod discharge;
 pub mod errors;
 pub mod event;
+pub mod exit;
 #[cfg(any(test, feature = "test-support"))]
 pub mod fixtures;
 pub mod hours;

@@ -2,11 +2,11 @@
 
 use std::{fs, time::Duration};
 
-use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     limits::{Limits, descriptor_limit},
+    text::duration,
     time::millis,
 };
 
@@ -86,7 +86,7 @@ impl Load {
             ));
         }
         if self.storage_slow {
-            let took = Readable(Duration::from_millis(self.longest_commit_ms));
+            let took = duration(self.longest_commit_ms);
             worries.push(format!("the disk is slow: within the last minute something took {took} to store"));
         }
         worries

@@ -75,10 +75,7 @@ mod policy;
 
 use std::fmt;
 
-use host::{
-    Boxed,
-    exit::{Exit, Stop},
-};
+use host::{Boxed, exit::Stop};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::PartialSchema;
@@ -87,7 +84,7 @@ pub use self::{
     operations::Request,
     policy::{Audit, Exposure, OVERVIEW_MS, Policy, Scope},
 };
-use crate::actor::Actor;
+use crate::{actor::Actor, exit};
 
 /// The arguments of one operation.
 pub trait Operation: Into<Request> {
@@ -107,9 +104,7 @@ type Running<'a> = Boxed<'a, Result<Value, Stop>>;
 
 fn run<'a, O: Operation + 'a>(handler: &'a impl Handle<O>, operation: O, by: &'a Actor) -> Running<'a> {
     let response = handler.handle(operation, by);
-    Box::pin(async {
-        serde_json::to_value(response.await?).map_err(|error| Stop::new(Exit::Failed, error.to_string()))
-    })
+    Box::pin(async { serde_json::to_value(response.await?).map_err(exit::failed) })
 }
 
 /// An operation's declaration as data.

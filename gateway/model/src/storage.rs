@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::text::several;
 
 /// What the disk did with the last write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum StoreHealth {
     /// It was stored.
+    #[default]
     Ok,
     /// There was no space for it.
     Full,

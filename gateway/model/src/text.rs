@@ -5,8 +5,10 @@ mod journal;
 
 use std::{fmt::Display, time::Duration};
 
+use alarms::Priority;
 use host::text::harmless;
 use protocol::{alert::MAX_ALERT_TEXT, time::Readable};
+use serde::Serialize;
 use unicode_width::UnicodeWidthStr;
 
 pub use self::alarm::alarm_step;
@@ -38,7 +40,7 @@ pub enum Tone {
 
 /// `21 ms`, `2.6 s`.
 pub fn short(ms: u64) -> String {
-    if ms < 1_000 { format!("{ms} ms") } else { Readable(Duration::from_millis(ms)).to_string() }
+    if ms < 1_000 { format!("{ms} ms") } else { duration(ms) }
 }
 
 /// As the beginning of a sentence.
@@ -162,7 +164,7 @@ pub fn how_far(ahead_ms: i64) -> String {
     // What took a second to come is no hour less.
     let minutes = ahead_ms.unsigned_abs().saturating_add(30_000) / 60_000;
     let far = if minutes < 3 { ahead_ms.unsigned_abs() } else { minutes * 60_000 };
-    format!("{} {way}", Readable(Duration::from_millis(far)))
+    format!("{} {way}", duration(far))
 }
 
 /// What people are told of a gateway whose clock is the odd one out.
@@ -185,6 +187,25 @@ pub fn replaced(since: &str) -> String {
 /// The value after a prefix, or an empty string if there is no value.
 pub(crate) fn prefixed(prefix: &str, value: Option<impl Display>) -> String {
     value.map_or_else(String::new, |value| format!("{prefix}{value}"))
+}
+
+/// Says without a colour how urgent something is.
+pub const fn priority_mark(priority: Priority) -> &'static str {
+    match priority {
+        Priority::High => "!!!",
+        Priority::Medium => "!!",
+        Priority::Low => "!",
+    }
+}
+
+/// The serialised name of a unit variant; empty if the value is not serialised as a string.
+pub fn variant_name(value: impl Serialize) -> String {
+    serde_json::to_value(value).unwrap_or_default().as_str().unwrap_or_default().to_owned()
+}
+
+/// Milliseconds as a readable duration.
+pub fn duration(ms: u64) -> String {
+    Readable(Duration::from_millis(ms)).to_string()
 }
 
 #[cfg(test)]

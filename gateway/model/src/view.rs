@@ -204,7 +204,7 @@ pub struct HoldView {
 const SHORT_OF_ROOM: u64 = 14;
 
 /// The gateway as a whole.
-#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Status {
     /// Its doctor.
     pub doctor: String,

@@ -6,16 +6,14 @@ use gateway_model::{
     actor::Actor,
     errors::ErrorCode,
     event::rfc3339,
+    exit::{failed, usage},
     journal::{JournalEvent, SecondStep},
     text::replaced,
     view::{SecondState, SecondView},
 };
 use gateway_store::partners::{Partner, Role};
 use gateway_ward::Ward;
-use host::{
-    command_line::parse_address,
-    exit::{Exit, Stop},
-};
+use host::{command_line::parse_address, exit::Stop};
 use protocol::pairing::code::PairingCode;
 use tokio::task::spawn_blocking;
 
@@ -23,7 +21,6 @@ use crate::{
     PORT,
     message::{Ended, FromPrimary},
     primary::{Primary, dial},
-    replica::failed,
     wire,
     wire::{Met, Wire},
 };
@@ -66,7 +63,6 @@ pub async fn add(
     code: &str,
     by: &Actor,
 ) -> Result<Option<SecondView>, Stop> {
-    let usage = |why: String| Stop::new(Exit::Usage, why);
     let address =
         parse_address(address).or_else(|why| parse_address(&format!("{address}:{PORT}")).or(Err(why)));
     let address = address.map_err(usage)?;

@@ -2,7 +2,10 @@
 
 use std::{fs, io, io::ErrorKind, net::SocketAddr, path::Path, time::Duration};
 
-use gateway_model::settings::{DATABASE, FOLLOWS, Profile};
+use gateway_model::{
+    exit,
+    settings::{DATABASE, FOLLOWS, Profile},
+};
 use host::{
     datadir::DataDir,
     exit::{Exit, Stop},
@@ -57,7 +60,7 @@ pub fn begin_following(data_dir: &DataDir, listen: SocketAddr) -> Result<(), Sto
                  mv {0} ~/vitalward-old, then type this again",
                 folder.display()
             );
-            return Err(Stop::new(Exit::Configuration, said));
+            return Err(exit::configuration(said));
         }
         None => Follows {
             listen,
@@ -113,5 +116,5 @@ fn read<T: DeserializeOwned>(folder: &Path, name: &str) -> Result<Option<T>, Sto
 }
 
 fn wrong(folder: &Path, name: &str, why: &dyn std::fmt::Display) -> Stop {
-    Stop::new(Exit::Configuration, format!("{}: {why}", folder.join(name).display()))
+    exit::in_file(Exit::Configuration, &folder.join(name), why)
 }

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use gateway_model::{actor::Actor, view::SecondState};
-use host::{
-    control::Desk,
-    exit::{Exit, Stop},
+use gateway_model::{
+    actor::Actor,
+    exit::{failed, unavailable},
+    view::SecondState,
 };
+use host::{control::Desk, exit::Stop};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{net::unix::UCred, runtime::Handle, sync::broadcast, task::spawn_blocking};
 
-use crate::replica::{Follower, failed};
+use crate::replica::Follower;
 
 /// What a second machine can be asked, in the form of a gateway's requests.
 #[derive(Deserialize)]
@@ -66,7 +67,7 @@ impl Desk for Operations {
                     "this is the second machine of {}, which serves nobody; {stands}",
                     follower.doctor
                 );
-                Err(Stop::new(Exit::Unavailable, said).coded("is_second"))
+                Err(unavailable(said).coded("is_second"))
             }
         }
     }

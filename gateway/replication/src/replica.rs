@@ -11,6 +11,7 @@ use crypto::{Secret, purpose};
 use gateway_model::{
     actor::Actor,
     event::rfc3339,
+    exit::{configuration, failed, unavailable},
     journal::JournalEvent,
     settings::DATABASE,
     view::{SecondState, SecondView},
@@ -21,14 +22,8 @@ use gateway_store::{
     partners::{Partner, Role},
 };
 use host::{
-    Boxed, Clock,
-    control::ControlSocket,
-    datadir::DataDir,
-    entropy::system_rng,
-    events::EventLines,
-    exit::{Exit, Stop},
-    lock,
-    signals::Signals,
+    Boxed, Clock, control::ControlSocket, datadir::DataDir, entropy::system_rng, events::EventLines,
+    exit::Stop, lock, signals::Signals,
 };
 use protocol::{
     id::DoctorId,
@@ -148,10 +143,6 @@ impl Seen {
     }
 }
 
-pub(crate) fn failed(error: impl std::fmt::Display) -> Stop {
-    Stop::new(Exit::Failed, error.to_string())
-}
-
 impl ReplicaServer {
     /// Opens the folder of a second machine. `None`: it had taken over, and was cut off before it said so.
     ///
@@ -170,7 +161,7 @@ impl ReplicaServer {
                 Replica::open(&database, &key, config.id)?
                     .tables(|ledger| Ok((ledger.partner(Role::Second)?, ledger.partner(Role::Former)?)))
             });
-            let secret = match partners.map_err(|error| Stop::new(Exit::Configuration, error.to_string()))? {
+            let secret = match partners.map_err(configuration)? {
                 (None, Some(_)) => return Follows::end(folder).map(|()| None),
                 (own, _) => own.map(|own| own.secret),
             };
@@ -179,7 +170,7 @@ impl ReplicaServer {
                     "cannot listen on {}: {error}; choose another address: gateway second follow --on ADDRESS",
                     follows.listen
                 );
-                Stop::new(Exit::Unavailable, said)
+                unavailable(said)
             })?;
             follows.listen = listener.local_addr().map_err(failed)?;
             let mut control = ControlSocket::bind(folder)?;

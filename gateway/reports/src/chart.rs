@@ -8,6 +8,7 @@ use gateway_model::{
     time,
     view::{AlarmView, SignTrend, TrendView},
 };
+use host::plain::local;
 use jiff::{Timestamp, ToSpan, tz::TimeZone};
 use plotters::{
     coord::{
@@ -19,6 +20,7 @@ use plotters::{
         RGBColor, Rectangle, SVGBackend, TRANSPARENT,
     },
 };
+use protocol::time::UnixMillis;
 
 /// Where a panel says what it shows, in pixels.
 const LABEL: i32 = 52;
@@ -221,10 +223,7 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
     let most = (width / 90).max(2);
     let step = STEPS.into_iter().find(|step| minutes / step < most).unwrap_or(43_200);
     let are_days = step >= 1_440;
-    let start = i64::try_from(time.start).ok().and_then(|start| Timestamp::from_millisecond(start).ok());
-    let Some(start) = start.map(|start| start.to_zoned(TimeZone::system())) else {
-        return (Vec::new(), are_days);
-    };
+    let Some(start) = local(UnixMillis(time.start)) else { return (Vec::new(), are_days) };
     let Ok(mut at) = start.start_of_day() else { return (Vec::new(), are_days) };
     let mut ticks = Vec::new();
     while u64::try_from(at.timestamp().as_millisecond()).is_ok_and(|at| at < time.end) && ticks.len() < 1_000

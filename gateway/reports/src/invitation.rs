@@ -2,13 +2,10 @@
 
 use gateway_model::{
     errors::ErrorCode,
-    time,
+    exit, time,
     view::{OfferView, Status},
 };
-use host::{
-    exit::{Exit, Stop},
-    invitation::Invitation,
-};
+use host::{exit::Stop, invitation::Invitation};
 use maud::{DOCTYPE, html};
 
 use crate::handover::Style;
@@ -36,9 +33,8 @@ pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
 /// # Errors
 /// If the offer cannot be written as an invitation.
 pub fn line(status: &Status, offer: &OfferView) -> Result<String, Stop> {
-    let broken = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());
-    let doctor = status.doctor.parse().map_err(|error| broken(&error))?;
-    let code = offer.code.parse().map_err(|error| broken(&error))?;
+    let doctor = status.doctor.parse().map_err(exit::failed)?;
+    let code = offer.code.parse().map_err(exit::failed)?;
     Ok(Invitation { place: Some((doctor, address(status, &offer.patient)?.to_owned())), code }.to_string())
 }
 

@@ -13,6 +13,7 @@ use audit::{Head, tree::Frontier};
 use gateway_model::{
     arguments::Filter,
     event::rfc3339,
+    exit,
     journal::JournalEvent,
     request::Request,
     view::{AuditMatches, AuditPage, AuditSlot, EntryView, HeadView},
@@ -29,7 +30,6 @@ use host::exit::{Exit, Stop};
 use protocol::time::UnixMillis;
 
 use super::source::Source;
-use crate::error;
 
 /// Opens a file of the audit.
 ///
@@ -126,7 +126,7 @@ pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatch
 }
 
 fn failed(path: &Path, error: impl Display) -> Stop {
-    error::in_file(Exit::Failed, path, error)
+    exit::in_file(Exit::Failed, path, error)
 }
 
 /// A file that is read along with the journal.

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use gateway_console::client::{Client, Target};
-use gateway_model::{request::Request, settings::DATABASE};
+use gateway_model::{exit, request::Request, settings::DATABASE};
 use gateway_store::{Store, StoreError, keyfile};
 use host::{
     Clock,
@@ -12,8 +12,6 @@ use host::{
 };
 use protocol::id::{DoctorId, GatewayId};
 use serde::de::DeserializeOwned;
-
-use crate::error;
 
 /// Who answers.
 #[derive(Debug)]
@@ -39,7 +37,7 @@ impl Source {
         if datadir::is_in_use(&folder) {
             return Ok(None);
         }
-        let failed = |error: StoreError| error::in_file(Exit::Failed, &folder, error);
+        let failed = |error: StoreError| exit::in_file(Exit::Failed, &folder, error);
         let data_dir = DataDir::open(&folder)?;
         let (key, database) =
             (keyfile::unlock(&data_dir, secret_of(&folder)?.as_ref())?.key, data_dir.path().join(DATABASE));
@@ -62,7 +60,7 @@ impl Source {
             Self::Running(client) => client.ask(&request).await,
             Self::Stopped(store, gateway, _) => {
                 let answer = super::answer(request, store, *gateway, Clock::start().now().wall).await;
-                serde_json::from_value(answer.map_err(error::failed)?).map_err(error::failed)
+                serde_json::from_value(answer.map_err(exit::failed)?).map_err(exit::failed)
             }
         }
     }
@@ -70,7 +68,7 @@ impl Source {
 
 /// A database says whose it is when it is opened as somebody else's.
 fn any_doctor() -> Result<DoctorId, Stop> {
-    "D001".parse().map_err(|_| error::usage("say with --id whose gateway it is"))
+    "D001".parse().map_err(|_| exit::usage("say with --id whose gateway it is"))
 }
 
 fn folder_of(target: &Target) -> Option<PathBuf> {

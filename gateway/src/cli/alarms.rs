@@ -10,8 +10,9 @@ use clap::{Args, Subcommand};
 use gateway_api::MOST_ROWS;
 use gateway_console::table::table;
 use gateway_model::{
+    exit,
     request::{Request, operations as op},
-    text::{alarm_step, several},
+    text::{alarm_step, duration, several},
     time,
     time::millis,
     view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView},
@@ -25,9 +26,8 @@ use super::{
     added::{self, Added},
     ask::{agreed, can_ask, confirm, warn},
     json, line,
-    print::{behind, duration, name_and_id, or_dash, or_empty},
+    print::{behind, name_and_id, or_dash, or_empty},
 };
-use crate::error;
 
 /// What can be done about an alarm.
 #[derive(Debug, Subcommand)]
@@ -261,7 +261,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
         }
         AlarmVerb::Other(words) => {
             let text = words.first().map(String::as_str).unwrap_or_default();
-            Err(error::usage(match text.parse::<u64>() {
+            Err(exit::usage(match text.parse::<u64>() {
                 Ok(alarm) => format!("say what to do with it: gateway alarm accept | reject | show {alarm}"),
                 Err(_) if text == "list" => "alarms are listed by: gateway alarms".into(),
                 Err(_) => format!(
@@ -322,7 +322,7 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
 }
 
 fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
-    let ecg = ecg.ok_or_else(|| error::failed("there is no ECG of this alarm"))?;
+    let ecg = ecg.ok_or_else(|| exit::failed("there is no ECG of this alarm"))?;
     let simulated = if ecg.simulated { ",SIMULATED" } else { "" };
     let mut table = format!("seconds,{}{simulated}\n", ecg.unit);
     for (n, sample) in (0_u32..).zip(&ecg.samples) {

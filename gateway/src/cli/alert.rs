@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
+    exit,
     request::operations as op,
     text::{called_off, is_longer_than_a_screen, patients, quoted},
     time::millis,
@@ -18,7 +19,6 @@ use super::{
     line, notice,
     print::receipts,
 };
-use crate::error;
 
 /// What to send.
 pub(super) struct Asked {
@@ -35,7 +35,7 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     let Asked { text, is_message, to, cancel, wait, expires, yes } = asked;
     // Nobody shall answer questions about what cannot go out.
     let reached = common.connect().await;
-    reached.map_err(|stop| error::reworded(&stop, format!("NOT SENT: {stop}")))?;
+    reached.map_err(|stop| exit::reworded(&stop, format!("NOT SENT: {stop}")))?;
     let to: Option<Vec<String>> =
         (to != "all").then(|| to.split(',').map(|id| id.trim().to_owned()).collect());
     let (cancel, earlier) = match cancel {
@@ -92,12 +92,12 @@ fn called_by(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Option<St
         0 => {
             let said =
                 format!("no alert of late has an id that begins with {typed}; `gateway alerts` lists them");
-            Err(error::failed(said))
+            Err(exit::failed(said))
         }
         _ => {
             let line = |alert: &AlertReport| format!("\n{}  {}", alert.alert, quoted(&alert.text));
             let listed: String = found.iter().map(line).collect();
-            Err(error::failed(format!("type more of the id; {typed} may be:{listed}")))
+            Err(exit::failed(format!("type more of the id; {typed} may be:{listed}")))
         }
     }
 }
@@ -133,5 +133,5 @@ fn may_be_sent(stop: Stop) -> Stop {
     if Stop::exit_of(&stop) != Exit::Unavailable {
         return stop;
     }
-    error::unavailable(format!("{stop}. The alert may have been sent all the same: gateway alerts tells"))
+    exit::unavailable(format!("{stop}. The alert may have been sent all the same: gateway alerts tells"))
 }

@@ -4,7 +4,7 @@
 use std::{fs::OpenOptions, io::Write, os::unix::fs::OpenOptionsExt, path::Path, sync::Arc, time::Duration};
 
 use clap::ValueEnum;
-use gateway_model::{request::operations as op, view::Status};
+use gateway_model::{exit, request::operations as op, view::Status};
 use host::{
     Clock,
     control::{Caller, ControlSocket, Desk},
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use tokio::{net::unix::UCred, sync::broadcast, task::JoinHandle};
 
 use super::{Common, ask::agreed};
-use crate::{config::Config, error};
+use crate::config::Config;
 
 /// Longer than the radio's program may take.
 const PATIENCE: Duration = Duration::from_secs(70);
@@ -104,7 +104,7 @@ impl Desk for Button {
             HotspotVerb::Status => {}
             HotspotVerb::Open => {
                 if let Ok(why) = self.0.press().await {
-                    return Err(error::failed(why));
+                    return Err(exit::failed(why));
                 }
             }
             HotspotVerb::Close => {
@@ -119,7 +119,7 @@ impl Desk for Button {
 /// The gateway that is meant, and the folder of its radio.
 async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
     if common.login()?.is_some() {
-        return Err(error::usage(
+        return Err(exit::usage(
             "this is for the owner of the machine; ask without --as and without a token",
         ));
     }
@@ -131,7 +131,7 @@ async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
 async fn ask(folder: &Folder, verb: HotspotVerb) -> Result<View, Stop> {
     let none = "this gateway has no hotspot; start it with --appliance, or if it was, see its log";
     let radio = Caller::connect("gateway", folder.path()).await;
-    radio.map_err(|_| error::failed(none))?.request_within(PATIENCE, &verb).await
+    radio.map_err(|_| exit::failed(none))?.request_within(PATIENCE, &verb).await
 }
 
 pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Result<(), Stop> {
@@ -154,11 +154,11 @@ pub(super) async fn label(common: &Common, file: &Path) -> Result<(), Stop> {
     let hotspot = &folder.label()?;
     let (serial, id) = (&status.doctor, &status.gateway);
     let label = Label { kind: "gateway", serial, id, hardware: "", simulated, hotspot };
-    let svg = label.svg().ok_or_else(|| error::failed("this gateway's id fits on no label"))?;
+    let svg = label.svg().ok_or_else(|| exit::failed("this gateway's id fits on no label"))?;
     let name = file.display().to_string();
     let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
     made.and_then(|mut file| file.write_all(svg.as_bytes()))
-        .map_err(|why| error::usage(format!("cannot write {name}: {why}; name a new file")))?;
+        .map_err(|why| exit::usage(format!("cannot write {name}: {why}; name a new file")))?;
     let ssid = hotspot.ssid();
     let text =
         format!("The label is in {name}, with the passphrase of {ssid}: print it, then delete the file.");

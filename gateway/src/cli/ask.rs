@@ -8,6 +8,7 @@ use std::{
 
 use gateway_model::{
     bed::alarm_warnings,
+    exit,
     request::{Operation, operations as op},
     view::{AlarmView, AlertReport, PatientView, PersonView},
 };
@@ -15,7 +16,6 @@ use host::exit::Stop;
 use tokio::time::timeout;
 
 use super::{Common, notice, wearables::named};
-use crate::error;
 
 /// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
 pub(super) fn agreed(yes: bool, question: &str) -> Result<(), Stop> {
@@ -23,11 +23,11 @@ pub(super) fn agreed(yes: bool, question: &str) -> Result<(), Stop> {
         return Ok(());
     }
     if !can_ask() {
-        return Err(error::usage(format!("nothing was done. {question} If so, add --yes")).coded("needs_yes"));
+        return Err(exit::usage(format!("nothing was done. {question} If so, add --yes")).coded("needs_yes"));
     }
     match prompt(&format!("{question} y/N "))?.to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(error::failed("nothing was done")),
+        _ => Err(exit::failed("nothing was done")),
     }
 }
 
@@ -75,7 +75,7 @@ pub(super) fn prompt(question: &str) -> Result<String, Stop> {
     let asked = write!(out, "{question}").and_then(|()| out.flush());
     match asked.and_then(|()| io::stdin().read_line(&mut answer)) {
         Ok(1..) => Ok(answer.trim().to_owned()),
-        _ => Err(error::failed("nothing was done")),
+        _ => Err(exit::failed("nothing was done")),
     }
 }
 

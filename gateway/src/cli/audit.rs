@@ -10,6 +10,7 @@ use clap::Subcommand;
 use gateway_model::{
     arguments::Filter,
     event::rfc3339,
+    exit,
     journal::JournalEvent,
     request::Request,
     text::several,
@@ -33,10 +34,7 @@ use super::{
     now,
     print::{behind, or_empty},
 };
-use crate::{
-    audit::{check, source::Source},
-    error,
-};
+use crate::audit::{check, source::Source};
 
 /// Findings that are said one by one.
 const LISTED: usize = 50;
@@ -219,7 +217,7 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
     if verdict.findings.is_empty() {
         return Ok(());
     }
-    Err(error::failed(format!(
+    Err(exit::failed(format!(
         "NOT PROVED: rows were changed or removed; this names them: gateway audit verify {}",
         path.display()
     )))
@@ -283,7 +281,7 @@ async fn exported(
                 Request::AuditArchive { last: head.size, root: hex::encode(head.root), even_unread };
             source.ask::<()>(request).await.map_err(|stop| {
                 let said = format!("{} is written, but {stop}", path.display());
-                error::reworded(&stop, said).coded(stop.code().unwrap_or("failed").to_owned())
+                exit::reworded(&stop, said).coded(stop.code().unwrap_or("failed").to_owned())
             })?;
             removed = true;
         }
@@ -311,7 +309,7 @@ fn verify_file(
     let export = check::open(path)?;
     let (first, head, key) = (export.after() + 1, &export.head, Fingerprint::of(&export.key));
     if let Some(wanted) = wanted.filter(|wanted| *wanted != key) {
-        return Err(error::failed(format!(
+        return Err(exit::failed(format!(
             "NOT PROVED: {} is signed by the key {key}, not by {wanted}. If it is older than that key, `gateway keys list alert` shows the earlier ones",
             path.display()
         )));

@@ -8,8 +8,9 @@ use std::{
 
 use gateway_console::client::Client;
 use gateway_model::{
+    exit,
     request::Request,
-    text::bytes,
+    text::{bytes, duration},
     time,
     time::millis,
     view::{BackupView, RecoveryKeyView, Status},
@@ -17,13 +18,7 @@ use gateway_model::{
 use host::exit::{Exit, Stop};
 use provision::qr;
 
-use super::{
-    Common,
-    print::{duration, or_empty},
-    progress,
-    run::Settings,
-};
-use crate::error;
+use super::{Common, print::or_empty, progress, run::Settings};
 
 /// How often whoever waits hears how far it is.
 const SOON: Duration = Duration::from_secs(1);
@@ -38,7 +33,7 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
             // The gateway runs elsewhere.
             let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
             let name = folder.to_str().map(str::to_owned);
-            name.ok_or_else(|| error::usage("the folder's name is no text; give it another one"))
+            name.ok_or_else(|| exit::usage("the folder's name is no text; give it another one"))
         });
         copy = client.ask(&Request::BackUp { folder: folder.transpose()? }).await?;
     }
@@ -53,7 +48,7 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
         } else {
             format!("There is still NO BACKUP: {old} has no copy either; name another folder")
         };
-        return Err(error::failed(format!("{trouble}. {stands}")));
+        return Err(exit::failed(format!("{trouble}. {stands}")));
     }
     common.output(&view, &how_it_stands(&view))?;
     Ok(if copy > 0 && view.trouble.is_some() { Exit::Failed } else { Exit::Done })
@@ -114,14 +109,14 @@ pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop>
     let mut output = io::stdout().lock();
     let printed = writeln!(output, "{text}").and_then(|()| output.flush());
     printed.map_err(|error| {
-        error::failed(format!("the recovery key was not printed whole: {error}; ask for it again"))
+        exit::failed(format!("the recovery key was not printed whole: {error}; ask for it again"))
     })?;
     client.ask::<()>(&Request::ForgetRecoveryKey {}).await?;
     let before: BackupView = client.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await?;
     if let Some(folder) = before.folder.filter(|_| new) {
         let copy = client.ask(&Request::BackUp { folder: None }).await?;
         if let Some(trouble) = wait_for(&mut client, copy).await?.trouble {
-            return Err(error::partial(format!(
+            return Err(exit::partial(format!(
                 "keep the old words, too: the backup in {folder} opens with them alone until it is copied again. Now {trouble}"
             )));
         }

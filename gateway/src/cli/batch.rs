@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, fs, net::SocketAddr, path::Path, time::Duration
 use gateway_console::client::Client;
 use gateway_model::{
     arguments::Assignment,
+    exit,
     request::Request,
     text::several,
     view::{DeviceView, JobView, PersonView, WearableView},
@@ -26,7 +27,6 @@ use super::{
     json, line,
     provision::{Network, SPARE, warn_if_second},
 };
-use crate::error;
 
 /// Longest table, in bytes.
 const LONGEST: usize = 4 << 20;
@@ -148,7 +148,7 @@ pub(super) async fn batch(
                     let line = row.line;
                     let message =
                         format!("stopped at line {line}: {stop}. The same command goes on from there");
-                    return Err(error::reworded(&stop, message));
+                    return Err(exit::reworded(&stop, message));
                 }
                 Err(stop) => {
                     ("failed", row.serial.clone(), Some(format!("{stop}{}", row.elsewhere(&before))))
@@ -175,7 +175,7 @@ pub(super) async fn batch(
         let done: Vec<&DeviceView> = rows.iter().filter_map(|row| row.done(&devices)).collect();
         let sheet = sheet_of(common, &mut client, &done).await?;
         let not_written =
-            |error| error::partial(format!("{summary}, but {} cannot be written: {error}", path.display()));
+            |error| exit::partial(format!("{summary}, but {} cannot be written: {error}", path.display()));
         fs::write(path, sheet).map_err(not_written)?;
         summary += &format!("; their labels are in {}", path.display());
     }
@@ -201,18 +201,18 @@ pub(super) async fn label(common: &Common, names: &[String], out: &Path) -> Resu
                 && [&device.name, &device.id].iter().any(|known| known.eq_ignore_ascii_case(name))
         };
         let unknown = || format!("no device called {name} is paired; `gateway provision list` lists them");
-        all.iter().find(is_it).ok_or_else(|| error::failed(unknown()))
+        all.iter().find(is_it).ok_or_else(|| exit::failed(unknown()))
     };
     let devices: Vec<&DeviceView> = names.iter().map(named).collect::<Result<_, _>>()?;
     let file = out.display().to_string();
     fs::write(out, sheet_of(common, &mut client, &devices).await?)
-        .map_err(|error| error::failed(format!("{file} cannot be written: {error}")))?;
+        .map_err(|error| exit::failed(format!("{file} cannot be written: {error}")))?;
     let text = format!("{file}: open it in a browser, and print it");
     common.output(&serde_json::json!({ "file": file }), &text)
 }
 
 fn refused(path: &Path, why: &str) -> Stop {
-    error::usage(format!("{}: {why}. Nothing was done", path.display()))
+    exit::usage(format!("{}: {why}. Nothing was done", path.display()))
 }
 
 fn refuse_other_file(path: &Path) -> Result<(), Stop> {

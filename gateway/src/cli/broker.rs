@@ -8,13 +8,12 @@ use std::{
 use clap::{Args, Subcommand, value_parser};
 use gateway_console::table::table;
 use gateway_integrations::broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup};
-use gateway_model::text::shell_word;
+use gateway_model::{exit, text::shell_word};
 use hospital::Bed;
 use host::exit::Stop;
 use rustls::pki_types::ServerName;
 
 use super::{json, line, now};
-use crate::error;
 
 /// What is done with the folder of a broker. No gateway has to run.
 #[derive(Debug, Clone, Subcommand)]
@@ -107,7 +106,7 @@ impl BrokerVerb {
         | Self::Revoke { place, .. }) = self;
         let outcome = self
             .change(&place.dir)
-            .map_err(|why| error::configuration(format!("{}: {why:#}", place.dir.display())))?;
+            .map_err(|why| exit::configuration(format!("{}: {why:#}", place.dir.display())))?;
         if place.json { json(&outcome) } else { line(&self.said(&place.dir, &outcome)) }
     }
 

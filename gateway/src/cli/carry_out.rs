@@ -1,6 +1,7 @@
 //! What each verb asks of the gateway, and how the answer is told.
 
 use gateway_model::{
+    exit,
     request::operations as op,
     text, time,
     view::{HoursKind, PatientView, PersonView},
@@ -26,7 +27,7 @@ use super::{
     waveform::waveform,
     wearables, web, whom,
 };
-use crate::{error, selftest};
+use crate::selftest;
 
 impl Verb {
     /// Carries out every verb but `console`, which has a screen.
@@ -37,7 +38,7 @@ impl Verb {
         Box::pin(async move {
             let now = now();
             // A gateway tells times in UTC.
-            let local = |stop: Stop| error::reworded(&stop, time::localised(&stop.to_string(), now));
+            let local = |stop: Stop| exit::reworded(&stop, time::localised(&stop.to_string(), now));
             let ended = Box::pin(self.execute()).await;
             // An error is not written into the middle of it.
             progress("");

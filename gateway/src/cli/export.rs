@@ -11,6 +11,7 @@ use std::{
 use clap::{Args, ValueEnum};
 use gateway_console::client::Client;
 use gateway_model::{
+    exit,
     request::Request,
     text::{bytes, several},
     view::PersonView,
@@ -31,7 +32,6 @@ use super::{
     moment::{Moment, parse_moment},
     progress,
 };
-use crate::error;
 
 /// Rows that Excel and Calc have.
 const SHEET: u64 = 1 << 20;
@@ -151,7 +151,7 @@ impl ExportArgs {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
         let is_folder = self.all || self.patients.len() > 1 || self.out.to_string_lossy().ends_with('/');
         let Some(format) = self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)) else {
-            return Err(error::usage(if is_folder {
+            return Err(exit::usage(if is_folder {
                 "--out is a folder here: say --format csv, jsonl, html or fhir"
             } else {
                 "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format. For a PDF, print the .html in a browser"
@@ -159,7 +159,7 @@ impl ExportArgs {
         };
         if self.out == Path::new("-") || is_folder && self.out.is_file() {
             let said = "--out is the name of a file, such as record.html; for several patients, of a folder";
-            return Err(error::usage(said));
+            return Err(exit::usage(said));
         }
         if !is_folder {
             self.is_free(&self.out)?;
@@ -185,7 +185,7 @@ impl ExportArgs {
             // What was begun is deleted when it is dropped.
             let exported = tokio::select! {
                 exported = Box::pin(self.write(&mut gateway, patient, &file, format)) => exported,
-                () = signals.next() => Err(error::failed(format!("given up; no file was written of {patient}"))),
+                () = signals.next() => Err(exit::failed(format!("given up; no file was written of {patient}"))),
             };
             progress("");
             let exported = exported?;
@@ -200,7 +200,7 @@ impl ExportArgs {
     fn is_free(&self, file: &Path) -> Result<(), Stop> {
         // A device or a pipe would be replaced, not written to.
         if file.metadata().is_ok_and(|there| !there.is_file()) {
-            return Err(error::usage("--out is the name of a file, such as record.html"));
+            return Err(exit::usage("--out is the name of a file, such as record.html"));
         }
         if !self.overwrite && file.symlink_metadata().is_ok() {
             return Err(not_written(file, &ErrorKind::AlreadyExists.into()));
@@ -273,5 +273,5 @@ fn not_written(file: &Path, error: &io::Error) -> Stop {
         }
         _ => (&*error.to_string(), "file"),
     };
-    error::failed(format!("{} was not written: {why}", file.display())).coded(code)
+    exit::failed(format!("{} was not written: {why}", file.display())).coded(code)
 }

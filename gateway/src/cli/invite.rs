@@ -9,6 +9,7 @@ use std::{
 };
 
 use gateway_model::{
+    exit,
     request::Request,
     time,
     time::millis,
@@ -20,7 +21,6 @@ use protocol::id::PatientId;
 use serde::Serialize;
 
 use super::{Common, ask::Called, json, line, print::or_empty};
-use crate::error;
 
 /// What is said of an invitation.
 #[derive(Debug, Serialize)]
@@ -53,7 +53,7 @@ pub(super) async fn invite(
                 }
                 _ => format!("cannot be written: {error}"),
             };
-            error::failed(format!("{} {why}. Nothing was done", sheet.display()))
+            exit::failed(format!("{} {why}. Nothing was done", sheet.display()))
         })
     };
     let file = sheet.map(open).transpose()?;
@@ -71,7 +71,7 @@ pub(super) async fn invite(
     if let Some(mut file) = file {
         let page = invitation::sheet(&name, &status, &offer, &invitation, Style::Within);
         file.write_all(page.as_bytes()).map_err(|error| {
-            error::partial(format!("the code is {}, but the sheet cannot be written: {error}", offer.code))
+            exit::partial(format!("the code is {}, but the sheet cannot be written: {error}", offer.code))
         })?;
     }
     if common.json {

@@ -10,6 +10,7 @@ use std::{
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
+    exit,
     request::{Operation, Request, operations as op},
     text::several,
     time,
@@ -34,7 +35,6 @@ use super::{
     legacy::LegacyVerb,
     own_keys,
 };
-use crate::error;
 
 /// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
 #[derive(Debug, Clone, Subcommand)]
@@ -143,7 +143,7 @@ impl KeysVerb {
             {
                 if grace.is_some() || output.out.is_some() {
                     let said = "--grace and --out are for the keys of devices: the gateway's own never leave it, and are served until the last client has the new ones";
-                    return Err(error::usage(said));
+                    return Err(exit::usage(said));
                 }
                 own_keys::rotate(&output.common, &devices, secret_file, yes, without_backup).await
             }
@@ -161,7 +161,7 @@ impl KeysVerb {
             }
             Self::Import { common, file } => {
                 let keys = file::read_text(&file, keyfile::MAX_FILE)
-                    .map_err(|error| error::in_file(Exit::Usage, &file, error))?;
+                    .map_err(|error| exit::in_file(Exit::Usage, &file, error))?;
                 if pico::key::parse_file(&keys).is_ok_and(|boxes| !boxes.is_empty()) {
                     return LegacyVerb::Import { common, file }.carry_out().await;
                 }
@@ -180,14 +180,14 @@ impl Output {
         // First, so that no key is rotated for a file that cannot take it.
         let file = self.out.as_deref().map(|path| keys_in(path).map(|keys| (path, keys))).transpose()?;
         let answer: Value = self.common.ask(request).await?;
-        let new = keyfile::parse(&Zeroizing::new(answer.to_string())).map_err(error::partial)?;
+        let new = keyfile::parse(&Zeroizing::new(answer.to_string())).map_err(exit::partial)?;
         let Some((path, mut all)) = file else {
             return if self.common.json { json(&answer) } else { answered(keyfile::write(&new).trim_end()) };
         };
         all.extend(new.clone());
         file::write_private(path, keyfile::write(&all).as_bytes()).map_err(|error| {
             let why = format!("{error}. The gateway has the keys: gateway keys export");
-            error::in_file(Exit::InPart, path, why)
+            exit::in_file(Exit::InPart, path, why)
         })?;
         let keys = several(new.len(), "key");
         let text = format!("{keys} written to {}, which only you can read{more}", path.display());
@@ -198,7 +198,7 @@ impl Output {
 
 /// What a file has that keys are to go into.
 fn keys_in(path: &Path) -> Result<Keys, Stop> {
-    let refuse = |why: &dyn Display| error::in_file(Exit::Usage, path, why);
+    let refuse = |why: &dyn Display| exit::in_file(Exit::Usage, path, why);
     let folder = std::path::absolute(path).map(|path| path.with_file_name(""));
     folder
         .and_then(tempfile::tempfile_in)

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use gateway_console::table::table;
 use gateway_model::{
+    exit,
     request::operations as op,
     text::several,
     time,
@@ -19,7 +20,6 @@ use super::{
     Common,
     ask::{Called, agreed},
 };
-use crate::error;
 
 /// What is done with old devices.
 #[derive(Debug, Clone, Subcommand)]
@@ -66,7 +66,7 @@ impl LegacyVerb {
             }
             Self::Import { common, file } => {
                 let keys = file::read_text(&file, pico::key::MAX_FILE);
-                let keys = keys.map_err(|error| error::in_file(Exit::Usage, &file, error))?;
+                let keys = keys.map_err(|error| exit::in_file(Exit::Usage, &file, error))?;
                 common.print(op::LegacyImport { keys }, imported).await
             }
             Self::Assign { common, name, patient } => {

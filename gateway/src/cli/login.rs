@@ -6,12 +6,11 @@ use crossterm::{
     event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers},
     terminal::{disable_raw_mode, enable_raw_mode},
 };
-use gateway_model::control::Login;
+use gateway_model::{control::Login, exit};
 use host::{exit::Stop, file};
 use zeroize::Zeroizing;
 
 use super::Common;
-use crate::error;
 
 /// Holds the token of a program that asks.
 const TOKEN: &str = "VITALWARD_TOKEN";
@@ -47,12 +46,12 @@ pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, Stop> {
         Ok(_) => "there is no line for it".into(),
         Err(error) => format!("it cannot be read: {error}"),
     };
-    Err(error::usage(format!("{what} is expected on standard input, and {why}")))
+    Err(exit::usage(format!("{what} is expected on standard input, and {why}")))
 }
 
 /// Asks on the terminal; what is typed does not show.
 pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
-    let failed = |error: io::Error| error::failed(format!("nothing can be typed unseen here: {error}"));
+    let failed = |error: io::Error| exit::failed(format!("nothing can be typed unseen here: {error}"));
     let mut out = io::stderr();
     // First: what is typed the moment the question stands there must not show either.
     enable_raw_mode().map_err(failed)?;
@@ -60,7 +59,7 @@ pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
     let typed = typed();
     disable_raw_mode().map_err(failed)?;
     writeln!(out).ok();
-    typed.map_err(failed)?.ok_or_else(|| error::failed("nothing was done"))
+    typed.map_err(failed)?.ok_or_else(|| exit::failed("nothing was done"))
 }
 
 /// A line of keys; `None` if somebody gave it up.

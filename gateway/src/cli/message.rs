@@ -9,6 +9,7 @@ use gateway_console::{
 };
 use gateway_model::{
     arguments::MESSAGE_LIFE,
+    exit,
     request::Request,
     time::millis,
     view::{Computer, ConversationView, MessageState, MessageView},
@@ -28,7 +29,6 @@ use super::{
     print::name_and_id,
     progress,
 };
-use crate::error;
 
 /// What is sent, and to whom.
 #[derive(Debug, Args)]
@@ -77,11 +77,11 @@ impl MessageArgs {
             // An id whose text is missing is no announcement.
             let number = self.text.as_deref().and_then(|text| text.strip_prefix('P'));
             let is_id = self.to == "all" && number.is_some_and(|number| number.parse::<u32>().is_ok());
-            return if is_id { Err(error::usage(said)) } else { Ok(()) };
+            return if is_id { Err(exit::usage(said)) } else { Ok(()) };
         };
         let first = self.text.replace(text).unwrap_or_default();
         if first.eq_ignore_ascii_case("all") || first.parse::<PatientId>().is_err() {
-            return Err(error::usage(said));
+            return Err(exit::usage(said));
         }
         self.to = first;
         Ok(())
@@ -100,7 +100,7 @@ impl MessageArgs {
             }
             _ => return Ok(one.map(str::to_owned)),
         };
-        Err(error::usage(format!("NOT SENT: {refused}")))
+        Err(exit::usage(format!("NOT SENT: {refused}")))
     }
 
     async fn converse(&self, patient: &str) -> Result<(), Stop> {
@@ -125,7 +125,7 @@ impl MessageArgs {
         let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match Stop::exit_of(&stop) {
             Exit::Unavailable => {
                 let said = format!("{stop}. It may have been sent all the same: gateway messages {patient}");
-                error::unavailable(said)
+                exit::unavailable(said)
             }
             _ => not_sent(&stop),
         })?;
@@ -147,7 +147,7 @@ impl MessageArgs {
 
 fn not_sent(stop: &Stop) -> Stop {
     let said = stop.to_string();
-    error::reworded(stop, format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
+    exit::reworded(stop, format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
 }
 
 /// What became of a message that is stored.

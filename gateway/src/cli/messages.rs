@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use gateway_console::{files, said};
 use gateway_model::{
+    exit,
     request::operations as op,
     view::{ConversationView, MessageView},
 };
@@ -12,7 +13,6 @@ use host::exit::Stop;
 use serde_json::json;
 
 use super::{Common, now, print};
-use crate::error;
 
 /// Whose conversation, and what of it.
 #[derive(Debug, Args)]
@@ -53,7 +53,7 @@ impl MessagesArgs {
         if let Some(message) = save {
             let saved = files::save(&mut common.connect().await?, &patient, message, out.as_deref()).await;
             let (path, size) = saved.map_err(|stop| match stop.code() {
-                Some("exists") => error::failed(format!("{stop} with --out FILE")),
+                Some("exists") => exit::failed(format!("{stop} with --out FILE")),
                 _ => stop,
             })?;
             let text = format!("saved as {}, {}", path.display(), said::size(size));

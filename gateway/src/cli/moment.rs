@@ -1,17 +1,15 @@
 //! A time as people type it: so long ago, or by the clock on their wall.
 
-use gateway_model::time;
-use host::{command_line::parse_duration, exit::Stop};
+use gateway_model::{exit, time};
+use host::{command_line::parse_duration, exit::Stop, plain::local};
 use jiff::{
     Timestamp, Zoned,
     civil::{Date, DateTime, Time},
     fmt::strtime,
-    tz::TimeZone,
 };
 use protocol::time::UnixMillis;
 
 use super::now;
-use crate::error;
 
 /// A time that was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +31,7 @@ impl Moment {
 
 /// `8h` (ago), `14:00` (the last time that it was), `2026-12-20`, `2026-12-20 14:00`, or with its zone, as `--json` prints it.
 pub(super) fn parse_moment(text: &str) -> Result<Moment, String> {
-    let now = i64::try_from(now().0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
-    let now = now.ok_or("this machine's clock is not set")?.to_zoned(TimeZone::system());
+    let now = local(now()).ok_or("this machine's clock is not set")?;
     moment(text.trim(), &now).ok_or_else(|| {
         format!("{text:?} is no time; write 8h (ago), 14:00, yesterday, 2026-12-20 or \"2026-12-20 14:00\"")
     })
@@ -92,13 +89,15 @@ pub(super) fn time_range(
     until: Option<Moment>,
 ) -> Result<(Option<u64>, Option<u64>), Stop> {
     match (since.map(|since| since.at.0), until.map(|until| until.after(since).0)) {
-        (Some(since), Some(until)) if until <= since => Err(error::usage("--until is a time before --since")),
+        (Some(since), Some(until)) if until <= since => Err(exit::usage("--until is a time before --since")),
         range => Ok(range),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use jiff::tz::TimeZone;
+
     use super::*;
 
     fn now() -> Zoned {

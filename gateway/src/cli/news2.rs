@@ -13,6 +13,7 @@ use gateway_console::{
     table::table,
 };
 use gateway_model::{
+    exit,
     news2::{Consciousness, Part, Risk, Scale, Score, Signs},
     request::{Request, operations as op},
     time,
@@ -32,7 +33,6 @@ use super::{
     json, line, notice,
     print::{behind, name_and_id, or_dash, or_empty},
 };
-use crate::error;
 
 /// Longest table.
 const MAX_FILE: usize = 64 << 20;
@@ -79,7 +79,7 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
             let score = common.print_response(&Request::OxygenScale { patient, scale }, whole).await?;
             if scale == 2 { super::alarms::offer_scale_2_limits(common, score.patient).await } else { Ok(()) }
         }
-        (None, Some(_)) => Err(error::usage("say for whom, for example: gateway news2 P001 --scale 2")),
+        (None, Some(_)) => Err(exit::usage("say for whom, for example: gateway news2 P001 --scale 2")),
         (patient @ Some(_), None) => {
             let scores = common.call(op::News2 { patient }).await?;
             let Some(score) = scores.first() else { return Ok(()) };
@@ -258,7 +258,7 @@ fn cell(part: Part, text: &str, signs: &mut Signs) -> Result<(), String> {
 
 /// Scores each row of a table and writes it again with its points. Nothing is written if a row cannot be read.
 fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
-    let failed = |why: String| error::failed(format!("{path}: {why}"));
+    let failed = |why: String| exit::failed(format!("{path}: {why}"));
     let bytes = if path == "-" {
         file::read_from(io::stdin(), MAX_FILE)
     } else {

@@ -10,7 +10,7 @@ use gateway_console::{
     Closed,
     client::{Client, NOT_YOURS, Target},
 };
-use gateway_model::{request::Request, settings::follows, view::Status};
+use gateway_model::{exit, request::Request, settings::follows, view::Status};
 use gateway_store::keyfile::Password;
 use host::{
     datadir,
@@ -26,7 +26,7 @@ use super::{
     service::service_of,
     unlock,
 };
-use crate::{background, error};
+use crate::background;
 
 /// Longest wait for a gateway that ends or starts: it says goodbye to everybody, and looks through its database.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
@@ -82,7 +82,7 @@ async fn reach(target: &Target, start: &Start) -> Result<(), Stop> {
     let late = |_| {
         let folder = start.data_dir.display();
         let said = format!("{folder} is in use, but no gateway answers there; see gateway.log in it");
-        error::unavailable(said).coded(NOT_YOURS)
+        exit::unavailable(said).coded(NOT_YOURS)
     };
     timeout(PATIENCE, settled).await.map_err(late)?
 }
@@ -134,13 +134,13 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
         Ok(_) if has_settings(args) => {
             let said = "nothing was started or changed: a gateway runs whose data folder is elsewhere, see `gateway status`. \
                         These flags are for it with --data-dir FOLDER (a service: after `gateway install`), for a new one with --create --id ID";
-            Err(error::usage(said))
+            Err(exit::usage(said))
         }
         Ok(_) => Ok(Which::Running(target)),
         Err(stop) if stop.code() == Some(NOT_YOURS) || Stop::exit_of(&stop) == Exit::Usage => Err(stop),
         Err(_) if !service_of_machine(args).is_empty() => {
             let services = service_of_machine(args).join(" ");
-            Err(error::unavailable(format!(
+            Err(exit::unavailable(format!(
                 "the gateway of this machine is a service, and does not run: sudo systemctl start {services}. To make another one: --create"
             )))
         }
@@ -200,7 +200,7 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
 fn settings_of(service: &Service) -> Stop {
     let said =
         format!("this gateway is the service {}; type the same flags after: gateway install", service.name);
-    error::usage(said)
+    exit::usage(said)
 }
 
 async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
@@ -219,7 +219,7 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
     let Err(stop) = begin(start, secret.clone(), false).await else { return Ok(()) };
     // Better as before than not at all.
     begin(&Start { settings: last, ..start.clone() }, secret, false).await?;
-    Err(error::reworded(&stop, format!("{stop}. The gateway runs as before")))
+    Err(exit::reworded(&stop, format!("{stop}. The gateway runs as before")))
 }
 
 /// Ends a gateway and waits until its folder is free.
@@ -240,7 +240,7 @@ pub(super) async fn end(mut client: Client) -> Result<(), Stop> {
     };
     timeout(PATIENCE, ended)
         .await
-        .map_err(|_| error::unavailable("the gateway was asked to stop and still runs; see gateway status"))
+        .map_err(|_| exit::unavailable("the gateway was asked to stop and still runs; see gateway status"))
 }
 
 /// Waits until a service answers.
@@ -248,7 +248,7 @@ pub(super) async fn wait_for(start: &Start, service: &Service) -> Result<(), Sto
     timeout(PATIENCE, start.target().connect_again(LOOK)).await.map(drop).map_err(|_| {
         let said =
             format!("the service was started, but the gateway does not answer; why: {}", service.log());
-        error::unavailable(said)
+        exit::unavailable(said)
     })
 }
 

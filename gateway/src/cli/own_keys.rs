@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use gateway_console::table::table;
 use gateway_model::{
     arguments::KeyName,
+    exit,
     request::operations as op,
     time,
     view::{Holder, KeyState, OwnKeyView},
@@ -12,7 +13,6 @@ use gateway_model::{
 use host::exit::Stop;
 
 use super::{Common, ask::agreed, backup, now, print::or_dash, rotate};
-use crate::error;
 
 const DATABASE: &str = "database";
 const RECOVERY: &str = "recovery";
@@ -59,14 +59,14 @@ pub(super) async fn rotate(
             "the gateway has no key {name:?}; `gateway keys list` lists them. Rotate the keys of devices by themselves"
         )),
     };
-    let keys: Vec<KeyName> = typed.iter().map(key).collect::<Result<_, _>>().map_err(error::usage)?;
+    let keys: Vec<KeyName> = typed.iter().map(key).collect::<Result<_, _>>().map_err(exit::usage)?;
     let noticed: Vec<&str> = keys.iter().filter_map(|key| noticed(*key)).collect();
     agreed(yes || noticed.is_empty(), &format!("{} Go on?", noticed.join(" ")))?;
     let done = common.call(op::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
     let changed = when_back(common, &keys).await?;
     common.output(&changed, format!("{}\n{}", said(&changed), noticed.join("\n")).trim_end())?;
     done.not_backed_up.map_or(Ok(()), |why| {
-        Err(error::partial(format!(
+        Err(exit::partial(format!(
             "the keys are new, but the backup may lack them ({why}): after a restore from it, everybody would have to pair anew. \
              Next: gateway backup --now"
         )))

@@ -7,6 +7,7 @@ use gateway_console::{
     pairing::{only_here, pairing_line},
 };
 use gateway_model::{
+    exit,
     request::Request,
     text::SAME_BODY,
     view::{OfferView, PersonView, Status},
@@ -23,7 +24,6 @@ use super::{
     ask::{Called, people},
     line, notice,
 };
-use crate::error;
 
 pub(super) async fn pair(
     common: &Common,
@@ -93,15 +93,15 @@ pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials,
             write!(io::stderr(), "passphrase of {ssid} (it shows as you type): ").ok();
         }
         let read = file::read_line(&mut input.lock());
-        let read = read.map_err(|error| error::usage(format!("no passphrase on standard input: {error}")));
+        let read = read.map_err(|error| exit::usage(format!("no passphrase on standard input: {error}")));
         let typed = Zeroizing::new(read?);
         if typed.is_empty() {
-            return Err(error::usage(format!(
+            return Err(exit::usage(format!(
                 "the first line on standard input is empty, and the passphrase of {ssid} belongs there; if the \
                  network has none, add --open-network"
             )));
         }
         typed
     };
-    NetworkCredentials::new(ssid, passphrase).map_err(error::usage)
+    NetworkCredentials::new(ssid, passphrase).map_err(exit::usage)
 }

@@ -6,7 +6,7 @@ use alarms::Sign;
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
-    discharge,
+    discharge, exit,
     person::Details,
     request::{Request, operations as op},
     time,
@@ -25,7 +25,6 @@ use super::{
     print::{name_and_id, or_dash, or_empty},
     standby,
 };
-use crate::error;
 
 /// What can be done about a patient.
 #[derive(Debug, Subcommand)]
@@ -164,7 +163,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
         PatientVerb::Edit { common, patient, name, known } => {
             let person = known.of(name);
             if person == Details::default() {
-                return Err(error::usage("say what to change, for example --room 12"));
+                return Err(exit::usage("say what to change, for example --room 12"));
             }
             (common, Request::EditPatient { patient, person })
         }

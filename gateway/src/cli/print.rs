@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use gateway_console::table::table;
 use gateway_model::{
-    text::{bytes, refusal, several},
+    text::{bytes, duration, refusal, several},
     time,
     view::{BackupView, ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
 };
@@ -19,7 +19,6 @@ use host::{
     plain,
     text::{columns, wrap},
 };
-use protocol::time::Readable;
 
 pub(super) use self::{
     messages::{conversation, conversations},
@@ -177,11 +176,6 @@ pub(super) fn behind(label: &str, text: &str) -> String {
     let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(indent).max(20));
     let rows = if columns(text) <= room { vec![text.to_owned()] } else { wrap(text, room) };
     format!("{label}{}", rows.join(&format!("\n{:indent$}", "")))
-}
-
-/// Milliseconds, rounded for reading.
-pub(super) fn duration(ms: u64) -> String {
-    Readable(Duration::from_millis(ms)).to_string()
 }
 
 /// `Patient C (P003)`, or the id alone.

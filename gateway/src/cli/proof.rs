@@ -8,6 +8,7 @@ use std::{
 
 use clap::Subcommand;
 use gateway_model::{
+    exit,
     request::operations as op,
     text::short,
     time,
@@ -21,7 +22,6 @@ use host::{
 };
 
 use super::{Common, ask::Called, line, now};
-use crate::error;
 
 /// What can be done about alerts besides listing them.
 #[derive(Debug, Subcommand)]
@@ -68,18 +68,18 @@ pub(super) async fn alerts(verb: AlertsVerb) -> Result<Exit, Stop> {
 fn keep(common: &Common, proof: &str, out: &Path) -> Result<(), Stop> {
     let name = out.display().to_string();
     if out.exists() {
-        return Err(error::failed(format!("{name} is there already; choose another name")));
+        return Err(exit::failed(format!("{name} is there already; choose another name")));
     }
     file::write_private(out, proof.as_bytes())
-        .map_err(|error| error::failed(format!("{name} cannot be written: {error}")))?;
+        .map_err(|error| exit::failed(format!("{name} cannot be written: {error}")))?;
     let text = format!("The receipts are in {name}. To check them anywhere: gateway alerts verify {name}");
     common.output(&serde_json::json!({ "file": name }), &text)
 }
 
 fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, Stop> {
     let text = file::read_text(path, MAX_FILE);
-    let text = text.map_err(|error| error::in_file(Exit::Failed, path, error))?;
-    let verdict = verify(&text, key).map_err(error::failed)?;
+    let text = text.map_err(|error| exit::in_file(Exit::Failed, path, error))?;
+    let verdict = verify(&text, key).map_err(exit::failed)?;
     if json {
         super::json(&verdict)?;
     } else {
@@ -93,7 +93,7 @@ fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, S
         None => reason.clone(),
     });
     let wrong = wrong.collect::<Vec<_>>().join("; ");
-    Err(error::failed(format!("NOT PROVED, the file is not as the gateway wrote it. {wrong}")))
+    Err(exit::failed(format!("NOT PROVED, the file is not as the gateway wrote it. {wrong}")))
 }
 
 /// Receipts that are said one by one.

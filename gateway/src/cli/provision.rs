@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
     arguments::Assignment,
+    exit,
     request::{Operation, Request, operations as op},
     text::{bytes, several},
     time,
@@ -29,7 +30,6 @@ use super::{
     print::{interval, or_empty},
     wearables::read_public_key,
 };
-use crate::error;
 
 /// What to do with stock: a device that is provisioned is somebody's, and is missed when it is off.
 pub(super) const SPARE: &str = "A spare is provisioned only when a patient gets it";
@@ -249,7 +249,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<(), Stop> {
         job(view, &Called::of_people(&people))
     };
     let view = common.print_response(&request, said).await.map_err(|stop| match stop.code() {
-        Some("not_started") => error::failed(format!("{stop}: gateway provision start --patient ID")),
+        Some("not_started") => exit::failed(format!("{stop}: gateway provision start --patient ID")),
         _ => stop,
     })?;
     if let Some(name) = view.device.filter(|_| view.took_ms.is_some() && !common.json) {
@@ -292,7 +292,7 @@ fn scanned_line() -> Result<String, Stop> {
     use std::io::{BufRead, Read, stdin};
     let mut line = String::new();
     let read = stdin().lock().take(token::LONGEST as u64).read_line(&mut line);
-    read.map(|_| line).map_err(|error| error::usage(format!("standard input: {error}")))
+    read.map(|_| line).map_err(|error| exit::usage(format!("standard input: {error}")))
 }
 
 async fn reset(named: Named) -> Result<(), Stop> {
@@ -336,9 +336,9 @@ async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Res
     };
     for path in files {
         let manifest = file::read_text(path, manifest::LONGEST)
-            .map_err(|error| error::in_file(Exit::Usage, path, error))?;
+            .map_err(|error| exit::in_file(Exit::Usage, path, error))?;
         let imported = common.print(op::ImportManifest { manifest, key: key.clone() }, said).await;
-        imported.map_err(|stop| error::in_file(Stop::exit_of(&stop), path, stop))?;
+        imported.map_err(|stop| exit::in_file(Stop::exit_of(&stop), path, stop))?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use gateway_console::table::table;
 use gateway_model::{
     request::Request,
-    text::several,
+    text::{duration, several},
     time,
     view::{CountView, PersonView, RehearsalView, SpellView},
 };
@@ -17,7 +17,7 @@ use super::{
     alarms::{TypedLimits, priority},
     json, line,
     moment::{Moment, parse_moment},
-    print::{duration, name_and_id, or_empty},
+    print::{name_and_id, or_empty},
     progress,
 };
 

@@ -10,6 +10,7 @@ use std::{
 use crypto::Secret;
 use gateway_model::{
     bed::pieces,
+    exit,
     text::{bytes, several},
     time,
 };
@@ -25,7 +26,7 @@ use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
 use super::{line, now, print::behind, progress};
-use crate::{app::Shown, error};
+use crate::app::Shown;
 
 /// What was typed.
 pub(super) struct Typed {
@@ -71,15 +72,15 @@ pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
 fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, Stop> {
     let mut typed = Zeroizing::new(Vec::new());
     if from_stdin {
-        io::stdin().take(1 << 20).read_to_end(&mut typed).map_err(error::usage)?;
-        return RecoveryKey::read(&typed).map_err(error::usage);
+        io::stdin().take(1 << 20).read_to_end(&mut typed).map_err(exit::usage)?;
+        return RecoveryKey::read(&typed).map_err(exit::usage);
     }
     if !io::stdin().is_terminal() {
-        return Err(error::usage(
+        return Err(exit::usage(
             "the recovery key is needed; give it on standard input with --recovery-key -",
         ));
     }
-    asked_for(io::stdin().lock(), io::stderr()).map_err(error::usage)
+    asked_for(io::stdin().lock(), io::stderr()).map_err(exit::usage)
 }
 
 /// Says a mistake at once, and lets it be put right: nobody should have to begin the restore anew for a letter.
@@ -111,17 +112,17 @@ async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop
     let folder = std::env::temp_dir().join(format!("vitalward-look-{}", std::process::id()));
     fs::remove_dir_all(&folder).ok();
     // Others write there, too: what somebody has put in its place is not taken.
-    DirBuilder::new().mode(0o700).create(&folder).map_err(error::failed)?;
+    DirBuilder::new().mode(0o700).create(&folder).map_err(exit::failed)?;
     clear_at_the_end(folder.clone(), true, Exit::Done)?;
     let ended = async {
         let data_dir = DataDir::open(&folder)?;
         // It is written nowhere: what a power cut leaves of the folder nobody can read, and no gateway starts on it.
         let own = Secret::generate(&mut system_rng());
         let store = found.open(key, &data_dir, own).await?;
-        let samples = fs::canonicalize(found.folder.join("samples")).map_err(error::failed)?;
-        symlink(samples, folder.join("samples")).map_err(error::failed)?;
+        let samples = fs::canonicalize(found.folder.join("samples")).map_err(exit::failed)?;
+        symlink(samples, folder.join("samples")).map_err(exit::failed)?;
         let restored = found.tell(&store, &folder, 0).await?;
-        let _shown = Shown::start(data_dir, store).await.map_err(error::failed)?;
+        let _shown = Shown::start(data_dir, store).await.map_err(exit::failed)?;
         let said = format!(
             "The backup opens. {}\n\nLook at it from another terminal, for instance:\n\n    gateway vitals P001 --data-dir {}\n\nCtrl-C ends this; nothing is changed.",
             summary(&restored),
@@ -137,7 +138,7 @@ async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop
 
 /// When somebody ends the program, this folder goes first. A disk that does not answer cannot hold that up.
 fn clear_at_the_end(folder: PathBuf, with_screen: bool, exit: Exit) -> Result<JoinHandle<()>, Stop> {
-    let mut signals = Signals::listen(with_screen).map_err(error::failed)?;
+    let mut signals = Signals::listen(with_screen).map_err(exit::failed)?;
     Ok(tokio::spawn(async move {
         signals.next().await;
         // Something may just come into it.

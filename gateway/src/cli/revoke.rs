@@ -2,7 +2,7 @@
 
 use clap::Args;
 use gateway_console::client::is_unknown;
-use gateway_model::request::operations as op;
+use gateway_model::{exit, request::operations as op};
 use host::exit::Stop;
 use protocol::{credential::ClientKind, id::PatientId};
 
@@ -12,7 +12,6 @@ use super::{
     wearables::named,
     whom,
 };
-use crate::error;
 
 /// What was typed.
 #[derive(Debug, Args)]
@@ -97,12 +96,12 @@ impl Typed {
             revoked => revoked,
         };
         revoked.map_err(|stop| match instead {
-            Some(said) if stop.code() == Some("unknown") => error::failed(said).coded("unknown"),
+            Some(said) if stop.code() == Some("unknown") => exit::failed(said).coded("unknown"),
             None if lost && stop.code() == Some("unknown") => {
                 let said = format!(
                     "{stop}. If it was revoked before and turns up, erase it before it is paired again"
                 );
-                error::failed(said).coded("unknown")
+                exit::failed(said).coded("unknown")
             }
             _ => stop,
         })

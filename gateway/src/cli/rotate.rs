@@ -8,6 +8,7 @@ use std::{
 use clap::{Args, Subcommand};
 use gateway_model::{
     arguments::KeyName,
+    exit,
     journal::JournalEvent,
     settings::{DATABASE, follows},
 };
@@ -24,7 +25,6 @@ use protocol::id::DoctorId;
 use serde_json::json;
 
 use super::{line, login::unseen, now, unlock};
-use crate::error;
 
 /// A gateway that does not run.
 #[derive(Debug, Clone, Args)]
@@ -58,7 +58,7 @@ impl Stopped {
             _ => None,
         };
         let id = self.id.clone().or_else(only);
-        id.ok_or_else(|| error::usage("say which gateway it is, such as --id D001"))
+        id.ok_or_else(|| exit::usage("say which gateway it is, such as --id D001"))
     }
 }
 
@@ -135,11 +135,11 @@ fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
         (Some(file), _) => Password::of_file(file)?,
         (None, Some(_)) if *guard == Guard::Passphrase => Password::typed(&unseen("New passphrase: ")?),
         (None, Some(question)) => Password::typed(&unseen(&question)?),
-        (None, None) => return Err(error::usage("name a file with the new secret: --new-secret-file FILE")),
+        (None, None) => return Err(exit::usage("name a file with the new secret: --new-secret-file FILE")),
     };
     guard.accepts(&password)?;
     if is_typed && *guard == Guard::Passphrase && unseen("Once more: ")?.trim() != password.expose() {
-        return Err(error::failed("the two differ; nothing is changed, try again"));
+        return Err(exit::failed("the two differ; nothing is changed, try again"));
     }
     Ok(password)
 }
@@ -152,11 +152,11 @@ async fn rotate(
     let (id, Stopped { data_dir, secret_file, json, .. }) = (gateway.whose()?, gateway);
     let folder = datadir::resolve("gateway", id.as_str(), data_dir.as_deref(), false)?;
     if !folder.join(DATABASE).exists() {
-        return Err(error::usage(format!("there is no gateway of {id} in {}", folder.display())));
+        return Err(exit::usage(format!("there is no gateway of {id} in {}", folder.display())));
     }
     if datadir::is_in_use(&folder) {
         let said = format!("{} is in use by another running program; first: gateway stop", folder.display());
-        return Err(error::unavailable(said));
+        return Err(exit::unavailable(said));
     }
     let data_dir = DataDir::open(&folder)?;
 
@@ -174,11 +174,11 @@ async fn rotate(
             Ok(chosen)
         })?;
         // The journal of a second machine is the first's to write.
-        let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(error::failed);
+        let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(exit::failed);
         let store = (!follows(&folder)).then(open).transpose()?;
         Ok((data_dir, store, key.protection, is_chosen))
     });
-    let (data_dir, store, protection, is_chosen) = rotated.await.map_err(error::failed)??;
+    let (data_dir, store, protection, is_chosen) = rotated.await.map_err(exit::failed)??;
     let now = now();
     let note = move |ledger: &WriteTx<'_>| {
         if is_chosen {
@@ -191,7 +191,7 @@ async fn rotate(
         ledger.note(&JournalEvent::KeyRotated {}, now)
     };
     if let Some(store) = store {
-        store.write(note).await.map_err(error::failed)?;
+        store.write(note).await.map_err(exit::failed)?;
         store.close().await;
     }
     keyfile::is_told(&data_dir);

@@ -11,7 +11,10 @@ use std::{
 
 use clap::{Args, builder::BoolishValueParser};
 use gateway_console::client::Target;
-use gateway_model::settings::{WebListen, follows, parse_listen};
+use gateway_model::{
+    exit,
+    settings::{WebListen, follows, parse_listen},
+};
 use host::{
     command_line::parse_duration,
     datadir::{self, DataDir},
@@ -20,10 +23,7 @@ use host::{
 use protocol::id::DoctorId;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_reached},
-    error,
-};
+use crate::config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_reached};
 
 /// In the data folder: how the gateway was started last.
 const LAST_START: &str = "started.toml";
@@ -161,7 +161,7 @@ impl Settings {
         let wrong = |why: String| {
             let said =
                 format!("{}: {why}. Without this file it starts with the usual settings", file.display());
-            error::configuration(said)
+            exit::configuration(said)
         };
         match fs::read_to_string(&file) {
             Ok(text) => toml::from_str(&text).map(Some).map_err(|error| wrong(error.to_string())),
@@ -278,13 +278,13 @@ impl RunArgs {
                 [] => None,
                 several => {
                     let ids = several.join(" or --id ");
-                    return Err(error::usage(format!(
+                    return Err(exit::usage(format!(
                         "several gateways are kept here; say which: --id {ids}"
                     )));
                 }
             },
         };
-        found.ok_or_else(|| error::usage("say whose gateway to run, for example: gateway --id D001"))
+        found.ok_or_else(|| exit::usage("say whose gateway to run, for example: gateway --id D001"))
     }
 }
 
@@ -325,7 +325,7 @@ impl Start {
             let read = ConfigFile::read(path).and_then(|file| file.apply(&mut config));
             read.map_err(|error| match self.is_changed || !self.data_dir.join(LAST_START).exists() {
                 true => error,
-                false => error::reworded(
+                false => exit::reworded(
                     &error,
                     format!("{error} (the settings file of the last start; --config names another)"),
                 ),
@@ -335,7 +335,7 @@ impl Start {
         if config.require_post_quantum && config.legacy.listen.is_some() {
             let said =
                 "old devices cannot meet require_post_quantum; leave out either that or [legacy] listen";
-            return Err(error::configuration(said));
+            return Err(exit::configuration(said));
         }
         if let Some(path) = &self.settings.config {
             crate::production::check(&config, path)?;

@@ -5,6 +5,7 @@ use std::{net::SocketAddr, path::Path, time::Duration};
 use clap::Subcommand;
 use gateway_console::client::Client;
 use gateway_model::{
+    exit,
     request::{Request, operations as op},
     settings::{follows, parse_listen},
     time,
@@ -28,7 +29,6 @@ use super::{
     progress,
     run::{RunArgs, SettingArgs},
 };
-use crate::error;
 
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -139,7 +139,7 @@ async fn follow(
     settings: SettingArgs,
 ) -> Result<(), Stop> {
     let args = RunArgs { settings, create: true, ..common.run_args() };
-    let whose = || error::usage("say whose gateway to follow, for example: gateway second follow --id D001");
+    let whose = || exit::usage("say whose gateway to follow, for example: gateway second follow --id D001");
     let start = args.start().map_err(|stop| {
         if args.id.is_none() && Stop::exit_of(&stop) == Exit::Usage { whose() } else { stop }
     })?;
@@ -147,10 +147,10 @@ async fn follow(
     let is_running = datadir::is_in_use(&start.data_dir);
     if is_running && !follows(&start.data_dir) {
         let said = "a gateway runs here; type this on the OTHER machine. If this one is an old copy, first: gateway stop";
-        return Err(error::unavailable(said));
+        return Err(exit::unavailable(said));
     }
     if is_running && (on.is_some() || start.is_changed) {
-        return Err(error::unavailable("it follows already; for other settings, first: gateway stop"));
+        return Err(exit::unavailable("it follows already; for other settings, first: gateway stop"));
     }
     if !is_running {
         let data_dir = DataDir::open(&start.data_dir)?;
@@ -165,7 +165,7 @@ async fn follow(
         }
         begin(&start, None, common.json).await?;
     }
-    let gone = |error| error::unavailable(format!("it does not answer ({error}); type this again"));
+    let gone = |error| exit::unavailable(format!("it does not answer ({error}); type this again"));
     let mut caller = Caller::connect("gateway", &start.data_dir).await.map_err(gone)?;
     let view: SecondView = caller.request(&Request::Second {}).await?;
     let code: String = caller.request(&json!({ "verb": "second_code" })).await?;
@@ -292,7 +292,7 @@ async fn running(folder: &Path) -> Result<Status, Stop> {
     };
     timeout(PATIENCE, answered).await.ok().flatten().ok_or_else(|| {
         let said = "this machine has taken over, but its gateway does NOT RUN; to start it, or to hear why it cannot: gateway";
-        error::unavailable(said)
+        exit::unavailable(said)
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use gateway_model::{request::Request, view::Status};
+use gateway_model::{exit, request::Request, view::Status};
 use host::{
     exit::Stop,
     service::{Service, Unit},
@@ -17,7 +17,6 @@ use super::{
     run::{RunArgs, SettingArgs, Start},
     unlock,
 };
-use crate::error;
 
 /// What goes to the log is what only the gateway's machine concerns: what happened is in the journal of the gateway.
 const MORE: &str = "StandardOutput=null\nLimitNOFILE=20000\n";
@@ -45,7 +44,7 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
     if service_of(&start).is_none() || config.secret_file.is_some() {
         unlock::check_for_service(&config)?;
     }
-    let program = std::env::current_exe().map_err(error::failed)?;
+    let program = std::env::current_exe().map_err(exit::failed)?;
     let command: Vec<OsString> = [program.into_os_string()].into_iter().chain(start.command_line()).collect();
     let said = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     let service = Service::new(name(&start), user, &said)?;
@@ -68,7 +67,7 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
 pub(super) fn uninstall(common: &Common, yes: bool) -> Result<(), Stop> {
     let start = common.run_args().start()?;
     let service = service_of(&start)
-        .ok_or_else(|| error::failed(format!("the gateway of {} is no service here", start.id)))?;
+        .ok_or_else(|| exit::failed(format!("the gateway of {} is no service here", start.id)))?;
     let question =
         "The gateway ends now, and does not start with this machine any more. All data is kept. Go on?";
     agreed(yes, question)?;

@@ -7,6 +7,7 @@ use gateway_console::table::table;
 use gateway_model::{
     actor::Role,
     event::rfc3339,
+    exit,
     pin::Pin,
     request::operations as op,
     time,
@@ -21,7 +22,6 @@ use super::{
     notice, now,
     print::{or_dash, or_empty},
 };
-use crate::error;
 
 /// What can be done about the staff.
 #[derive(Debug, Subcommand)]
@@ -222,7 +222,7 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
     match verb {
         TokenVerb::Create { common, role, expires, label } => {
             let valid_ms = u64::try_from(expires.as_millis())
-                .map_err(|_| error::usage("a token works for at most 366d"))?;
+                .map_err(|_| exit::usage("a token works for at most 366d"))?;
             let place = match role {
                 Role::Scorer => "at POST /predict as Authorization: Bearer TOKEN",
                 _ => "in the environment of a verb as VITALWARD_TOKEN",

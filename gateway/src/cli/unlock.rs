@@ -5,11 +5,12 @@ use std::{
     path::Path,
 };
 
+use gateway_model::exit;
 use gateway_store::keyfile::{self, Password, WRONG_SECRET};
 use host::exit::Stop;
 
 use super::{login::unseen, notice};
-use crate::{config::Config, error};
+use crate::config::Config;
 
 /// How often a person may type it.
 const TRIES: usize = 3;
@@ -64,5 +65,5 @@ pub(super) fn check_for_service(config: &Config) -> Result<(), Stop> {
         return proven(config).map(drop);
     }
     let said = "a service cannot ask for the secret of its database; name a file with it: gateway install --secret-file FILE";
-    keyfile::wanted(&config.data_dir)?.map_or(Ok(()), |_| Err(error::configuration(said)))
+    keyfile::wanted(&config.data_dir)?.map_or(Ok(()), |_| Err(exit::configuration(said)))
 }

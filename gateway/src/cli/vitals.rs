@@ -3,7 +3,7 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
-use gateway_model::{arguments::PAGE, event::SampleView, request::Request, time, view::WearableView};
+use gateway_model::{arguments::PAGE, event::SampleView, exit, request::Request, time, view::WearableView};
 use gateway_reports::record::samples::csv;
 use host::{
     exit::{Stop, written},
@@ -17,7 +17,6 @@ use super::{
     print, progress,
     wearables::cadence_of,
 };
-use crate::error;
 
 /// Parts between two words about how far it is.
 const PARTS_PER_REPORT: u32 = 20;
@@ -83,7 +82,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
         let is_last = printed >= last || samples.len() < wanted as usize;
         if before.is_none() && !is_last {
             let said = "the running gateway is older than this program and gives no more at once; restart it, then ask again";
-            return Err(error::failed(said));
+            return Err(exit::failed(said));
         }
         has_late |= is_judged && samples.iter().any(|sample| came_late(sample, upload_ms(&sample.device)));
         let ended = put.and_then(|()| match asked.form {

@@ -4,6 +4,7 @@ use std::{fmt::Write as _, io, time::Duration};
 
 use gateway_model::{
     event::WardEvent,
+    exit,
     journal::JournalEvent,
     request::{Request, operations as op},
     time,
@@ -17,7 +18,6 @@ use protocol::waveform::{MAX_SECONDS, Signal};
 use serde_json::{Value, json};
 
 use super::{Common, line, notice, print::or_empty, wearables::named};
-use crate::error;
 
 /// How long after a signal's last second its last samples are waited for.
 const LATE: Duration = Duration::from_secs(5);
@@ -100,7 +100,7 @@ pub(super) async fn waveform(
         Some(signal) => signal,
         None => usual_signal(common, &wearable).await?,
     };
-    let mut signals = Signals::listen(false).map_err(error::unavailable)?;
+    let mut signals = Signals::listen(false).map_err(exit::unavailable)?;
     let asks = |seconds| Request::Waveform { name: wearable.clone(), signal: signal.to_string(), seconds };
     let (request, mut received) = (asks(seconds), Received::default());
     let interrupted = tokio::select! {
@@ -132,7 +132,7 @@ async fn show(
     csv: bool,
     received: &mut Received,
 ) -> Result<(), Stop> {
-    let went_away = |error: io::Error| error::unavailable(format!("the gateway went away: {error}"));
+    let went_away = |error: io::Error| exit::unavailable(format!("the gateway went away: {error}"));
     let mut client = common.connect().await?;
     if common.who.is_some() {
         // A stream's refusal is read only later: a wrong PIN would cost a second try.
@@ -142,14 +142,14 @@ async fn show(
     let asked: WaveformAsked = common.ask(request).await?;
     let end = tokio::time::Instant::now() + Duration::from_secs(seconds.into()) + LATE;
     while let Ok(event) = tokio::time::timeout_at(end, watch.next()).await {
-        let event = event.ok_or_else(|| error::unavailable("the gateway went away"))?;
+        let event = event.ok_or_else(|| exit::unavailable("the gateway went away"))?;
         match &event {
             WardEvent::Waveform { device, signal, boot, first, rate_hz, origin, samples, .. }
                 if *device == asked.device && *signal == asked.signal =>
             {
                 if samples.is_empty() {
                     let why = if origin.is_some() { ": an old one has only --signal pulse" } else { " now" };
-                    return Err(error::failed(format!("the device has no {signal}{why}")));
+                    return Err(exit::failed(format!("the device has no {signal}{why}")));
                 }
                 let is_first = received.boot.is_none();
                 if !received.take(boot, *first, samples.len() as u64, *rate_hz, seconds) {

@@ -9,6 +9,7 @@ use std::{
 use clap::{Subcommand, builder::NonEmptyStringValueParser};
 use gateway_model::{
     bed::pieces,
+    exit,
     request::{Request, operations as op},
     text::several,
     time,
@@ -30,7 +31,6 @@ use super::{
     line, now,
     print::{firmware, interval, or_empty},
 };
-use crate::error;
 
 /// Longest file of the maker's public key, and of a signed image, in bytes.
 const MAX_KEY_FILE: usize = 256;
@@ -150,9 +150,9 @@ pub(super) async fn settings(
     if sample.or(upload).is_none() {
         let said =
             "say what to change: --sample, --upload or both. How each is set now: gateway wearables --wide";
-        return Err(error::usage(said));
+        return Err(exit::usage(said));
     }
-    let wanted = Wanted::new(sample, upload).map_err(error::usage)?;
+    let wanted = Wanted::new(sample, upload).map_err(exit::usage)?;
     let request = |name, before| {
         let Cadence { sample_ms, upload_ms } = wanted.over(before);
         op::Settings { name, sample_ms, upload_ms }
@@ -164,7 +164,7 @@ pub(super) async fn settings(
     if let Some(list) = wearable.as_ref().filter(|typed| typed.contains(',') && named(&all, typed).is_none())
     {
         let unknown = |name| {
-            error::failed(format!(
+            exit::failed(format!(
                 "no wearable called {name} is paired and takes settings; nothing was changed"
             ))
         };
@@ -298,7 +298,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             if !meant.is_empty() {
                 let said =
                     format!("there is no image {image}, and nothing was withdrawn; {}", meant.join(", "));
-                return Err(error::failed(said));
+                return Err(exit::failed(said));
             }
             let what = known.map(|known| format!(" (version {} for {})", known.version, known.hardware));
             let next =
@@ -325,15 +325,15 @@ fn kept_by(image: &ImageView, wearables: &[WearableView]) -> Option<String> {
 }
 
 fn read(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
-    file::read(path, limit).map_err(|error| error::in_file(Exit::Usage, path, error))
+    file::read(path, limit).map_err(|error| exit::in_file(Exit::Usage, path, error))
 }
 
 /// The text of a maker's public key.
 pub(super) fn read_public_key(path: &Path) -> Result<String, Stop> {
     let (bytes, path) = (read(path, MAX_KEY_FILE)?, path.display());
-    let text = file::text(&bytes).map_err(|why| error::usage(format!("{path} is no maker's key: {why}")))?;
+    let text = file::text(&bytes).map_err(|why| exit::usage(format!("{path} is no maker's key: {why}")))?;
     if text.starts_with("secret ") {
-        return Err(error::usage(format!(
+        return Err(exit::usage(format!(
             "{path} is the private key; here belongs its public half, {path}.pub"
         )));
     }

@@ -9,11 +9,10 @@ use std::{
     process::{Command, Stdio},
 };
 
-use gateway_model::{request::operations as op, view::PagesView};
+use gateway_model::{exit, request::operations as op, view::PagesView};
 use host::exit::Stop;
 
 use super::{Common, answered, json, line};
-use crate::error;
 
 pub(super) async fn web(common: &Common, network: Option<bool>) -> Result<(), Stop> {
     let pages = common.call(op::Web { link: true, network }).await?;
@@ -55,7 +54,7 @@ pub(super) async fn handover(common: &Common, since_ms: u64, file: &Path, german
     let written = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file);
     written
         .and_then(|mut opened| opened.write_all(page.as_bytes()))
-        .map_err(|error| error::failed(format!("{} cannot be written: {error}", file.display())))?;
+        .map_err(|error| exit::failed(format!("{} cannot be written: {error}", file.display())))?;
     line(&format!("{}: open it in a browser, and print it", file.display()))
 }
 

@@ -2,12 +2,11 @@
 //! is changed.
 
 use clap::Args;
-use gateway_model::{request::operations as op, view::WearableView};
+use gateway_model::{exit, request::operations as op, view::WearableView};
 use host::exit::Stop;
 use protocol::{credential::ClientKind, id::PatientId};
 
 use super::Common;
-use crate::error;
 
 /// A patient.
 #[derive(Debug, Args)]
@@ -22,7 +21,7 @@ pub struct Whose {
 
 impl Whose {
     pub(super) fn id(self) -> Result<PatientId, Stop> {
-        self.whose.or(self.patient).ok_or_else(|| error::usage("say whose, for example P001"))
+        self.whose.or(self.patient).ok_or_else(|| exit::usage("say whose, for example P001"))
     }
 }
 
@@ -59,7 +58,7 @@ pub(super) async fn meant(
         return Ok(Some(typed));
     };
     let next = worn_by(&wearables, unknown).unwrap_or_else(|| "`gateway wearables` lists them".into());
-    Err(error::failed(format!("no wearable called {unknown} is paired; {next}")))
+    Err(exit::failed(format!("no wearable called {unknown} is paired; {next}")))
 }
 
 /// For whoever typed a patient where a device is meant.
@@ -82,9 +81,9 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
         (false, true) => Ok((ClientKind::Wearable, typed)),
         (true, true) => {
             let said = format!("{typed} is a patient and a device; add --patient or --wearable before it");
-            Err(error::usage(said))
+            Err(exit::usage(said))
         }
-        (false, false) => Err(error::failed(format!(
+        (false, false) => Err(exit::failed(format!(
             "there is no patient or device {typed}; one that is revoked is gone already (if a lost one turns up, erase it before it is paired again). `gateway patient list` and `gateway wearables` list the others"
         ))),
     }

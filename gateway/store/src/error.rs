@@ -1,9 +1,10 @@
-//! What can go wrong in the store, by blame, and the one place that reads SQLite's error codes. It does not decide
-//! what a peer is told; the ward maps these to its faults.
+//! What can go wrong in the store, by blame, and the one place that reads SQLite's error codes.
 
 use gateway_model::{event::rfc3339, storage::StoreHealth};
 use protocol::{
+    error::Fault,
     id::{DoctorId, PatientId},
+    mistake::Mistake,
     time::UnixMillis,
 };
 use rusqlite::ErrorCode;
@@ -176,4 +177,28 @@ impl From<StoreError> for host::exit::Stop {
 /// Wraps an I/O failure.
 pub(crate) fn unavailable(error: impl std::fmt::Display) -> StoreError {
     StoreError::Unavailable(error.to_string())
+}
+
+/// The fault that a peer is told. An unexpected error is logged, because the fault does not carry its cause.
+impl From<StoreError> for Fault {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::AlreadyPaired { since, last_seen } => {
+                Self::DeniedPairedElsewhere { since, last_seen }
+            }
+            // It was open when this client began.
+            StoreError::NoOpenOffer => Self::Mistake(Mistake::CodeUsed),
+            StoreError::NotPending | StoreError::UnknownClient => Self::DeniedUnknown,
+            StoreError::TokenSpent => Self::DeniedToken,
+            StoreError::OtherContent => Self::DeniedProof("content hash of DEC_MSG"),
+            StoreError::SequenceRange => {
+                Self::PeerLimit("sample numbers are below 2^48 and go on from one to the next")
+            }
+            _ => {
+                // Log filters know this line as the ward's.
+                tracing::error!(target: "gateway_ward", %error, "storage");
+                Self::LocalStorage
+            }
+        }
+    }
 }

@@ -192,6 +192,14 @@ impl WriteTx<'_> {
         if planted + 1 == n { self.plant(n, Some(&row), happening.shown_to()) } else { Ok(()) }
     }
 
+    /// Appends several events to the journal, in order.
+    ///
+    /// # Errors
+    /// As [`Self::note`].
+    pub fn note_all(&self, events: &[JournalEvent], now: UnixMillis) -> Result<()> {
+        events.iter().try_for_each(|event| self.note(event, now))
+    }
+
     /// Writes down what could not be written at its time. A login whose commit took long may be there after all.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Mutex, MutexGuard,
+        Mutex,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -43,19 +43,15 @@ impl Pace {
 
     /// Does a commit and remembers how long it took.
     pub(crate) fn measure<T>(&self, commit: impl FnOnce() -> T) -> T {
-        self.commits().begun = Some(self.clock.now().mono);
+        lock(&self.commits).begun = Some(self.clock.now().mono);
         let done = commit();
-        self.commits().end(self.clock.now().mono);
+        lock(&self.commits).end(self.clock.now().mono);
         done
     }
 
     /// What the longest commit of the last minute took, or has taken so far.
     pub(crate) fn longest(&self) -> Duration {
-        self.commits().longest(self.clock.now().mono)
-    }
-
-    fn commits(&self) -> MutexGuard<'_, Commits> {
-        lock(&self.commits)
+        lock(&self.commits).longest(self.clock.now().mono)
     }
 }
 

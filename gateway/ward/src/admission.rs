@@ -38,7 +38,7 @@ use tokio::{
 };
 
 use crate::{
-    Ward, local, provisioning,
+    Ward, provisioning,
     services::SessionService,
     state::sessions::{
         LeavingSession, SessionEnd,
@@ -145,7 +145,7 @@ impl SessionService<'_> {
                 None => view.client(&id)?.filter(|client| !client.only_sends()),
             })
         });
-        read.await.map_err(|error| local(&error))
+        read.await.map_err(Fault::from)
     }
 
     /// What a token stands for.
@@ -154,7 +154,7 @@ impl SessionService<'_> {
     /// [`Fault::LocalStorage`].
     pub async fn token(self, hash: [u8; 32]) -> Result<Option<ResumeRecord>, Fault> {
         let now = self.ward.now().wall;
-        let record = self.ward.store.read(move |view| view.token(&hash, now)).await.map_err(|e| local(&e))?;
+        let record = self.ward.store.read(move |view| view.token(&hash, now)).await?;
         let record = record.filter(|token| !self.ward.state().sessions.rejects_token(&token.client));
         Ok(record.map(|token| ResumeRecord {
             client: token.client,
@@ -171,8 +171,8 @@ impl SessionService<'_> {
     /// [`Fault::DeniedCodeUnknown`], [`Fault::LocalStorage`].
     pub async fn spend_guess(self, selector: Selector) -> Result<Offer, Fault> {
         let now = self.ward.now().wall;
-        let offer = self.ward.store.write(move |ledger| ledger.spend_guess(selector, now)).await;
-        offer.map_err(|error| local(&error))?.ok_or(Fault::DeniedCodeUnknown)
+        let offer = self.ward.store.write(move |ledger| ledger.spend_guess(selector, now)).await?;
+        offer.ok_or(Fault::DeniedCodeUnknown)
     }
 
     /// Keeps a client that knew the code of `offer` as pending until its first login, and returns who it is and what it is granted.
@@ -195,8 +195,7 @@ impl SessionService<'_> {
             return Err(Fault::DeniedUnknown);
         }
         let pinned = enrolment.binding(id.clone())?;
-        let granted = self.ward.keyring().to_grant(arrival.tls_key.map(|(n, _)| n));
-        let (granted, pins) = granted.map_err(|error| local(&error))?;
+        let (granted, pins) = self.ward.keyring().to_grant(arrival.tls_key.map(|(n, _)| n))?;
         let pins = arrival.pins(pins, true);
         let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.ward.now().wall);
         let (replaces, wanted) = (offer.replaces, id.clone());
@@ -223,12 +222,11 @@ impl SessionService<'_> {
                 Ok((id, granted))
             }
             Err(StoreError::CodeInUse) => {
-                let given_back = self.ward.store.write(move |ledger| ledger.give_back_guess(selector)).await;
-                given_back.map_err(|error| local(&error))?;
+                self.ward.store.write(move |ledger| ledger.give_back_guess(selector)).await?;
                 let tries_again = matches!(id, ClientId::Patient(_));
                 Err(if tries_again { Fault::DeniedBusy } else { Fault::Mistake(Mistake::CodeUsed) })
             }
-            Err(error) => Err(local(&error)),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -276,7 +274,7 @@ impl SessionService<'_> {
         };
         let (enrolled, first_login) =
             self.keep_login(record, token, &arrival, now.wall, came.clone()).await?;
-        let receipt_key = enrolled.receipt_key().map_err(|error| local(&error))?;
+        let receipt_key = enrolled.receipt_key()?;
         let trusts =
             self.ward.keyring().trusted(arrival.pins(enrolled.pins, session.peer().takes(Opcode::Keys)));
         let gateway = Arc::clone(&trusts.identity);
@@ -384,7 +382,7 @@ impl SessionService<'_> {
         let id = client.clone();
         // First: what is written down meanwhile would be in neither.
         let is_revoked = self.ward.state().sessions.is_revoked(client, key);
-        let stored = self.ward.store.read(move |view| view.client(&id)).await.map_err(|e| local(&e))?;
+        let stored = self.ward.store.read(move |view| view.client(&id)).await?;
         let is_paired = !is_revoked && stored.is_some_and(|stored| stored.key_id == key);
         if is_paired { Ok(()) } else { Err(Fault::DeniedUnknown) }
     }
@@ -408,7 +406,7 @@ impl SessionService<'_> {
                 paired.into_iter().for_each(|paired| self.ward.publish(paired));
                 return Ok((enrolled, first_login));
             }
-            Ok(Err(error)) if !error.is_of_the_disk() => return Err(local(&error)),
+            Ok(Err(error)) if !error.is_of_the_disk() => return Err(error.into()),
             _ => {}
         }
         self.ward.state().sessions.reject_token(&client, true);
@@ -472,7 +470,7 @@ impl SessionService<'_> {
                     patient: enrolled.patient.clone(),
                 });
             }
-            paired.iter().try_for_each(|paired| ledger.note(paired, now))?;
+            ledger.note_all(&paired, now)?;
             ledger.note(&came(enrolled.patient.clone()), now)?;
             Ok((enrolled, paired))
         });

@@ -19,7 +19,6 @@ use thiserror::Error;
 
 use crate::{
     journal::{DISK_LIMIT, while_committing},
-    local,
     services::BroadcastService,
     state::{
         State,
@@ -296,8 +295,7 @@ impl BroadcastService<'_> {
         let (id, now) = (patient.clone(), self.ward.now());
         // First: what is written down meanwhile would be in neither.
         let unwritten = self.ward.state().broadcasts.pending().undelivered(patient, now.wall);
-        let missed = self.ward.store.read(move |view| view.undelivered(&id, now.wall)).await;
-        let missed = missed.map_err(|error| local(&error))?;
+        let missed = self.ward.store.read(move |view| view.undelivered(&id, now.wall)).await?;
         let State { broadcasts, sessions, .. } = &mut *self.ward.state();
         broadcasts.catch_up(
             sessions.roster(),
@@ -359,7 +357,7 @@ impl BroadcastService<'_> {
                 self.ward.messaging().take_notice_receipt(&patient, alert, stage).await;
                 return Ok(());
             }
-            Err(error) => return Err(local(&error)),
+            Err(error) => return Err(error.into()),
         };
         self.ward.state().broadcasts.confirm(alert, &patient, stage, self.ward.now().mono);
         if outcome == ReceiptOutcome::New {
@@ -397,7 +395,7 @@ fn record_receipt(
 ) -> Result<ReceiptOutcome, StoreError> {
     let outcome = ledger.record_receipt(patient, receipt, *at)?;
     if outcome == ReceiptOutcome::New {
-        happenings.iter().try_for_each(|happening| ledger.note(happening, *at))?;
+        ledger.note_all(happenings, *at)?;
     }
     Ok(outcome)
 }

@@ -25,7 +25,6 @@ use tokio::time::timeout;
 
 use crate::{
     devices::{ANSWER_LIMIT, link_for_orders, name_of},
-    local,
     provisioning::ProvisionError,
     services::ProvisioningService,
     state::sessions::Renewal,
@@ -83,7 +82,7 @@ impl ProvisioningService<'_> {
         login: KeyId,
         shown: Option<&Certificate>,
     ) -> Result<bool, Fault> {
-        let mut own = self.certificates_of(client).await.map_err(|error| local(&error))?;
+        let mut own = self.certificates_of(client).await?;
         own.retain(|issued| issued.login == login);
         if own.is_empty() {
             return Ok(false);

@@ -21,7 +21,6 @@ use protocol::{
 };
 
 use crate::{
-    local,
     services::UpdateService,
     state::{
         State,
@@ -45,8 +44,8 @@ impl UpdateService<'_> {
             Some(trial) => (trial.image.version, Some(trial.offer())),
             None => (runs.version, None),
         };
-        let newer = self.ward.store.read(move |view| view.firmware_for(&runs.hardware, above)).await;
-        Ok(newer.map_err(|error| local(&error))?.or(tried))
+        let newer = self.ward.store.read(move |view| view.firmware_for(&runs.hardware, above)).await?;
+        Ok(newer.or(tried))
     }
 
     /// How far a wearable is with an image.
@@ -128,7 +127,7 @@ impl UpdateService<'_> {
             (None, None) => Ok(Vec::new()),
         };
         let FirmwareRequest { image, offset, .. } = request;
-        Ok(Instruction::Chunk(FirmwareChunk { image, offset, bytes: bytes.map_err(|error| local(&error))? }))
+        Ok(Instruction::Chunk(FirmwareChunk { image, offset, bytes: bytes? }))
     }
 
     /// Publishes an image: kept, then offered to the wearables that it fits and whose version is lower. If `only` names some, it

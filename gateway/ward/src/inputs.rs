@@ -25,7 +25,6 @@ use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
     admission::SessionGuard,
-    local,
     pairing::PeopleError,
     people::StayError,
     services::InputService,
@@ -197,7 +196,7 @@ impl InputService<'_> {
         let read = self.ward.store.read(move |view| {
             Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?, view.wearers_of(device)?))
         });
-        let (enrolled, next, wearers) = read.await.map_err(|error| local(&error))?;
+        let (enrolled, next, wearers) = read.await?;
         let (client, now) = (ClientId::Wearable(device), self.ward.now());
         let enrolled = enrolled.filter(|enrolled| {
             enrolled.only_sends() && !self.ward.state().sessions.is_revoked(&client, enrolled.key_id)

@@ -66,13 +66,11 @@ use gateway_model::{
     storage::{StoreHealth, Unrecorded},
     time::millis,
 };
-use gateway_store::{Integrity, Store, StoreError, unrecorded::Left};
+use gateway_store::{Integrity, Store, unrecorded::Left};
 use host::{Clock, entropy::system_rng, lock};
 use protocol::{
     credential::GatewayIdentity,
-    error::Fault,
     id::PatientId,
-    mistake::Mistake,
     time::{Monotonic, Now},
 };
 use tokio::sync::broadcast;
@@ -288,27 +286,6 @@ impl Ward {
     /// The gateway's keys as they are now.
     pub fn keyring(&self) -> Arc<Keyring> {
         Arc::clone(&self.keyring.read().unwrap_or_else(PoisonError::into_inner))
-    }
-}
-
-/// What a peer's conversation makes of a failure of the store.
-fn local(error: &StoreError) -> Fault {
-    match error {
-        StoreError::AlreadyPaired { since, last_seen } => {
-            Fault::DeniedPairedElsewhere { since: *since, last_seen: *last_seen }
-        }
-        // It was open when this client began.
-        StoreError::NoOpenOffer => Fault::Mistake(Mistake::CodeUsed),
-        StoreError::NotPending | StoreError::UnknownClient => Fault::DeniedUnknown,
-        StoreError::TokenSpent => Fault::DeniedToken,
-        StoreError::OtherContent => Fault::DeniedProof("content hash of DEC_MSG"),
-        StoreError::SequenceRange => {
-            Fault::PeerLimit("sample numbers are below 2^48 and go on from one to the next")
-        }
-        _ => {
-            tracing::error!(%error, "storage");
-            Fault::LocalStorage
-        }
     }
 }
 

@@ -301,7 +301,7 @@ impl PatientService<'_> {
             ledger.end_duties_for(&id)?;
             let (gone, mut happened) = shut_out(ledger, &id, &author, now)?;
             happened.push(JournalEvent::Patient { step: Stay::Discharged {}, patient: id, by: author });
-            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            ledger.note_all(&happened, now)?;
             Ok(Ok((gone, happened)))
         });
         let (gone, happened) =

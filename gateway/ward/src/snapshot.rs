@@ -214,12 +214,6 @@ impl OverviewService<'_> {
             clinic: state.directory.clinic().clone(),
             gateway: self.ward.identity.gateway.to_string(),
             version: env!("CARGO_PKG_VERSION").into(),
-            patients_listen: String::new(),
-            wearables_listen: String::new(),
-            patients_address: None,
-            wearables_address: None,
-            worries: Vec::new(),
-            ward_warnings: Vec::new(),
             certificates_ending: state.sessions.certificates_ending(),
             unattended: state.directory.unattended(|patient| {
                 state.messaging.waits_since(patient).is_some()
@@ -232,11 +226,6 @@ impl OverviewService<'_> {
             mqtt: state.health.brokers(),
             central: state.health.central(),
             channels: state.health.channel_views(&state.directory, |_| false),
-            web: None,
-            web_trouble: None,
-            metrics: None,
-            pid: 0,
-            data_dir: String::new(),
             uptime_ms: elapsed_ms(now.mono, Monotonic(0)),
             patients_connected: connected(ClientKind::Patient),
             patients_paired: count(ClientKind::Patient),
@@ -249,7 +238,6 @@ impl OverviewService<'_> {
             storage,
             storage_checking,
             storage_damaged,
-            key_protection: String::new(),
             samples_stored: state.health.samples_stored(),
             samples: state.health.storage().samples,
             store_bytes: state.health.storage().bytes,
@@ -262,11 +250,9 @@ impl OverviewService<'_> {
             gateway_clock_ahead_ms: state.clocks.own_error(now),
             replaced_since: state.sessions.lives().replaced_since().map(rfc3339),
             audit_disputed: state.audit.disputed(now.wall),
-            left_unrecorded: None,
-            last_backup: None,
-            backup: None,
             second: self.ward.second_view(),
             load: Load::on_disk(self.ward.store.longest_commit()),
+            ..Status::default()
         }
     }
 }

@@ -22,7 +22,7 @@ use protocol::{
 };
 
 use crate::{
-    Ward, local,
+    Ward,
     state::{State, monitor::Incoming},
 };
 
@@ -132,7 +132,7 @@ impl Ward {
             let append = |batch: &VitalsBatch| {
                 let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
-                remarks.iter().try_for_each(|remark| ledger.note(remark, now.wall))?;
+                ledger.note_all(&remarks, now.wall)?;
                 patients.extend(evaluate_assigned(&state, device, batch, &appended, clock));
                 patients.extend((has_unsaved_spot || has_pending_alarm).then(|| appended.patient.clone()));
                 Ok(appended)
@@ -158,7 +158,7 @@ impl Ward {
         if is_refused {
             return Ok(None);
         }
-        let appended = appended.map_err(|error| local(&error))?;
+        let appended = appended?;
         for (batch, appended) in batches.iter().zip(&appended) {
             self.publish_vitals(device, batch, appended, self.now());
         }

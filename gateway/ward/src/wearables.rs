@@ -24,7 +24,6 @@ use protocol::{
 use thiserror::Error;
 
 use crate::{
-    local,
     pairing::PeopleError,
     services::DeviceService,
     state::{State, audit::Reading},
@@ -88,8 +87,7 @@ impl DeviceService<'_> {
     /// # Errors
     /// [`Fault::LocalStorage`].
     pub async fn standing_instruction(self, device: DeviceId) -> Result<Option<Instruction>, Fault> {
-        let settings = self.ward.store.read(move |view| view.settings(device)).await;
-        let stored = settings.map_err(|error| local(&error))?;
+        let stored = self.ward.store.read(move |view| view.settings(device)).await?;
         Ok(self.effective_settings(device, stored).map(Instruction::Settings))
     }
 

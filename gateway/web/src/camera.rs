@@ -10,10 +10,10 @@ use axum::{
 use gateway_api::Api;
 use gateway_model::{
     errors::{ErrorCode, usage},
+    exit,
     request::Request,
     view::{JobView, Offered},
 };
-use host::exit::{Exit, Stop};
 use rqrr::PreparedImage;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, oneshot};
@@ -59,9 +59,7 @@ async fn look(
         let _turn = turn;
         tell.send(read(&grey, side)).ok();
     });
-    reader.map_err(|error| {
-        Stop::new(Exit::Failed, format!("the picture is not read: {error}; type the code"))
-    })?;
+    reader.map_err(|error| exit::failed(format!("the picture is not read: {error}; type the code")))?;
     // The library panics at a few odd shapes: then there is no code to be read.
     Ok(Json(json!({ "texts": texts.await.unwrap_or_default() })))
 }

@@ -5,9 +5,8 @@ use axum::{
     http::header::CONTENT_TYPE,
     response::{IntoResponse, Response},
 };
-use gateway_model::{errors::usage, messages::Language, request::Request, view::AlarmView};
+use gateway_model::{errors::usage, exit, messages::Language, request::Request, view::AlarmView};
 use gateway_reports::{chart::draw, handover::translated};
-use host::exit::{Exit, Stop};
 use serde::Deserialize;
 use tokio::task::spawn_blocking;
 
@@ -51,12 +50,10 @@ pub(crate) async fn chart(mut visitor: Visitor, Query(wanted): Query<Wanted>) ->
     };
     let trend = visitor.execute(trend).await?;
     let alarms = visitor.execute(Request::Alarms { past: Some(ALARMS), patient: Some(patient) }).await?;
-    let broken = |error: serde_json::Error| Stop::new(Exit::Failed, error.to_string());
-    let trend = translated(serde_json::from_value(trend).map_err(broken)?, language);
-    let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(broken)?;
+    let trend = translated(serde_json::from_value(trend).map_err(exit::failed)?, language);
+    let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(exit::failed)?;
     let drawn = spawn_blocking(move || draw(&trend, &alarms, since..until, (width, height), light, language));
     let drawn = drawn.await.map_err(|error| error.to_string()).flatten();
-    let drawn =
-        drawn.map_err(|error| Stop::new(Exit::Failed, format!("the chart cannot be drawn: {error}")))?;
+    let drawn = drawn.map_err(|error| exit::failed(format!("the chart cannot be drawn: {error}")))?;
     Ok(([(CONTENT_TYPE, "image/svg+xml")], drawn).into_response())
 }

@@ -17,6 +17,7 @@ use gateway_api::{Api, Entry, Session};
 use gateway_model::{
     actor::Actor,
     errors::{ErrorCode, summary, usage},
+    exit,
     request::Request,
     view::EntryView,
 };
@@ -141,7 +142,7 @@ fn cookie(api: &Api, value: &str, seconds: u32) -> [(HeaderName, String); 1] {
 async fn to_its_end<T: Send + 'static>(
     work: impl Future<Output = Result<T, Stop>> + Send + 'static,
 ) -> Result<T, Stop> {
-    tokio::spawn(work).await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))?
+    tokio::spawn(work).await.map_err(exit::failed)?
 }
 
 pub(crate) async fn enter(

@@ -7,11 +7,12 @@ use gateway_model::{
     actor::Actor,
     arguments::PIECE,
     errors::usage,
+    exit,
     request::{Handle, operations as op},
     view,
 };
 use gateway_ward::alerts::AlertRequest;
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use protocol::id::MessageId;
 
 use super::Reply;
@@ -67,7 +68,7 @@ impl Handle<op::Alert> for Api {
         let report = self.ward.broadcasts().await_receipts(id, Duration::from_millis(wait_ms)).await;
         report.map(|report| self.seen_report(by, report)).map_err(|error| {
             let said = format!("the alert was sent, but {error}; ask later with: gateway alerts");
-            Stop::new(Exit::InPart, said)
+            exit::partial(said)
         })
     }
 }

@@ -5,12 +5,12 @@ use gateway_model::{
     actor::Actor,
     arguments::Assignment,
     errors::{ErrorCode, no_code, usage},
+    exit,
     request::{Handle, operations as op},
     settings::Profile,
     view,
 };
 use gateway_ward::provisioning::Plan;
-use host::exit::{Exit, Stop};
 use protocol::pairing::network::NetworkCredentials;
 use provision::{
     manifest::Manifest,
@@ -78,7 +78,7 @@ impl Handle<op::ProvisionSimulate> for Api {
                 "provisioning is simulated only by a gateway that was started with --profile development";
             return Err(ErrorCode::NotDevelopment.error(said));
         };
-        simulate(by).await.map_err(|error| Stop::new(Exit::Failed, format!("{error:#}")))
+        simulate(by).await.map_err(|error| exit::failed(format!("{error:#}")))
     }
 }
 

@@ -5,13 +5,14 @@ use std::time::Duration;
 use gateway_model::{
     actor::{Actor, Role},
     errors::usage,
+    exit,
     pin::{Hash, Pin},
     request::{Handle, operations as op},
     view,
     view::{MemberView, TokenView},
 };
 use gateway_ward::Tie;
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use tokio::task::spawn_blocking;
 
 use super::Reply;
@@ -126,5 +127,5 @@ async fn hashed(typed: Option<String>) -> Result<(Hash, Option<String>), Stop> {
     };
     let generated = typed.is_none().then(|| pin.expose().to_owned());
     let hash = spawn_blocking(move || pin.hash()).await;
-    Ok((hash.map_err(|_| Stop::new(Exit::Failed, "no PIN could be made; try again"))?, generated))
+    Ok((hash.map_err(|_| exit::failed("no PIN could be made; try again"))?, generated))
 }

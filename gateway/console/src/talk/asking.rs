@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use gateway_model::{
+    exit,
     request::Request,
     text,
     view::{AccessView, ConversationView, MessageView},
@@ -85,7 +86,7 @@ async fn done(client: &mut Client, patient: String, deed: Deed) -> Result<Talked
             if let Some(file) = file {
                 // Alarms are drawn meanwhile.
                 let read = tokio::task::spawn_blocking(move || Outgoing::read(&path(&file))).await;
-                let file = read.map_err(|error| Stop::new(Exit::Failed, error.to_string()))??;
+                let file = read.map_err(exit::failed)??;
                 attachment = Some(file.attach(client, &patient, &id, |_, _| {}).await?);
             }
             let sent: MessageView =

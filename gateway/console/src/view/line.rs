@@ -1,7 +1,7 @@
 //! The line at the top that is always there: the alarm that somebody has to take, and with which keys.
 
 use alarms::{Priority, Standing};
-use gateway_model::{bed::Word, text, view::AlarmView};
+use gateway_model::{bed::Word, text, text::priority_mark, view::AlarmView};
 use host::text::{columns, harmless};
 use protocol::time::{Now, Readable};
 use ratatui::{
@@ -14,7 +14,7 @@ use ratatui::{
 use super::{
     Context,
     fit::{called, cut, ends},
-    palette::{mark, strong},
+    palette::strong,
 };
 use crate::{screen::Screen, state::State};
 
@@ -78,7 +78,7 @@ fn elsewhere(state: &State, shown: Option<&AlarmView>) -> String {
         state.calls.untaken().next().filter(|alarm| shown.is_none_or(|shown| shown.patient != alarm.patient));
     worse.map_or_else(String::new, |alarm| {
         let (room, name) = state.whereto(alarm);
-        format!(" {} {} (Tab) ", mark(alarm.priority), called(&room.unwrap_or(name), WHO))
+        format!(" {} {} (Tab) ", priority_mark(alarm.priority), called(&room.unwrap_or(name), WHO))
     })
 }
 
@@ -99,7 +99,7 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     };
     let before = match &with {
         Some(with) if is_taken => format!(" {}: ", text::begin(with)),
-        _ => format!(" {} ", mark(alarm.priority)),
+        _ => format!(" {} ", priority_mark(alarm.priority)),
     };
     let with = with.filter(|_| !is_taken).map_or_else(String::new, |with| format!(", {with}"));
     let (room, name) = state.whereto(alarm);

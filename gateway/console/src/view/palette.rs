@@ -78,15 +78,6 @@ impl Palette {
     }
 }
 
-/// Says without a colour how urgent something is.
-pub(super) const fn mark(priority: Priority) -> &'static str {
-    match priority {
-        Priority::High => "!!!",
-        Priority::Medium => "!!",
-        Priority::Low => "!",
-    }
-}
-
 /// Letters on a ground of their own, without a colour: nothing is to be done.
 pub(super) fn marked() -> Style {
     Style::new().add_modifier(Modifier::REVERSED)

@@ -5,6 +5,7 @@ use std::{collections::HashMap, ops::Range, time::Duration};
 use alarms::Priority;
 use gateway_model::{
     bed::{Bed, Rank, Sign, Word},
+    text::priority_mark,
     view::{PatientView, Without},
 };
 use host::text::columns;
@@ -20,7 +21,7 @@ use ratatui::{
 use super::{
     Context, chart,
     fit::{called, cut, ends, pad},
-    palette::{mark, marked, strong},
+    palette::{marked, strong},
 };
 use crate::{
     screen,
@@ -248,7 +249,7 @@ fn line(
         Rank::Medium => palette.ground(Priority::Medium),
         Rank::Taken | Rank::Low | Rank::Fine => style,
     };
-    let mark = priority.map_or("", mark);
+    let mark = priority.map_or("", priority_mark);
     let pointer = if is_chosen { ">" } else { " " };
     let chosen = if is_chosen { strong().patch(marked()) } else { strong() };
     let mut spans = vec![
@@ -355,7 +356,8 @@ fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
 /// As much as fits, the most urgent first: for how long it has been so goes before a word does, and the last words before the first. What
 /// calls somebody loses its values, then its owner, before any of it goes, and then leaves its mark: `2 more!!!`, or `+2!!!`.
 pub(super) fn fitting(words: &[Word], width: usize) -> String {
-    let hidden = |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", mark);
+    let hidden =
+        |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", priority_mark);
     let more = |count: usize| match words.len().saturating_sub(count) {
         0 => [String::new(), String::new()],
         more => [format!("; {more} more{}", hidden(count)), format!(";+{more}{}", hidden(count))],

@@ -13,8 +13,9 @@ use std::{
     time::Duration,
 };
 
+use gateway_model::exit;
 use gateway_ward::{Ward, legacy::Refusal};
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use pico::{
     Key,
     stream::{DIGITS, first_block},
@@ -74,7 +75,7 @@ impl LegacyPort {
             let said = format!(
                 "[legacy] cannot listen on {wanted}: {error}; is that this machine's address, and is the old server stopped?"
             );
-            Stop::new(Exit::Unavailable, said)
+            exit::unavailable(said)
         };
         let listener = TcpListener::bind(wanted).await.map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;

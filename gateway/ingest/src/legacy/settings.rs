@@ -2,12 +2,9 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, num::NonZeroU16, path::PathBuf};
 
-use gateway_model::{actor::Actor, view::LegacyDeviceView};
+use gateway_model::{actor::Actor, exit, view::LegacyDeviceView};
 use gateway_ward::Ward;
-use host::{
-    exit::{Exit, Stop},
-    file,
-};
+use host::{exit::Stop, file};
 use pico::{Key, key};
 use protocol::id::{PatientId, WearableName};
 use serde::{Deserialize, Serialize};
@@ -118,5 +115,5 @@ impl LegacySettings {
 }
 
 fn wrong(why: impl std::fmt::Display) -> Stop {
-    Stop::new(Exit::Configuration, format!("[legacy] {why}"))
+    exit::configuration(format!("[legacy] {why}"))
 }

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use gateway_api::{Api, channels::is_code};
 use gateway_model::{
     actor::Actor,
+    exit,
     journal::{JournalEvent, Shown},
     request::Request,
     time,
@@ -276,7 +277,7 @@ impl Chats {
 
 async fn ask<T: DeserializeOwned>(api: &Api, request: Request, by: &Actor) -> Result<T, Stop> {
     let answer = api.carry_out(request, by).await?;
-    serde_json::from_value(answer).map_err(|error| Stop::new(host::exit::Exit::Failed, error.to_string()))
+    serde_json::from_value(answer).map_err(exit::failed)
 }
 
 async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &Actor) -> Result<String, Stop> {

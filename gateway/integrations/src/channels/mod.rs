@@ -23,13 +23,10 @@ use std::{
 };
 
 use gateway_api::{Api, channels::Trial};
-use gateway_model::{journal::JournalEvent, view::ChannelKind};
+use gateway_model::{exit, journal::JournalEvent, view::ChannelKind};
 use gateway_store::StoreError;
 use gateway_ward::{Calling, Ward};
-use host::{
-    exit::{Exit, Stop},
-    lock,
-};
+use host::{exit::Stop, lock};
 use tokio::{
     sync::{mpsc, watch},
     task::{AbortHandle, JoinSet},
@@ -148,7 +145,7 @@ impl Channels {
         });
         let mut servers = Vec::<Channel>::new();
         for (table, server) in telegram.chain(ntfy).chain(mail).chain(webhooks) {
-            let wrong = |why: String| Stop::new(Exit::Configuration, format!("{table}: {why}"));
+            let wrong = |why: String| exit::configuration(format!("{table}: {why}"));
             let server = server.map_err(wrong)?;
             if servers.iter().any(|other| other.called() == server.called()) {
                 return Err(wrong("an earlier one has this name; choose another".into()));

@@ -4,16 +4,13 @@ use std::time::Duration;
 
 use alarms::{Priority, Standing};
 use gateway_model::{
-    text::{begin, several},
+    text::{begin, duration, priority_mark, several},
     time,
     view::{AlarmView, ChannelKind, PatientView, Reading, Status},
 };
 use gateway_ward::Calling;
 use host::text::harmless;
-use protocol::{
-    time::{Readable, UnixMillis},
-    vitals::KnownQuantity,
-};
+use protocol::{time::UnixMillis, vitals::KnownQuantity};
 
 use super::wire::Note;
 
@@ -87,15 +84,7 @@ impl Reader {
 
     fn line(&self, alarm: &AlarmView) -> String {
         let with = alarm.call.as_ref().map(|_| format!(". {}", self.with(alarm))).unwrap_or_default();
-        format!("{} {}{with}", mark(alarm.priority), self.told_of(alarm))
-    }
-}
-
-const fn mark(priority: Priority) -> &'static str {
-    match priority {
-        Priority::High => "!!!",
-        Priority::Medium => "!!",
-        Priority::Low => "!",
+        format!("{} {}{with}", priority_mark(alarm.priority), self.told_of(alarm))
     }
 }
 
@@ -111,8 +100,8 @@ pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note
     let (alarm, with) = (&call.alarm, reader.with(&call.alarm));
     let (head, with) = match &alarm.owner {
         Some(_) => (format!("{with}:"), String::new()),
-        None if call.is_unanswered() => (format!("{} {with}:", mark(alarm.priority)), String::new()),
-        None => (mark(alarm.priority).into(), format!("{with}. ")),
+        None if call.is_unanswered() => (format!("{} {with}:", priority_mark(alarm.priority)), String::new()),
+        None => (priority_mark(alarm.priority).into(), format!("{with}. ")),
     };
     let how =
         if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
@@ -190,7 +179,7 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> Strin
     let head = |bed: &PatientView| reader.of_bed(bed) + mark_of(Some(&bed.id), std::slice::from_ref(bed));
     let without =
         |bed: &PatientView| bed.without.map(|why| why.sentence(bed.vitals_age_ms.map(Duration::from_millis)));
-    let marked = |alarm: &AlarmView| format!("{} {}", mark(alarm.priority), alarm.text);
+    let marked = |alarm: &AlarmView| format!("{} {}", priority_mark(alarm.priority), alarm.text);
     let brief = |bed: &PatientView| {
         let need = bed.needs.first().map(marked);
         format!("{}: {}", head(bed), need.or_else(|| without(bed)).unwrap_or_else(|| "no alarm".into()))
@@ -200,7 +189,7 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> Strin
         let value = |Reading { quantity, age_ms, current, origin, .. }: &Reading| {
             let said = if *current { quantity.said() } else { format!("{} --", quantity.name) };
             let origin = origin.as_ref().map(|origin| format!(", {origin}")).unwrap_or_default();
-            format!("{said} ({} old{origin})", Readable(Duration::from_millis(*age_ms)))
+            format!("{said} ({} old{origin})", duration(*age_ms))
         };
         let signs =
             SIGNS.iter().filter_map(|sign| bed.readings.iter().find(|one| one.quantity.name == sign.name));

@@ -1,12 +1,10 @@
 //! The series of each bed: its current values, and what keeps their absence from looking like health.
 
+use gateway_model::text::variant_name;
 use gateway_ward::Ward;
 use protocol::vitals::KnownQuantity as Q;
 
-use super::{
-    devices::Places,
-    text::{Family, word},
-};
+use super::{devices::Places, text::Family};
 
 /// Name, help and quantities. Of several the first with a value counts, as for the ward's alarms.
 const GAUGES: [(&str, &str, &[Q]); 12] = [
@@ -47,14 +45,15 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
         let labels = |is_simulated| if is_simulated { &simulated } else { &real };
         let own = labels(bed.is_simulated);
         active += usize::from(bed.without.is_none());
-        beds.add(&own.and("state", &bed.without.map_or_else(|| "current".into(), word)), 1);
+        beds.add(&own.and("state", &bed.without.map_or_else(|| "current".into(), variant_name)), 1);
         if let Some(rhythm) = &bed.rhythm {
-            let name =
-                rhythm.finding.as_ref().map_or_else(|| word(rhythm.status), |name| name.replace(' ', "_"));
+            let finding = rhythm.finding.as_ref().map(|name| name.replace(' ', "_"));
+            let name = finding.unwrap_or_else(|| variant_name(rhythm.status));
             rhythms.add(&own.and("rhythm", &name), 1);
         }
         for (condition, priority) in &bed.alarms {
-            alarms.add(&own.and("condition", &condition.to_string()).and("priority", &word(priority)), 1);
+            let labels = own.and("condition", &condition.to_string());
+            alarms.add(&labels.and("priority", &variant_name(priority)), 1);
         }
         for (gauge, (.., sources)) in gauges.iter_mut().zip(GAUGES) {
             let told = sources

@@ -14,8 +14,9 @@ use axum::{
     http::{Method, StatusCode, header, request::Parts, uri::Authority},
     response::{IntoResponse, Response},
 };
+use gateway_model::exit;
 use gateway_ward::Ward;
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use sha2::{Digest, Sha256};
@@ -56,11 +57,10 @@ impl MetricsPort {
     /// If a setting is invalid or the port cannot be bound.
     pub async fn open(settings: &MetricsSettings, ward: &Arc<Ward>) -> Result<Option<Self>, Stop> {
         let Some(listen) = settings.listen else { return Ok(None) };
-        let token =
-            settings.token().map_err(|why| Stop::new(Exit::Configuration, format!("[metrics] {why}")))?;
+        let token = settings.token().map_err(|why| exit::configuration(format!("[metrics] {why}")))?;
         let refused = |error: std::io::Error| {
             let message = format!("cannot listen on {listen}: {error}; choose another [metrics] listen");
-            Stop::new(Exit::Unavailable, message)
+            exit::unavailable(message)
         };
         let listener = TcpListener::bind(listen).await.map_err(refused)?;
         let desk = Desk { token: token.map(|token| hash(&token)), scraper: Scraper::new(Arc::clone(ward)) };

@@ -2,8 +2,6 @@
 
 use std::fmt::{Display, Write as _};
 
-use serde::Serialize;
-
 /// The lines of one metric.
 pub(super) struct Family {
     pub(super) name: &'static str,
@@ -40,9 +38,4 @@ impl Labels {
     pub(super) fn and(&self, name: &str, value: &str) -> Self {
         Self(format!("{},{}", self.0, Self::new(name, value).0))
     }
-}
-
-/// What a variant is called in JSON.
-pub(super) fn word(variant: impl Serialize) -> String {
-    serde_json::to_value(variant).and_then(serde_json::from_value).unwrap_or_default()
 }

@@ -4,15 +4,12 @@ use std::{io::ErrorKind, path::PathBuf};
 
 use gateway_model::{
     actor::Actor,
+    exit,
     settings::{Unfit, is_default_secret},
 };
 use gateway_ward::{Ward, hospital::Source};
 use hospital::{envelope::ALL_TOPICS, keyfile};
-use host::{
-    command_line::parse_duration,
-    exit::{Exit, Stop},
-    file,
-};
+use host::{command_line::parse_duration, exit::Stop, file};
 use mqtt::Login;
 use protocol::{
     cadence::{Cadence, Interval},
@@ -107,7 +104,7 @@ impl Brokers {
         let mut all = Self::default();
         for (number, settings) in (1..).zip(settings) {
             all.add(settings)
-                .map_err(|why| Stop::new(Exit::Configuration, format!("[[mqtt]] number {number}: {why}")))?;
+                .map_err(|why| exit::configuration(format!("[[mqtt]] number {number}: {why}")))?;
         }
         Ok(all)
     }
@@ -145,7 +142,7 @@ impl Brokers {
     pub async fn import_keys(&self, ward: &Ward) -> Result<(), Stop> {
         let is_first = ward.mqtt().hospital().devices.is_empty();
         let is_new = |name: &&WearableName| !ward.mqtt().hospital().devices.contains_key(*name);
-        let wrong = |why: String| Stop::new(Exit::Configuration, format!("[[mqtt]] keys: {why}"));
+        let wrong = |why: String| exit::configuration(format!("[[mqtt]] keys: {why}"));
         let mut all = keyfile::Keys::new();
         for path in self.subscriptions.iter().flat_map(|subscription| &subscription.keys) {
             let keys = match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {

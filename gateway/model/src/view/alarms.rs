@@ -20,7 +20,7 @@ use crate::{
     messages::Language,
     news2::{Risk, Total},
     person::{Details, Person},
-    text::prefixed,
+    text::{duration, prefixed},
     time,
 };
 
@@ -179,7 +179,7 @@ impl AlarmCourse {
     /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
     pub fn suffix(&self) -> String {
         let parts = [
-            self.lasted_ms.map(|lasted| format!(" for {}", Readable(Duration::from_millis(lasted)))),
+            self.lasted_ms.map(|lasted| format!(" for {}", duration(lasted))),
             self.count.map(|count| format!(" ({count} times)")),
             self.latch.map(|latch| format!(", {latch}")),
             self.latched_by.as_ref().map(|by| format!(" by {by}")),

@@ -11,12 +11,14 @@ use std::{
 };
 
 use crypto::{Secret, purpose};
-use gateway_model::{event::rfc3339, journal::JournalEvent, settings::DATABASE};
-use gateway_store::{Store, StoreError, clients::Standing, keyfile, recovery::RecoveryKey};
-use host::{
-    datadir::DataDir,
-    exit::{Exit, Stop},
+use gateway_model::{
+    event::rfc3339,
+    exit::{configuration, failed, usage},
+    journal::JournalEvent,
+    settings::DATABASE,
 };
+use gateway_store::{Store, StoreError, clients::Standing, keyfile, recovery::RecoveryKey};
+use host::{datadir::DataDir, exit::Stop};
 use protocol::{
     id::{ClientId, DoctorId},
     time::UnixMillis,
@@ -26,7 +28,6 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::folder::{NEXT, SAMPLES, WHOSE, Whose, private};
-use crate::replica::failed;
 
 /// A backup that somebody has found.
 #[derive(Debug)]
@@ -91,7 +92,7 @@ impl Found {
                 "{} {what}; plug the backup's disk in, and give the folder that `gateway backup` named",
                 place.display()
             );
-            Stop::new(Exit::Usage, said)
+            usage(said)
         };
         let inside = fs::read_dir(place).map_err(|error| no_backup(&format!("cannot be read: {error}")))?;
         let folders: Vec<PathBuf> =
@@ -105,7 +106,7 @@ impl Found {
                 "{} belongs to the user that the lost gateway ran as; restore it as root, then give the new folder to whoever runs the gateway: chown -R",
                 closed.display()
             );
-            return Err(Stop::new(Exit::Configuration, said));
+            return Err(configuration(said));
         }
         let mut found: Vec<Self> = folders.into_iter().filter_map(Self::in_folder).collect();
         match found.len() {
@@ -115,7 +116,7 @@ impl Found {
                 let names: Vec<String> =
                     found.iter().map(|found| found.folder.display().to_string()).collect();
                 let said = format!("there are several backups; give one of them: {}", names.join(", "));
-                Err(Stop::new(Exit::Usage, said))
+                Err(usage(said))
             }
         }
     }
@@ -320,7 +321,7 @@ pub fn refuse_taken(data_dir: &Path) -> Result<(), Stop> {
             "there is something in {0} already. If a gateway was started there by mistake, end it (gateway stop) and move that away: mv {0} {0}.mistake. Or choose another folder with --data-dir",
             data_dir.display()
         );
-        return Err(Stop::new(Exit::Configuration, said));
+        return Err(configuration(said));
     }
     Ok(())
 }

@@ -17,7 +17,6 @@ pub mod query;
 pub mod resources;
 
 use gateway_model::event::rfc3339;
-use jiff::Timestamp;
 use protocol::time::UnixMillis;
 use serde_json::{Value, json};
 
@@ -36,7 +35,7 @@ fn instant(ms: u64) -> String {
 
 /// Of a time in RFC 3339.
 fn millis(time: &str) -> Option<u64> {
-    u64::try_from(time.parse::<Timestamp>().ok()?.as_millisecond()).ok()
+    gateway_model::time::parsed(time).map(|time| time.0)
 }
 
 /// A code of one of HL7's own systems.

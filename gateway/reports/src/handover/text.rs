@@ -1,6 +1,6 @@
 //! The handover's sentences, made of the pages' words in English or German.
 
-use std::{fmt::Display, time::Duration};
+use std::fmt::Display;
 
 use alarms::{Condition, Latch, State};
 use gateway_model::{
@@ -8,12 +8,11 @@ use gateway_model::{
     messages::Language,
     news2::Consciousness,
     observation::Observation,
+    text::{duration, variant_name},
     time,
     view::{AlarmCourse, AlarmView, LimitsView, News2View, RhythmView, RuleView, per_minute},
 };
-use protocol::time::{Readable, UnixMillis};
-
-use crate::json::variant_name;
+use protocol::time::UnixMillis;
 
 /// Says things in somebody's language.
 #[derive(Clone, Copy)]
@@ -148,7 +147,7 @@ impl Says {
     }
 
     pub(super) fn lasted(self, alarm: &AlarmView) -> String {
-        let time = Readable(Duration::from_millis(alarm.for_ms)).to_string();
+        let time = duration(alarm.for_ms);
         if matches!(alarm.state, State::Latched | State::Off) {
             time
         } else {
@@ -186,7 +185,7 @@ impl Says {
 
     /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
     fn course(self, course: &AlarmCourse) -> String {
-        let lasted = course.lasted_ms.map(|ms| Readable(Duration::from_millis(ms)));
+        let lasted = course.lasted_ms.map(duration);
         let parts = [
             lasted.map(|time| format!(" {}", self.fill("course.lasted", "{time}", time))),
             course.count.map(|count| format!(" ({})", self.fill("course.count", "{count}", count))),
@@ -234,6 +233,8 @@ impl Says {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use gateway_model::{
         fixtures,
         view::{PatientView, Reading},

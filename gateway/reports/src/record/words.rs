@@ -1,10 +1,10 @@
 //! Entries in the words of people, for a table and for paper.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use alarms::Range;
 use gateway_model::{
-    text::bytes,
+    text::{bytes, duration, variant_name},
     time::{dated, exactly, parsed},
     view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView},
 };
@@ -12,7 +12,6 @@ use host::plain::local;
 use protocol::time::Readable;
 
 use super::{Entry, Head};
-use crate::json::variant_name;
 
 /// An entry as a row.
 #[derive(Debug, Default)]
@@ -142,7 +141,7 @@ pub(super) fn about(head: &Head) -> String {
 /// Who had an alarm, and how it went.
 fn answered(episode @ EpisodeView { alarm, ecg, .. }: &EpisodeView) -> (String, String) {
     let (names, after) = episode.takers().unzip();
-    let lasted = Readable(Duration::from_millis(alarm.for_ms));
+    let lasted = duration(alarm.for_ms);
     let outcome = [
         Some(after.map_or_else(|| "not taken".into(), |after| format!("taken after {}", Readable(after)))),
         Some(if alarm.ended.is_some() { format!("lasted {lasted}") } else { "not over".into() }),

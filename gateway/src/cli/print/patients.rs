@@ -6,14 +6,14 @@ use alarms::Priority;
 use gateway_console::table::{table, wide_table};
 use gateway_model::{
     bed::{Bed, ONLY_TEMPERATURE, Sign, Word, hospital::ABOUT_ANOMALY, pieces},
-    text::how_far,
+    text::{duration, how_far},
     time,
     view::{PatientView, Reading, Without},
 };
 use protocol::{time::Readable, vitals::KnownQuantity};
 
 use super::{
-    duration, or_dash, or_empty,
+    or_dash, or_empty,
     vitals::{is_all_skin, label, with_quality},
 };
 use crate::cli::now;

@@ -4,6 +4,7 @@ use alarms::Condition;
 use gateway_console::table::{table, wide_table};
 use gateway_model::{
     bed::pieces,
+    text::duration,
     time,
     view::{PatientView, StatusView, UpdateView, WearableView},
 };
@@ -13,7 +14,7 @@ use protocol::{
     time::{Readable, UnixMillis},
 };
 
-use super::{behind, duration, or_dash};
+use super::{behind, or_dash};
 use crate::cli::ask::Called;
 
 /// The wearables by patient. `patients`: what is known of their beds.

@@ -14,7 +14,7 @@ use std::{
     io,
     os::unix::fs::FileExt,
     sync::{
-        Condvar, Mutex, MutexGuard,
+        Condvar, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -144,13 +144,9 @@ thread_local! {
 }
 
 impl Mirror {
-    fn changed(&self) -> MutexGuard<'_, Option<Changed>> {
-        lock(&self.changed)
-    }
-
     /// Commits the writer's transaction, and notes what it has changed.
     pub(crate) fn commit(&self, db: &Connection, is_tidied: bool) -> rusqlite::Result<()> {
-        let mut noted = self.changed();
+        let mut noted = lock(&self.changed);
         let Some(changed) = &mut *noted else {
             self.commits.fetch_add(1, Ordering::AcqRel);
             return db.execute_batch("COMMIT");

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use host::Clock;
+use host::{Clock, lock};
 use rusqlite::Connection;
 
 use super::{CONTENT, Changed, LOCKS, Mirror, content, page_count};
@@ -99,7 +99,7 @@ impl Tap {
     /// # Errors
     /// If the store fails.
     pub fn next(&mut self, longest: Duration) -> Result<Snapshot<'_>> {
-        let mut noted = self.mirror.changed();
+        let mut noted = lock(&self.mirror.changed);
         if self.size.is_none() {
             *noted = Some(Changed::default());
         } else if noted.as_ref().is_some_and(|changed| changed.pages.is_empty() && !changed.is_tidied) {
@@ -126,7 +126,7 @@ impl Tap {
 impl Drop for Tap {
     fn drop(&mut self) {
         // Stops the tracking of changed pages.
-        *self.mirror.changed() = None;
+        *lock(&self.mirror.changed) = None;
     }
 }
 

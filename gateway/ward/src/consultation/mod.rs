@@ -110,7 +110,7 @@ impl MessagingService<'_> {
         let (id, now) = (patient.clone(), self.ward.now().wall);
         let changed = self.ward.store.write(move |ledger| {
             let (done, happened) = job(ledger, &id, now)?;
-            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            ledger.note_all(&happened, now)?;
             Ok((done, happened))
         });
         let (done, happened) = changed.await?;

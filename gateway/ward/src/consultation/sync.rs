@@ -20,7 +20,7 @@ use protocol::{
 };
 
 use super::told;
-use crate::{local, services::MessagingService};
+use crate::services::MessagingService;
 
 /// What a patient may send within a day: no computer fills the clinic's disk.
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -62,7 +62,7 @@ impl MessagingService<'_> {
                 self.ward.store.list(move |view| get(view, &patient, &computer, message, offset)).await
             }
         };
-        reply.or_else(|error| if error.is_of_the_disk() { Ok(Reply::Busy) } else { Err(local(&error)) })
+        reply.or_else(|error| if error.is_of_the_disk() { Ok(Reply::Busy) } else { Err(error.into()) })
     }
 
     async fn sync(

@@ -19,7 +19,6 @@ use tokio::time::sleep;
 use super::{Device, Hospital, Message, Source, opening::Opened, seating::Session};
 use crate::{
     inputs::{Feed, RETRY, Report},
-    local,
     services::MqttService,
 };
 
@@ -52,7 +51,7 @@ impl MqttService<'_> {
         let _alone = self.ward.taking.lock().await;
         while let Err(error) = self.greet(&opened).await {
             if !error.is_of_the_disk() {
-                return Err(local(&error));
+                return Err(error.into());
             }
             sleep(RETRY).await;
         }
@@ -79,7 +78,7 @@ impl MqttService<'_> {
         let saved = unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved));
         if join_all(saved).await.contains(&false) {
             // What failed because the whole store has ended is not one device's fault.
-            self.ward.store.write(|_| Ok(())).await.map_err(|error| local(&error))?;
+            self.ward.store.write(|_| Ok(())).await?;
         }
         if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
     }

@@ -205,7 +205,7 @@ impl MqttService<'_> {
         let told = |device| key_event(KeyStep::Exported {}, device, by);
         let (happened, now) = (keys.keys().map(told).collect::<Vec<_>>(), self.ward.now().wall);
         let noted = self.ward.store.write(move |ledger| {
-            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            ledger.note_all(&happened, now)?;
             Ok(happened)
         });
         noted.await?.into_iter().for_each(|happening| self.ward.publish(happening));

@@ -105,7 +105,7 @@ impl Greeting {
             }
         }
         ledger.keep_hospital_device(&device)?;
-        happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+        ledger.note_all(&happened, now)?;
         Ok(happened)
     }
 }

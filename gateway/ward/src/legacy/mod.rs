@@ -261,7 +261,7 @@ impl<'a> LegacyService<'a> {
                 )?;
                 happened.push(assigned(&device, patient, &by));
             }
-            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            ledger.note_all(&happened, now)?;
             Ok(Ok((view, happened)))
         });
         let (view, happened) = imported.await??;

@@ -33,11 +33,12 @@ use gateway_model::{
     messages::Language,
     person::Person,
 };
-use gateway_store::{WriteTx, offers::Offer};
+use gateway_store::{StoreError, WriteTx, offers::Offer};
 use protocol::{
     alert::{Audience, Draft, Priority, Receipt, Stage},
     cadence::{Interval, Settings},
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient},
+    error::Fault,
     firmware::{Firmware, FirmwareStatus, UpdateState},
     handshake::resume::token_hash,
     id::{AlertId, BootId, ClientId, DeviceId, HardwareId, Seq},

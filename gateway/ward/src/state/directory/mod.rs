@@ -12,7 +12,8 @@ use gateway_model::{
     person::Person,
     view::ClinicView,
 };
-use jiff::{Timestamp, civil::Date, tz::TimeZone};
+use host::plain::local;
+use jiff::civil::Date;
 use protocol::{
     id::PatientId,
     own::Names,
@@ -136,8 +137,7 @@ impl Directory {
 /// Whether somebody is too young for the score; whose birthday is not known is taken for an adult.
 pub fn is_child(born: Option<&str>, now: UnixMillis) -> bool {
     let born = born.and_then(|born| born.parse::<Date>().ok());
-    let today = i64::try_from(now.0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
-    let today = today.map(|now| now.to_zoned(TimeZone::system()).date());
+    let today = local(now).map(|now| now.date());
     born.zip(today).is_some_and(|(born, today)| {
         let birthday = (born.month(), born.day());
         let years = today.year() - born.year() - i16::from((today.month(), today.day()) < birthday);

@@ -1,35 +1,35 @@
-//! Error constructors, one for each exit status.
+//! Error constructors, one for each exit status. They set no error code; [`crate::errors`] has those that do.
 
 use std::{fmt::Display, path::Path};
 
 use host::exit::{Exit, Stop};
 
-pub(crate) fn failed(message: impl Display) -> Stop {
+pub fn failed(message: impl Display) -> Stop {
     Stop::new(Exit::Failed, message.to_string())
 }
 
-pub(crate) fn partial(message: impl Display) -> Stop {
+pub fn partial(message: impl Display) -> Stop {
     Stop::new(Exit::InPart, message.to_string())
 }
 
-pub(crate) fn usage(message: impl Display) -> Stop {
+pub fn usage(message: impl Display) -> Stop {
     Stop::new(Exit::Usage, message.to_string())
 }
 
-pub(crate) fn unavailable(message: impl Display) -> Stop {
+pub fn unavailable(message: impl Display) -> Stop {
     Stop::new(Exit::Unavailable, message.to_string())
 }
 
-pub(crate) fn configuration(message: impl Display) -> Stop {
+pub fn configuration(message: impl Display) -> Stop {
     Stop::new(Exit::Configuration, message.to_string())
 }
 
 /// An error about a file: `PATH: cause`.
-pub(crate) fn in_file(exit: Exit, path: &Path, cause: impl Display) -> Stop {
+pub fn in_file(exit: Exit, path: &Path, cause: impl Display) -> Stop {
     Stop::new(exit, format!("{}: {cause}", path.display()))
 }
 
 /// A new message with the exit status of `cause`. The error code is not carried over.
-pub(crate) fn reworded(cause: &Stop, message: String) -> Stop {
+pub fn reworded(cause: &Stop, message: String) -> Stop {
     Stop::new(Stop::exit_of(cause), message)
 }
