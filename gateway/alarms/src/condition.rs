@@ -223,7 +223,7 @@ impl Condition {
             Self::SignLost(sign) => format!("{} not measured: check the sensor", sign.label()),
             Self::Question => "question not answered".into(),
             Self::Rhythm(kind) => kind.names().1.into(),
-            Self::CannotAnalyse => "ECG unreadable, cannot confirm heartbeat: check the patient".into(),
+            Self::CannotAnalyse => "cannot analyse ECG: check the patient and electrodes".into(),
         }
     }
 
