@@ -560,11 +560,12 @@ fn is_too_slow(spectrum: &Spectrum) -> bool {
 
 /// Streaming respiration from the optical pulse.
 #[derive(Clone, Debug)]
+#[repr(C)] // Small fields first: short offsets save flash.
 pub struct PulseRespiration {
-    window: Option<Window>,
     reading: Reading<Rate>,
     /// 25 Hz samples since `reading`.
     age: u32,
+    window: Option<Window>,
 }
 
 impl PulseRespiration {
