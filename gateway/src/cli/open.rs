@@ -173,8 +173,13 @@ fn service_of_machine(args: &RunArgs) -> Vec<String> {
         return Vec::new();
     }
     let mut services = Service::of_machine("vitalward-gateway");
-    services.retain(|name| args.id.as_ref().is_none_or(|id| name.contains(id.as_str())));
+    services.retain(|name| args.id.as_ref().is_none_or(|id| is_unit_of(name, id.as_str())));
     services
+}
+
+/// Whether a systemd unit is this gateway's: `-ID` from `gateway install`, or `@ID` from the package.
+fn is_unit_of(unit: &str, id: &str) -> bool {
+    ['-', '@'].iter().any(|separator| unit == format!("vitalward-gateway{separator}{id}.service"))
 }
 
 /// Starts it, as the service that it is or by itself.
@@ -255,6 +260,18 @@ pub(super) async fn wait_for(start: &Start, service: &Service) -> Result<(), Sto
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_unit_matches_only_its_whole_id() {
+        for unit in ["vitalward-gateway-D0011.service", "vitalward-gateway@D0011.service"] {
+            assert!(is_unit_of(unit, "D0011"), "{unit}");
+            for other in ["D001", "0011", "D00111", "ward", "service"] {
+                assert!(!is_unit_of(unit, other), "{unit} {other}");
+            }
+        }
+        assert!(is_unit_of("vitalward-gateway-east-D001.service", "east-D001"));
+        assert!(!is_unit_of("vitalward-gateway-east-D001.service", "D001"));
+    }
 
     #[test]
     fn flags_for_a_gateway_that_is_not_kept_here_are_not_overlooked() {
