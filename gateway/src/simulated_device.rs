@@ -54,8 +54,7 @@ pub(crate) fn mock_config(folder: &TempDir) -> anyhow::Result<Config> {
 
 /// A new one that keeps nothing.
 pub(crate) fn wearable(serial: &str, clock: Clock) -> anyhow::Result<(Provisioner, mpsc::Receiver<Push>)> {
-    let random = random_bytes::<16>();
-    let id = Some(ClientId::Wearable(DeviceId::from_random(random)));
+    let id = Some(ClientId::Wearable(DeviceId::from_random(random_bytes())));
     let identity = Identity { id, serial: serial.parse()?, firmware: env!("CARGO_PKG_VERSION").into() };
     let flags = Flags { provision_listen: Some((Ipv4Addr::LOCALHOST, 0).into()), ..Flags::default() };
     Ok(Provisioner::new(identity, None, None, flags, clock))

@@ -72,14 +72,15 @@ fn any_doctor() -> Result<DoctorId, Stop> {
 }
 
 fn folder_of(target: &Target) -> Option<PathBuf> {
-    let below = |home: &Path, id: &str| home.join(format!("gateway-{id}"));
-    match (&target.data_dir, &target.id, datadir::home()) {
-        (Some(folder), ..) => Some(folder.clone()),
-        (None, Some(id), Ok(home)) => Some(below(&home, id.as_str())),
-        (None, None, Ok(home)) => match &*datadir::existing(&home, "gateway") {
-            [only] => Some(below(&home, only)),
-            _ => None,
-        },
-        (None, _, Err(_)) => None,
+    if target.data_dir.is_some() {
+        return target.data_dir.clone();
     }
+    let id = target.id.as_ref().map(ToString::to_string).or_else(only_gateway)?;
+    Some(datadir::home().ok()?.join(format!("gateway-{id}")))
+}
+
+/// The id of the gateway in the home folder, if there is exactly one.
+pub(crate) fn only_gateway() -> Option<String> {
+    let mut ids = datadir::existing(&datadir::home().ok()?, "gateway");
+    ids.pop().filter(|_| ids.is_empty())
 }

@@ -168,11 +168,6 @@ pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<Str
     }
 }
 
-/// How often alarms called somebody, shift by shift.
-pub(super) async fn by_shift(common: &Common) -> Result<(), Stop> {
-    common.print(op::Shifts {}, |shifts| gateway_console::shifts::shifts(shifts).join("\n")).await
-}
-
 /// Alarms as a table; below it what is to be done.
 fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
     if alarms.is_empty() {

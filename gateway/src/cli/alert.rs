@@ -34,15 +34,11 @@ pub(super) struct Asked {
 pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     let Asked { text, is_message, to, cancel, wait, expires, yes } = asked;
     // Nobody shall answer questions about what cannot go out.
-    let reached = common.connect().await;
-    reached.map_err(|stop| exit::reworded(&stop, format!("NOT SENT: {stop}")))?;
+    common.connect().await.map_err(|stop| exit::reworded(&stop, format!("NOT SENT: {stop}")))?;
     let to: Option<Vec<String>> =
         (to != "all").then(|| to.split(',').map(|id| id.trim().to_owned()).collect());
     let (cancel, earlier) = match cancel {
-        Some(typed) => {
-            let (id, text) = called_by(&typed, last_alerts(common).await)?;
-            (Some(id), text)
-        }
+        Some(typed) => called_by(&typed, last_alerts(common).await).map(|(id, text)| (Some(id), text))?,
         None => (None, None),
     };
     if !yes && can_ask() {

@@ -385,16 +385,13 @@ fn tell(common: &Common, told: &Told<'_>, rest: &str) -> Result<Exit, Stop> {
         Some(What::Lost) => (Exit::InPart, Some("A RESTORE HAS LOST ROWS")),
         Some(_) => (Exit::Failed, Some("THE JOURNAL WAS CHANGED")),
     };
-    if common.json {
-        return json(told).map(|()| exit);
-    }
     let now = now();
     let listed =
         findings.iter().take(LISTED).map(|finding| behind("  ", &time::localised(&said(finding), now)));
     let more = findings.len().checked_sub(LISTED + 1).map(|more| format!("  and {} more: --json", more + 1));
     let all: Vec<_> =
         heading.map(str::to_owned).into_iter().chain(listed).chain(more).chain([rest.to_owned()]).collect();
-    line(&all.join("\n")).map(|()| exit)
+    common.output(told, &all.join("\n")).map(|()| exit)
 }
 
 fn rows(first: u64, last: u64) -> String {

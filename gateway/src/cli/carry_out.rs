@@ -65,7 +65,9 @@ impl Verb {
                 common.print_seen(op::Patients {}, said).await
             }
             Self::Wearables { common, wide } => wearables::list(&common, wide).await,
-            Self::Alarms { common, by_shift: true, .. } => alarms::by_shift(&common).await,
+            Self::Alarms { common, by_shift: true, .. } => {
+                common.print(op::Shifts {}, |view| gateway_console::shifts::shifts(view).join("\n")).await
+            }
             Self::Alarms { common, past, patient, .. } => alarms::list(&common, past, patient).await,
             Self::Alarm(verb) => alarms::alarm(verb).await,
             Self::Silence { common, time } => alarms::silence(&common, time).await,

@@ -46,7 +46,7 @@ impl EraseArgs {
         let lagging = second.filter(|second| second.state != SecondState::InStep);
         if self.common.json {
             let mut said = serde_json::json!(after);
-            if let Some((said, _)) = said.as_object_mut().zip(lagging.as_ref()) {
+            if let Some(said) = said.as_object_mut().filter(|_| lagging.is_some()) {
                 said.insert("second_is_behind".into(), true.into());
             }
             json(&said)?;

@@ -40,8 +40,7 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
         return json(&common.call(op::Journal { last }).await?);
     }
     let name = names(common.call(op::DeviceNames {}).await.unwrap_or_default());
-    let people = common.call(op::People { all: true }).await?;
-    let called = Called::of_people(&people);
+    let called = Called::of_people(&common.call(op::People { all: true }).await?);
     let now = now();
     let said = |entry: &EntryView| {
         let said = time::localised(&entry.happening.sentence(&name).1, now);

@@ -228,8 +228,7 @@ impl Scored {
 
     fn cells(&self) -> impl Iterator<Item = String> {
         let number = |points: &Option<u8>| or_empty(*points, |points| points.to_string());
-        let points: Vec<String> = self.points.iter().chain([&self.total]).map(number).collect();
-        points.into_iter().chain([self.risk.clone()])
+        self.points.iter().chain([&self.total]).map(number).chain([self.risk.clone()])
     }
 }
 

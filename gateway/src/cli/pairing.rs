@@ -85,23 +85,21 @@ pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own:
 /// A network and its passphrase, from standard input: it must not stand on a command line, which others can see. An open network
 /// has none, and is asked for in so many words: an empty file must not send patients' data over the air for all to hear.
 pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials, Stop> {
-    let passphrase = if is_open {
-        Zeroizing::default()
-    } else {
-        let input = io::stdin();
-        if input.is_terminal() {
-            write!(io::stderr(), "passphrase of {ssid} (it shows as you type): ").ok();
-        }
-        let read = file::read_line(&mut input.lock());
-        let read = read.map_err(|error| exit::usage(format!("no passphrase on standard input: {error}")));
-        let typed = Zeroizing::new(read?);
-        if typed.is_empty() {
-            return Err(exit::usage(format!(
-                "the first line on standard input is empty, and the passphrase of {ssid} belongs there; if the \
-                 network has none, add --open-network"
-            )));
-        }
-        typed
-    };
-    NetworkCredentials::new(ssid, passphrase).map_err(exit::usage)
+    if is_open {
+        return NetworkCredentials::new(ssid, Zeroizing::default()).map_err(exit::usage);
+    }
+    let input = io::stdin();
+    if input.is_terminal() {
+        write!(io::stderr(), "passphrase of {ssid} (it shows as you type): ").ok();
+    }
+    let read = file::read_line(&mut input.lock());
+    let read = read.map_err(|error| exit::usage(format!("no passphrase on standard input: {error}")));
+    let typed = Zeroizing::new(read?);
+    if typed.is_empty() {
+        return Err(exit::usage(format!(
+            "the first line on standard input is empty, and the passphrase of {ssid} belongs there; if the \
+             network has none, add --open-network"
+        )));
+    }
+    NetworkCredentials::new(ssid, typed).map_err(exit::usage)
 }

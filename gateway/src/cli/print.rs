@@ -23,7 +23,7 @@ use host::{
 pub(super) use self::{
     messages::{conversation, conversations},
     patients::patients,
-    receipts::{alerts, receipts},
+    receipts::{alerts, heading, latency, receipts},
     vitals::{every_quantity, vitals},
     wearables::{interval, wearables},
 };

@@ -10,7 +10,6 @@ use clap::Subcommand;
 use gateway_model::{
     exit,
     request::operations as op,
-    text::short,
     time,
     time::millis,
     view::{AlertKind, DrillView, Missing},
@@ -21,7 +20,7 @@ use host::{
     file,
 };
 
-use super::{Common, ask::Called, line, now};
+use super::{Common, ask::Called, line, now, print};
 
 /// What can be done about alerts besides listing them.
 #[derive(Debug, Subcommand)]
@@ -111,10 +110,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
         AlertKind::Emergency => "EMERGENCY",
         AlertKind::Message => "announcement",
     };
-    said += &format!("{}  {kind}  {alert}\n", time::exactly(created));
-    for line in text.lines() {
-        said += &format!("  | {line}\n");
-    }
+    said += &print::heading(created, kind, alert, text);
     said += &if verdict.drill {
         format!("  {decrypted} of {recipients} were reached\n")
     } else {
@@ -160,11 +156,8 @@ pub(super) async fn drill(common: &Common, wait: Duration) -> Result<Exit, Stop>
 fn drilled(view: &DrillView, called: &Called) -> String {
     let DrillView { drill, time, recipients, reached, .. } = view;
     let mut said = format!("{}  drill  {drill}\n", time::exactly(time));
-    said += &format!("  an emergency would reach {reached} of {recipients} now");
-    if let (Some(p50), Some(last)) = (view.p50_ms, view.last_ms) {
-        said += &format!(" (median {}, last {})", short(p50), short(last));
-    }
-    said.push('\n');
+    let latency = print::latency(view.p50_ms, view.last_ms);
+    said += &format!("  an emergency would reach {reached} of {recipients} now{latency}\n");
     let now = now();
     for Missing { patient, reason, .. } in &view.missing {
         said += &format!("  NOT REACHED: {}  {}\n", called.of(patient), time::localised(reason, now));

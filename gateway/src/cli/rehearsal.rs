@@ -1,6 +1,6 @@
 //! `gateway limits rehearse`: what other limits would have changed, a few patients at a time, so that one sees how far it is.
 
-use alarms::{Priority, Sign};
+use alarms::Priority;
 use clap::Subcommand;
 use gateway_console::table::table;
 use gateway_model::{
@@ -15,7 +15,6 @@ use protocol::time::Readable;
 use super::{
     Common,
     alarms::{TypedLimits, priority},
-    json, line,
     moment::{Moment, parse_moment},
     print::{name_and_id, or_empty},
     progress,
@@ -66,15 +65,12 @@ pub(super) async fn limits(
             profile: limits.profile,
             own: limits.own(),
         };
-        let some: Vec<RehearsalView> = gateway.ask(&request).await?;
-        rehearsed.extend(some);
+        rehearsed.append(&mut gateway.ask(&request).await?);
     }
     progress("");
-    if common.json {
-        return json(&rehearsed);
-    }
     let said: Vec<String> = rehearsed.iter().map(|view| told(view, &typed)).collect();
-    line(if said.is_empty() { "there is no patient here".into() } else { said.join("\n\n") }.trim_end())
+    let text = if said.is_empty() { "there is no patient here".into() } else { said.join("\n\n") };
+    common.output(&rehearsed, text.trim_end())
 }
 
 /// The flags that make it so.
@@ -82,22 +78,9 @@ fn typed(limits: &TypedLimits) -> String {
     let profile = limits.profile.map(|profile| format!(" --profile {profile}"));
     let own = limits.own().into_iter().map(|(sign, range)| {
         let range = range.map_or_else(|| "usual".into(), |range| range.to_string());
-        format!(" --{} {range}", flag(sign))
+        format!(" --{} {range}", sign.label().to_ascii_lowercase())
     });
     profile.into_iter().chain(own).collect()
-}
-
-const fn flag(sign: Sign) -> &'static str {
-    match sign {
-        Sign::HeartRate => "hr",
-        Sign::SpO2 => "spo2",
-        Sign::Respiration => "resp",
-        Sign::Temperature => "temp",
-        Sign::Systolic => "sys",
-        Sign::Diastolic => "dia",
-        Sign::MeanPressure => "map",
-        Sign::EndTidalCo2 => "etco2",
-    }
 }
 
 fn told(view: &RehearsalView, typed: &str) -> String {
@@ -113,7 +96,8 @@ fn told(view: &RehearsalView, typed: &str) -> String {
         return said + "no alarm about a vital sign, with these limits neither";
     }
     // A number in 100 s of data says nothing of a day.
-    let days = (length_of(view) / DAY_MS).max(1.0 / 24.0);
+    #[expect(clippy::cast_precision_loss, reason = "a month has few milliseconds")]
+    let days = (view.measured_ms as f64 / DAY_MS).max(1.0 / 24.0);
     let a_day = |count: u64| format!("{:.1}", f64::from(u32::try_from(count).unwrap_or(u32::MAX)) / days);
     let rows = view.alarms.iter().map(|CountView { sign, priority: how, before, after, missed }| {
         let [before, after] = [before, after].map(|count| format!("{count} ({})", a_day(*count)));
@@ -139,12 +123,6 @@ fn told(view: &RehearsalView, typed: &str) -> String {
         said += &format!("To make it so: gateway limits {}{typed}", view.patient);
     }
     said.trim_end().to_owned()
-}
-
-/// Milliseconds of data.
-#[expect(clippy::cast_precision_loss, reason = "a month has few milliseconds")]
-fn length_of(view: &RehearsalView) -> f64 {
-    view.measured_ms as f64
 }
 
 /// `2026-12-20 03:12:04  SpO2 too low: 83 for 40 s`.

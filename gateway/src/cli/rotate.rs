@@ -53,10 +53,7 @@ impl Stopped {
 
     /// Without an id, the only one of this user.
     fn whose(&self) -> Result<DoctorId, Stop> {
-        let only = || match &*datadir::existing(&datadir::home().ok()?, "gateway") {
-            [only] if self.data_dir.is_none() => only.parse().ok(),
-            _ => None,
-        };
+        let only = || crate::audit::source::only_gateway().filter(|_| self.data_dir.is_none())?.parse().ok();
         let id = self.id.clone().or_else(only);
         id.ok_or_else(|| exit::usage("say which gateway it is, such as --id D001"))
     }

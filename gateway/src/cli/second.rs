@@ -72,10 +72,6 @@ pub enum SecondVerb {
     },
 }
 
-fn say(text: &str) -> Result<(), Stop> {
-    line(&time::localised(text, now()))
-}
-
 pub(super) async fn second(verb: Option<SecondVerb>, common: Common) -> Result<Exit, Stop> {
     match verb {
         None => how_it_stands(&common, common.call(op::Second {}).await?).await,
@@ -113,7 +109,7 @@ pub(super) fn show(as_json: bool, view: &SecondView) -> Result<Exit, Stop> {
         if view.is_this_machine && view.trouble.is_some() {
             said += "\nIf the first is gone, type here: gateway take-over";
         }
-        say(&said)?;
+        line(&time::localised(&said, now()))?;
     }
     Ok(if view.state == SecondState::InStep { Exit::Done } else { Exit::InPart })
 }
@@ -171,9 +167,6 @@ async fn follow(
     let code: String = caller.request(&json!({ "verb": "second_code" })).await?;
     let address = view.address.parse().ok().and_then(nearby::reached_at);
     let address = address.map_or_else(|| view.address.clone(), |address| address.to_string());
-    if common.json {
-        return json(&json!({ "address": address, "code": code }));
-    }
     let id = start.id;
     let why = match view.state {
         SecondState::Waiting | SecondState::Removed => {
@@ -184,10 +177,11 @@ async fn follow(
             stands(&view)
         ),
     };
-    line(&format!(
+    let text = format!(
         "{why}\n\n    gateway second add {address} {code}\n\n\
          It goes on without this window. To have it start with this machine: gateway install"
-    ))
+    );
+    common.output(&json!({ "address": address, "code": code }), &text)
 }
 
 async fn add(common: &Common, address: String, code: String) -> Result<Exit, Stop> {
@@ -210,14 +204,12 @@ async fn remove(common: &Common, yes: bool) -> Result<(), Stop> {
     let view: Option<SecondView> = gateway.ask(&Request::Second {}).await?;
     agreed(yes || view.is_none(), "Go on without the second machine? It gets nothing new.")?;
     let was_told: bool = gateway.ask(&Request::RemoveSecond {}).await?;
-    let text = match (view, was_told) {
-        (None, _) => "The machine that was the gateway before this one is answered no more.",
-        (Some(_), true) => {
-            "The second machine is removed. It STILL HAS all records: there, type gateway stop and delete its data folder."
-        }
-        (Some(_), false) => {
-            "The second machine is removed, but could not be told. It STILL HAS all records: there, type gateway stop and delete its data folder."
-        }
+    let untold = if was_told { "" } else { ", but could not be told" };
+    let text = match view {
+        None => "The machine that was the gateway before this one is answered no more.",
+        Some(_) => &format!(
+            "The second machine is removed{untold}. It STILL HAS all records: there, type gateway stop and delete its data folder."
+        ),
     };
     common.output(&json!({ "was_told": was_told }), text)
 }
@@ -271,7 +263,7 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
             "patients": patients, "wearables": wearables, "lost_files": lost_files,
         }));
     }
-    say(&took_over(&took, &status))
+    line(&time::localised(&took_over(&took, &status), now()))
 }
 
 /// Waits until the gateway that a second machine becomes answers.

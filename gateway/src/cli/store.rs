@@ -26,15 +26,12 @@ pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
 }
 
 pub(super) async fn hold(common: &Common, patient: Option<PatientId>, release: bool) -> Result<(), Stop> {
+    let released = super::print::or_empty(patient.as_ref().filter(|_| release), |patient| {
+        format!("vitals of {patient} go when their time comes, as those of others\n")
+    });
     let request = match patient {
         Some(patient) => Request::Hold { patient: patient.to_string(), held: !release },
         None => Request::Holds {},
-    };
-    let released = match &request {
-        Request::Hold { patient, held: false } => {
-            format!("vitals of {patient} go when their time comes, as those of others\n")
-        }
-        _ => String::new(),
     };
     let said = |holds: &Vec<HoldView>| {
         let line = |hold: &HoldView| {

@@ -123,12 +123,10 @@ fn below(patients: &[PatientView]) -> String {
     let measured = patients.iter().filter(|patient| !patient.readings.is_empty());
     let (simulated, real): (Vec<_>, Vec<_>) = measured.partition(|patient| bed(patient).is_simulated());
     let simulated: Vec<&str> = simulated.iter().map(|patient| patient.id.as_str()).collect();
-    if !simulated.is_empty() {
-        lines.push(if real.is_empty() {
-            "All numbers are SIMULATED.".into()
-        } else {
-            format!("SIMULATED: {}", simulated.join(", "))
-        });
+    match (simulated.is_empty(), real.is_empty()) {
+        (true, _) => {}
+        (false, true) => lines.push("All numbers are SIMULATED.".into()),
+        (false, false) => lines.push(format!("SIMULATED: {}", simulated.join(", "))),
     }
     lines.join("\n")
 }

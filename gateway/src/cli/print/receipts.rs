@@ -6,6 +6,7 @@ use gateway_model::{
     view::{AlertKind, AlertReport, Missing},
 };
 
+use super::or_empty;
 use crate::cli::{ask::Called, now};
 
 /// So many of those who have read it are named: they must not push out those who have not.
@@ -26,10 +27,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
         (None, AlertKind::Emergency) => "EMERGENCY",
         (None, AlertKind::Message) => "announcement",
     };
-    let mut text = format!("{}  {kind}  {}\n", time::exactly(&report.created), report.alert);
-    for line in report.text.lines() {
-        text += &format!("  | {line}\n");
-    }
+    let mut text = heading(&report.created, kind, &report.alert, &report.text);
     if let Some(cancelled) = &report.cancels {
         text += &format!("  calls off {cancelled}\n");
     }
@@ -44,11 +42,8 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
     } else {
         // As its proof counts them: who has no computer has not read it.
         let all = report.addressed.unwrap_or(recipients + report.no_computer.len());
-        text += &format!("  {acknowledged} of {all} have read it; it has reached {decrypted}");
-        if let (Some(p50), Some(last)) = (report.p50_ms, report.last_ms) {
-            text += &format!(" (median {}, last {})", short(p50), short(last));
-        }
-        text.push('\n');
+        let latency = latency(report.p50_ms, report.last_ms);
+        text += &format!("  {acknowledged} of {all} have read it; it has reached {decrypted}{latency}\n");
     }
     if !report.read.is_empty() {
         let named: Vec<String> = report.read.iter().take(NAMED).map(|patient| called.of(patient)).collect();
@@ -69,4 +64,15 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
         text += &format!("  NOTE: {}\n", own_clock(ahead));
     }
     text
+}
+
+/// A broadcast's time, kind and id, above its quoted text.
+pub(in crate::cli) fn heading(created: &str, kind: &str, id: &str, text: &str) -> String {
+    let quoted: String = text.lines().map(|line| format!("  | {line}\n")).collect();
+    format!("{}  {kind}  {id}\n{quoted}", time::exactly(created))
+}
+
+/// The median and longest delivery time, if both are known.
+pub(in crate::cli) fn latency(p50_ms: Option<u64>, last_ms: Option<u64>) -> String {
+    or_empty(p50_ms.zip(last_ms), |(p50, last)| format!(" (median {}, last {})", short(p50), short(last)))
 }
