@@ -70,12 +70,8 @@ impl Bell {
 
     /// How urgent it must sound now; then it has.
     pub(crate) fn rings(&mut self, now: Monotonic) -> Option<Priority> {
-        if self.quiet.is_some_and(|quiet| !self.is_deaf || quiet <= now) {
-            self.quiet = None;
-        }
-        let sound =
-            if self.is_deaf { Some(Priority::High).filter(|_| self.quiet.is_none()) } else { self.sound };
-        let sound = sound?;
+        self.quiet.take_if(|quiet| !self.is_deaf || *quiet <= now);
+        let sound = if self.is_deaf { self.quiet.is_none().then_some(Priority::High)? } else { self.sound? };
         let is_over = |again| self.last.is_none_or(|last| now.since(last) >= again);
         if !self.is_new && !again(sound).is_some_and(is_over) {
             return None;

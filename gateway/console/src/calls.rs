@@ -131,8 +131,6 @@ impl State {
         let mut needs: HashMap<&str, Vec<AlarmView>> = HashMap::new();
         for alarm in &mut list.alarms {
             alarm.for_ms = alarm.for_ms.saturating_sub(later);
-        }
-        for alarm in &list.alarms {
             if let Some(patient) = &alarm.patient {
                 needs.entry(patient).or_default().push(alarm.clone());
             }

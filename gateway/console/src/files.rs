@@ -21,8 +21,7 @@ use crate::client::Client;
 
 /// The id of a message that is yet to be sent.
 pub fn message_id() -> String {
-    let bytes = random_bytes::<16>();
-    MessageId::from_bytes(bytes).to_string()
+    MessageId::from_bytes(random_bytes()).to_string()
 }
 
 /// A file that can be attached.

@@ -164,13 +164,9 @@ async fn wish(
     let is_message = ask.text().is_some();
     let takes_long = is_message || matches!(ask, Ask::Talk { .. });
     let done = async {
-        let known = match folder {
-            Some(folder) => Client::connect(&folder).await.ok(),
-            None => None,
-        };
-        let client = match known {
-            Some(client) => client,
-            None => target.connect().await?,
+        let client = match folder {
+            Some(folder) if let Ok(client) = Client::connect(&folder).await => client,
+            _ => target.connect().await?,
         };
         carry_out(&mut client.logged_in(login).signed_in(signed_in), ask).await
     };
@@ -199,14 +195,13 @@ async fn read(
 ) {
     while let Some((signed_in, ask)) = questions.recv().await {
         client = client.signed_in(signed_in);
-        let failed = |stop: Stop, ask| match (Stop::exit_of(&stop), ask) {
+        let failed = |stop: Stop| match (Stop::exit_of(&stop), ask.clone()) {
             (Exit::Unavailable, _) => Answer::Gone,
             (_, Ask::Trend { patient, span, .. }) => Answer::Trend { patient, span, trend: None },
             (_, ask) if matches!(ask.request(), Some(Request::People { .. })) => Answer::People(Vec::new()),
             _ => Answer::NotListed(stop.to_string()),
         };
-        let answer = carry_out(&mut client, ask.clone()).await;
-        let answer = answer.unwrap_or_else(|stop| failed(stop, ask.clone()));
+        let answer = carry_out(&mut client, ask.clone()).await.unwrap_or_else(failed);
         if replies.send((ask, answer)).await.is_err() {
             return;
         }

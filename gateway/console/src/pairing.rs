@@ -9,26 +9,24 @@ pub fn only_here(doctor: &str) -> String {
 
 /// The shortest line that does it, for a screen.
 pub(crate) fn short_line(status: &Status, offer: &OfferView) -> String {
-    if offer.kind != "patient" {
-        return pairing_line(status, offer);
-    }
-    let reached = status.patients_address.as_ref().unwrap_or(&status.patients_listen);
-    let gateway = if reached == "127.0.0.1:7300" { String::new() } else { format!(" --gateway {reached}") };
-    format!("patient{gateway} --pair {}", offer.code)
+    let program = if offer.kind == "patient" { "patient" } else { "wearable" };
+    format!("{program}{}", flags(status, offer))
 }
 
 /// The exact line to type on the client's machine.
 pub fn pairing_line(status: &Status, offer: &OfferView) -> String {
-    let address = |listen: &str, default: &str| {
-        if listen == default { String::new() } else { format!(" --gateway {listen}") }
-    };
-    if offer.kind == "patient" {
-        let reached = status.patients_address.as_ref().unwrap_or(&status.patients_listen);
-        let gateway = address(reached, "127.0.0.1:7300");
-        format!("patient --id {} --doctor_id {}{gateway} --pair {}", offer.patient, status.doctor, offer.code)
-    } else {
-        let reached = status.wearables_address.as_ref().unwrap_or(&status.wearables_listen);
-        let gateway = address(reached, "127.0.0.1:7301");
-        format!("wearable{gateway} --pair {}", offer.code)
+    if offer.kind != "patient" {
+        return short_line(status, offer);
     }
+    format!("patient --id {} --doctor_id {}{}", offer.patient, status.doctor, flags(status, offer))
+}
+
+/// The flags for the code and, unless it is the default, the gateway's address.
+fn flags(status: &Status, offer: &OfferView) -> String {
+    let (address, default) = match offer.kind.as_str() {
+        "patient" => (status.patients_address.as_ref().unwrap_or(&status.patients_listen), "127.0.0.1:7300"),
+        _ => (status.wearables_address.as_ref().unwrap_or(&status.wearables_listen), "127.0.0.1:7301"),
+    };
+    let gateway = if address == default { String::new() } else { format!(" --gateway {address}") };
+    format!("{gateway} --pair {}", offer.code)
 }

@@ -12,7 +12,6 @@ use gateway_model::{
     bed::{Bed, Number, ONLY_TEMPERATURE, Rank, Sign, Word, hospital::ABOUT_ANOMALY},
     journal::JournalEvent,
     text,
-    view::PatientView,
 };
 use host::plain::{Lines, Teller, print};
 use protocol::time::{Monotonic, Now, Readable};
@@ -184,13 +183,11 @@ impl Plain {
 
     /// How every bed is, and who has not read an emergency.
     fn tell_beds(&mut self, state: &State, now: Now) -> io::Result<()> {
-        let is_low = |patient: &&PatientView| state.bed(patient, now).rank() == Rank::Low;
+        let beds = || state.patients.iter().map(|patient| state.bed(patient, now));
         let all = text::patients(state.patients.len());
         let alarms = state.calls.count().map_or_else(String::new, |count| format!(", {count}"));
-        let look = match state.patients.iter().filter(is_low).count() {
-            0 => String::new(),
-            count => format!(", {count} to look at"),
-        };
+        let low = beds().filter(|bed| bed.rank() == Rank::Low).count();
+        let look = if low > 0 { format!(", {low} to look at") } else { String::new() };
         self.teller.say(now.wall, &format!("{all}{alarms}{look}"))?;
         for patient in state.order() {
             let bed = state.bed(patient, now);
@@ -204,7 +201,6 @@ impl Plain {
         {
             print(&format!("{}: {}.", state.whereto(alarm).1, Word::of(alarm, state.age(now)).whole()))?;
         }
-        let beds = || state.patients.iter().map(|patient| state.bed(patient, now));
         if beds().any(|bed| bed.is_of_hospital()) {
             print(&format!("The anomaly score says {ABOUT_ANOMALY}"))?;
         }
@@ -230,7 +226,9 @@ impl Plain {
         let press = |state: &mut State, code: KeyCode| input::press(state, code.into(), now);
         (self.answers, self.asks) = (true, false);
         let is_asked = matches!(state.screens.last(), Some(Screen::Ask { .. }));
-        let act = match line.to_lowercase().as_str() {
+        let lowercase = line.to_lowercase();
+        let (command, argument) = lowercase.split_once(' ').unwrap_or((&lowercase, ""));
+        Ok(match lowercase.as_str() {
             _ if state.gone.is_some() => press(state, KeyCode::Enter),
             typed if let Some(Screen::Who { names, chosen, .. }) = state.screens.last_mut() => {
                 let number = typed.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
@@ -253,17 +251,13 @@ impl Plain {
             _ if matches!(state.screens.last(), Some(Screen::Talk(_) | Screen::Prompt { .. })) => {
                 talk::take(state, line, now)
             }
-            typed if typed == "c" || typed.starts_with("c ") => {
-                talk::at_bed(state, 'c', typed.trim_start_matches('c').trim(), now)
-            }
-            typed if typed == "b" || typed.starts_with("b ") => {
-                talk::at_bed(state, 'b', typed.trim_start_matches('b').trim(), now)
+            _ if let Ok(key @ ('b' | 'c')) = command.parse() => {
+                talk::at_bed(state, key, argument.trim(), now)
             }
             "q" | "quit" => press(state, KeyCode::Char('q')),
-            "a" => press(state, KeyCode::Char('a')),
-            "r" => press(state, KeyCode::Char('r')),
-            "s" => press(state, KeyCode::Char('s')),
-            "u" => press(state, KeyCode::Char('u')),
+            typed if let Ok(key @ ('a' | 'r' | 's' | 'u')) = typed.parse() => {
+                press(state, KeyCode::Char(key))
+            }
             line => {
                 state.bell.quiet(now.mono);
                 if line.is_empty() {
@@ -273,8 +267,7 @@ impl Plain {
                 }
                 Act::Nothing
             }
-        };
-        Ok(act)
+        })
     }
 }
 

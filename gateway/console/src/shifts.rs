@@ -32,13 +32,12 @@ pub fn shifts(view: &ShiftsView) -> Vec<String> {
     let beds = view.beds.iter().map(|bed| {
         let name = bed.name.as_deref().unwrap_or(&bed.patient);
         let [alarms, urgent, unanswered] = counts(&bed.calls);
-        let by_hour = [6, 14, 22].map(|first| {
+        let [early, late, night] = [6, 14, 22].map(|first| {
             let shifts = view.shifts.iter().zip(&bed.shifts);
             let counted =
                 shifts.filter(|(shift, _)| hour(&shift.since) == Some(first)).map(|(_, count)| count);
             counted.sum::<u64>().to_string()
         });
-        let [early, late, night] = by_hour;
         [begin(name, NAME), alarms, early, late, night, urgent, unanswered, after(&bed.calls)]
     });
     let mut said = wide_table(["SHIFT", "ALARMS", "A BED", "URGENT", "UNANSWERED", "TAKEN AFTER"], shifts);

@@ -36,8 +36,7 @@ pub(crate) async fn watch_signals(
 ) {
     loop {
         let look = devices.borrow_and_update().clone();
-        let by = look.as_ref().and_then(|look| look.by.clone());
-        if let Some(Look { device, .. }) = &look
+        if let Some(Look { device, by }) = &look
             && let (Ok(watcher), Ok(client)) = (target.connect().await, target.connect().await)
             && let Ok(events) = watcher.signed_in(by.clone()).watch_signals(device).await
         {
@@ -48,7 +47,7 @@ pub(crate) async fn watch_signals(
             }
             // What is under way on the old connection would be taken for the answer.
             if let Ok(client) = target.connect().await {
-                ask_signals(&mut client.signed_in(by), device, signals, 0).await;
+                ask_signals(&mut client.signed_in(by.clone()), device, signals, 0).await;
             }
             if devices.has_changed().is_ok() && *devices.borrow() != look {
                 continue;

@@ -194,20 +194,18 @@ impl State {
     /// Whether keys are letters of a text.
     pub(crate) fn is_typing(&self) -> bool {
         use Screen as S;
-        let last = self.screens.last();
-        last.is_some_and(|screen| {
-            matches!(
-                screen,
-                S::Talk(_)
-                    | S::Prompt { .. }
-                    | S::Pick(_)
-                    | S::Form(_)
-                    | S::Write { .. }
-                    | S::Until { .. }
-                    | S::Code { .. }
-                    | S::Pin { .. }
-            )
-        })
+        let Some(screen) = self.screens.last() else { return false };
+        matches!(
+            screen,
+            S::Talk(_)
+                | S::Prompt { .. }
+                | S::Pick(_)
+                | S::Form(_)
+                | S::Write { .. }
+                | S::Until { .. }
+                | S::Code { .. }
+                | S::Pin { .. }
+        )
     }
 
     /// Whether somebody types or is asked something. Then nothing opens by itself: the next letter would mean something else.
@@ -259,9 +257,7 @@ impl State {
         self.desk.tick(now.mono);
         self.guard_talk(now);
         self.read_line(now.mono);
-        if self.notice.as_ref().is_some_and(|notice| notice.until <= now.mono) {
-            self.notice = None;
-        }
+        self.notice.take_if(|notice| notice.until <= now.mono);
         let expired = self.offered.iter().find(|offered| offered.expires <= now.mono);
         if let Some(code) = expired.map(|offered| offered.offer.code.clone()) {
             self.forget(&code);

@@ -249,8 +249,7 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     if draft.to.is_some() && meant.len() > FEW {
         lines.push(format!("For {}", named(&meant, name)));
     }
-    let (now_there, absent): (Vec<&PatientView>, Vec<&PatientView>) =
-        meant.iter().copied().partition(|patient| patient.connected);
+    let (now_there, absent): (Vec<_>, Vec<_>) = meant.iter().copied().partition(|patient| patient.connected);
     lines.push(match (now_there.len(), meant.len()) {
         (0, _) => "NOBODY gets it now.".into(),
         (1, 1) => "It arrives now.".into(),
@@ -258,8 +257,7 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
         (1, all) => format!("1 of {all} gets it now."),
         (there, all) => format!("{there} of {all} get it now."),
     });
-    let (off, without): (Vec<&PatientView>, Vec<&PatientView>) =
-        absent.into_iter().partition(|patient| patient.has_computer);
+    let (off, without): (Vec<_>, Vec<_>) = absent.into_iter().partition(|patient| patient.has_computer);
     if !off.is_empty() {
         let since = |patient: &PatientView| match &patient.since {
             Some(since) => format!("{} (since {})", name(patient), time::shortly(since, now.wall)),

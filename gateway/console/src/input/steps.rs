@@ -76,14 +76,12 @@ pub(super) fn within(state: &mut State, mut step: Screen, key: KeyEvent, now: No
             if let Some(until) = time::until(field.text(), now.wall) {
                 let question = Question::Standby { patient: patient.clone(), until };
                 return show(state, [Screen::Until { patient, field }, Screen::ask(question)]);
-            } else if let Ok(number) = field.text().parse::<u32>() {
-                let said = format!(
-                    "{number} may be a time or how long: type 14:30, or {number} h, or {number} min."
-                );
-                state.say(Tone::Plain, said, now);
-            } else {
-                state.say(Tone::Plain, "Type a time such as 14:30, or how long: 2 h, 30 min.", now);
             }
+            let advice = match field.text().parse::<u32>() {
+                Ok(n) => format!("{n} may be a time or how long: type 14:30, or {n} h, or {n} min."),
+                Err(_) => "Type a time such as 14:30, or how long: 2 h, 30 min.".into(),
+            };
+            state.say(Tone::Plain, advice, now);
             show(state, [Screen::Until { patient, field }])
         }
         Screen::Prompt { patient, what, field } => talk::prompted(state, patient, what, field, now),
@@ -196,8 +194,7 @@ pub(crate) fn matching<'a>(state: &'a State, words: &str) -> Vec<&'a PatientView
 }
 
 fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act {
-    let ids = |found: Vec<&PatientView>| found.iter().map(|patient| patient.id.clone()).collect::<Vec<_>>();
-    let found = ids(matching(state, picker.field.text()));
+    let found: Vec<String> = matching(state, picker.field.text()).iter().map(|bed| bed.id.clone()).collect();
     let at = found.iter().position(|patient| Some(patient) == picker.chosen.as_ref());
     match (key.code, picker.purpose.clone(), picker.chosen.clone().filter(|_| at.is_some())) {
         (KeyCode::Enter, Purpose::Find, Some(patient)) => {
@@ -238,7 +235,7 @@ fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act
         }
         _ => {
             if picker.field.press(key) {
-                picker.chosen = ids(matching(state, picker.field.text())).into_iter().next();
+                picker.chosen = matching(state, picker.field.text()).first().map(|bed| bed.id.clone());
             }
         }
     }
@@ -359,7 +356,7 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
 
 /// Whether a line of an observation cannot be understood, or be true.
 fn is_wrong(line: &Line) -> bool {
-    let text = line.field.text().trim();
+    let text = line.field.text();
     let alone = OBSERVED.map(|label| if label == line.label { text.to_owned() } else { String::new() });
     !text.is_empty() && observed::typed(&alone).is_err()
 }
@@ -369,12 +366,11 @@ fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
     let About::Observed(patient) = form.about.clone() else { return Act::Nothing };
     let text = |label: &str| {
         let line = form.lines.iter().find(|line| line.label == label);
-        line.map_or_else(String::new, |line| line.field.text().trim().to_owned())
+        line.map_or_else(String::new, |line| line.field.text().to_owned())
     };
     let typed = OBSERVED.map(text);
     // The cursor goes where the fault is.
-    let wrong = form.lines.iter().position(is_wrong);
-    form.at = wrong.unwrap_or(form.at);
+    form.at = form.lines.iter().position(is_wrong).unwrap_or(form.at);
     state.screens.push(Screen::Form(form));
     if typed.iter().all(String::is_empty) {
         return hint(state, "Type what you observed, or Esc to leave; what you did not stays empty.", now);
@@ -387,10 +383,8 @@ fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
 
 /// Whether there is a patient with this name in this room.
 fn is_here(state: &State, person: &Details) -> bool {
-    let same = |a: &Option<String>, b: &Option<String>| {
-        let [a, b] = [a, b].map(|text| text.as_deref().unwrap_or_default().trim().to_lowercase());
-        a == b
-    };
+    let normalised = |text: &Option<String>| text.as_deref().unwrap_or_default().trim().to_lowercase();
+    let same = |a: &Option<String>, b: &Option<String>| normalised(a) == normalised(b);
     let is_it = |bed: &PatientView| same(&bed.name, &person.name) && same(&bed.room, &person.room);
     person.name.is_some() && state.patients.iter().any(is_it)
 }

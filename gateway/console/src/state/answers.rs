@@ -243,8 +243,7 @@ impl State {
             self.forget(&code);
         }
         // The list may have known first that the code was used.
-        let offered = &self.offered;
-        let works = |code: &str| offered.iter().any(|offered| offered.offer.code == code);
+        let works = |code: &str| self.offered.iter().any(|offered| offered.offer.code == code);
         self.screens.retain(|screen| !matches!(screen, Screen::Offered { code } if !works(code)));
         let other = match kind {
             ClientKind::Patient if self.wearables_of(patient).next().is_none() => {

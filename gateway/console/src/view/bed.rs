@@ -230,9 +230,6 @@ fn scored(score: &News2View, now: Now) -> String {
 
 /// How it stands with a patient's devices and computer. Nothing that whoever walks past the ward's screen should not read.
 pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<Line<'static>> {
-    let since = |since: &Option<String>| {
-        since.as_ref().map_or_else(String::new, |since| format!(" since {}", time::shortly(since, now.wall)))
-    };
     let mut lines = Vec::new();
     for wearable in state.wearables_of(&patient.id) {
         let name = state.device_name(&wearable.id);
@@ -243,13 +240,14 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
         let battery = battery.map_or_else(String::new, |percent| format!(", battery {percent} %{charging}"));
         let origin = wearable.origin.as_ref().map_or_else(String::new, |origin| format!(", {origin}"));
         let is_on = if wearable.connected { "on" } else { "OFF" };
-        let text = format!("{name} {is_on}{}{battery}{origin}", since(&wearable.since));
+        let text = format!("{name} {is_on}{}{battery}{origin}", since(&wearable.since, now));
         lines.extend(said("device", &text, width));
     }
+    let since = since(&patient.since, now);
     let computer = match (patient.connected, patient.has_computer) {
-        (true, _) => format!("on{}", since(&patient.since)),
-        (false, true) if patient.away => format!("signed out{}: gets no messages now", since(&patient.since)),
-        (false, true) => format!("OFF{}: gets no messages now", since(&patient.since)),
+        (true, _) => format!("on{since}"),
+        (false, true) if patient.away => format!("signed out{since}: gets no messages now"),
+        (false, true) => format!("OFF{since}: gets no messages now"),
         (false, false) => "none: gets no messages".into(),
     };
     lines.extend(said("computer", &computer, width));
@@ -258,4 +256,9 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
 
 fn said(label: &str, text: &str, width: usize) -> Vec<Line<'static>> {
     Row::labelled(format!("  {} ", pad(label, 8)), text).lines(width)
+}
+
+/// " since 14:30", or nothing if the time is unknown.
+pub(super) fn since(start: &Option<String>, now: Now) -> String {
+    start.as_ref().map_or_else(String::new, |start| format!(" since {}", time::shortly(start, now.wall)))
 }

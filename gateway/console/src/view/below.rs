@@ -208,8 +208,7 @@ fn said(area: Rect, cx: Context<'_>) -> Vec<Line<'static>> {
         let style = if is_open { strong() } else { Style::new() };
         let (mut before, mut title) = (format!("  {} ", pad(&time, 6)), state.title(message));
         if has_room && columns(&title) > room {
-            let rows = wrap(&title, width.saturating_sub(before.len()).max(1));
-            let mut rows = rows.into_iter();
+            let mut rows = wrap(&title, width.saturating_sub(before.len()).max(1)).into_iter();
             let first = rows.next().unwrap_or_default();
             title = rows.collect::<Vec<_>>().join(" ");
             let below = " ".repeat(before.len());
@@ -254,12 +253,10 @@ fn not_yet<'a>(
 pub(super) fn draw_happened(frame: &mut Frame<'_>, area: Rect, patient: Option<&str>, cx: Context<'_>) {
     let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
-    let is_about = |id: &str| patient.is_none_or(|patient| patient == id);
     let entries = state.log.newest_first().filter(|entry| match entry.patient() {
         // Who has read what, the messages say; twelve lines of it would hide the rest.
-        Some(_) if patient.is_none() && entry.is_receipt() => false,
-        Some(id) => is_about(id.as_str()),
-        None => patient.is_none(),
+        _ if patient.is_none() => !entry.is_receipt(),
+        about => about.map(|id| id.as_str()) == patient,
     });
     let lines = entries.take(usize::from(area.height)).flat_map(|entry| {
         let time = format!("{:<8}", time::moment(entry.at, now.wall));

@@ -99,9 +99,7 @@ pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first:
     }
     let id = state.patients.iter().map(|patient| patient.id.len()).max().unwrap_or_default();
     let row = |patient: &PatientView| {
-        let since = patient.since.as_deref();
-        let since =
-            since.map(|since| format!(" since {}", time::shortly(since, now.wall))).unwrap_or_default();
+        let since = super::bed::since(&patient.since, now);
         let said = match (patient.connected, patient.has_computer) {
             (true, _) => format!("on{since}"),
             (false, true) => format!("OFF{since}"),

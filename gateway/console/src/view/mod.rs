@@ -101,8 +101,7 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
 /// happens moves them.
 fn ward_areas(area: Rect, state: &State) -> [Rect; 2] {
     let beds = cells(state.patients.len()).max(2).saturating_add(1);
-    let most = if state.is_small { area.height } else { area.height - area.height * 3 / 10 };
-    let beds = if state.is_small { most } else { beds.min(most) };
+    let beds = if state.is_small { area.height } else { beds.min(area.height - area.height * 3 / 10) };
     Layout::vertical([Length(beds), Fill(1)]).areas(area)
 }
 

@@ -94,8 +94,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
         }
         Screen::Pin { name, field, .. } => {
             let (before, after) = field.around_cursor();
-            let hidden = |text: &str| "*".repeat(text.chars().count());
-            let hidden = Field::with(usize::MAX, &(hidden(before) + &hidden(after)));
+            let hidden = Field::with(usize::MAX, &"*".repeat(before.chars().chain(after.chars()).count()));
             typing(frame, &format!("PIN of {name}"), &hidden, "Nobody else can read it here.")
         }
         Screen::Offered { code } => match state.offered.iter().find(|offered| offered.offer.code == *code) {

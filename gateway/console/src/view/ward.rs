@@ -201,18 +201,13 @@ fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line
         let is_skin = *sign == Sign::Temperature && columns.has_skin && !columns.has_body;
         said += &format!("{:>width$} ", if is_skin { "SKIN" } else { sign.label() }, width = SIGN - 1);
     }
-    if columns.has_pressure {
-        said += "     BP ";
-    }
-    if columns.has_score {
-        said += "NEWS2";
-    }
-    if columns.has_age {
-        said += "  AGE ";
-    }
-    if columns.has_anomaly {
-        said += "ANOM ";
-    }
+    let optional = [
+        (columns.has_pressure, "     BP "),
+        (columns.has_score, "NEWS2"),
+        (columns.has_age, "  AGE "),
+        (columns.has_anomaly, "ANOM "),
+    ];
+    said.extend(optional.into_iter().filter_map(|(is_shown, heading)| is_shown.then_some(heading)));
     if columns.has_trend {
         said += &format!("{} BATTERY  ", pad("HR, LAST HOUR", TREND));
     }
@@ -388,8 +383,7 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
 fn elsewhere(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: Context<'_>) -> Line<'static> {
     let Context { state, palette, now } = cx;
     let hidden = order.iter().enumerate().filter(|(at, _)| !seen.contains(at)).map(|(_, patient)| patient);
-    let hidden: Vec<&&PatientView> = hidden.collect();
-    let of = |rank| hidden.iter().filter(move |patient| state.bed(patient, now).rank() == rank);
+    let of = |rank| hidden.clone().filter(move |patient| state.bed(patient, now).rank() == rank);
     let alarms = of(Rank::High).chain(of(Rank::Medium));
     let alarms: Vec<&str> = alarms.map(|patient| state.names.get(&patient.id)).collect();
     let mut spans = vec![Span::raw(format!(" {} to {} of {}  ", seen.start + 1, seen.end, order.len()))];
