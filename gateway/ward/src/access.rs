@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use alarms::Alarm;
 use gateway_model::{
-    actor::Actor,
+    actor::{Actor, Role},
     event::rfc3339,
     journal::{AccessStep, ConsultationStep, JournalEvent},
     person,
@@ -71,7 +71,8 @@ impl AccessService<'_> {
         self.ward.state().directory.access_view(patient, self.ward.now().wall)
     }
 
-    /// Somebody is given a patient, or has them no more.
+    /// Grants or revokes access to a patient. The first grant excludes the rest of the ward, so a doctor who makes it
+    /// is granted access in the same transaction.
     ///
     /// # Errors
     /// [`StaffError`].
@@ -82,19 +83,27 @@ impl AccessService<'_> {
         is_given: bool,
         by: &Actor,
     ) -> Result<AccessView, StaffError> {
+        let is_sharing = is_given && by.role() == Role::Doctor && self.tie(by, patient) == Tie::Ward;
         let (name, id, by) = (name.to_owned(), patient.clone(), by.clone());
         let changed = self.ward.personnel().change_staff(move |ledger, since| {
             let who = holder(ledger, &name)?;
             ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
             let grant =
                 |holder| Grant { patient: id.clone(), holder, since, by: by.to_string(), until: None };
-            let step = if is_given {
-                ledger.keep_grant(&grant(NOBODY.into()))?;
-                ledger.keep_grant(&grant(key(&who)))?.then_some(AccessStep::Granted { who })
-            } else {
-                ledger.end_grant(&id, Some(&key(&who)))?.then_some(AccessStep::Revoked { who })
-            };
-            Ok(((), step.map(|step| JournalEvent::Access { patient: id, step, by })))
+            // Look up both holders before writing: only a store error rolls back.
+            let sharer = is_sharing.then(|| holder(ledger, &by.to_string())).transpose()?;
+            let mut events = Vec::new();
+            for who in [who].into_iter().chain(sharer) {
+                let step = if is_given {
+                    ledger.keep_grant(&grant(NOBODY.into()))?;
+                    ledger.keep_grant(&grant(key(&who)))?.then_some(AccessStep::Granted { who })
+                } else {
+                    ledger.end_grant(&id, Some(&key(&who)))?.then_some(AccessStep::Revoked { who })
+                };
+                let event = |step| JournalEvent::Access { patient: id.clone(), step, by: by.clone() };
+                events.extend(step.map(event));
+            }
+            Ok(((), events))
         });
         changed.await?;
         Ok(self.access_view(patient))
@@ -194,4 +203,38 @@ fn holder(ledger: &WriteTx<'_>, name: &str) -> Result<String, StaffError> {
     let Some(number) = number else { return Ok(known(ledger, name)?.name) };
     let token = ledger.access()?.into_iter().find(|access| access.number == number);
     token.map(|access| token_name(&access)).ok_or(StaffError::NoToken(number))
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::{actor::Via, pin::Hash};
+
+    use super::*;
+    use crate::fixtures::ward;
+
+    #[tokio::test]
+    async fn sharing_a_patient_grants_both_holders_or_neither() {
+        let folder = tempfile::tempdir().unwrap();
+        let ward = ward(folder.path());
+        let by = Actor::program("a test");
+        let add = |name, role| ward.personnel().add_member(name, role, Hash("a hash".into()), false, &by);
+        add("A", Role::Nurse).await.unwrap();
+        let details = person::Details { name: Some("Patient A".into()), ..Default::default() };
+        ward.admissions().admit_person(None, details, &by).await.unwrap();
+        let patient = "P001".parse().unwrap();
+        let nurse = Actor::authenticated("A", Role::Nurse, Via::Chat(1));
+        let doctor = Actor::authenticated("B", Role::Doctor, Via::Chat(2));
+        let ties = || [&nurse, &doctor].map(|who| ward.grants().tie(who, &patient));
+
+        // The doctor's own grant fails, because B is not on the staff.
+        assert!(matches!(
+            ward.grants().grant("A", &patient, true, &doctor).await,
+            Err(StaffError::Unknown(_))
+        ));
+        add("B", Role::Doctor).await.unwrap();
+        assert_eq!(ties(), [Tie::Ward; 2]);
+
+        ward.grants().grant("A", &patient, true, &doctor).await.unwrap();
+        assert_eq!(ties(), [Tie::Given; 2]);
+    }
 }

@@ -146,21 +146,19 @@ impl StaffService<'_> {
     }
 
     /// Does a change and tells of it, on the disk in one piece; then memory follows.
-    pub(crate) async fn change_staff<T: Send + 'static>(
+    pub(crate) async fn change_staff<T: Send + 'static, E: IntoIterator<Item = JournalEvent>>(
         self,
-        job: impl FnOnce(&WriteTx<'_>, UnixMillis) -> Result<(T, Option<JournalEvent>), StaffError>
-        + Send
-        + 'static,
+        job: impl FnOnce(&WriteTx<'_>, UnixMillis) -> Result<(T, E), StaffError> + Send + 'static,
     ) -> Result<T, StaffError> {
         let now = self.ward.now().wall;
         let changed = self.ward.store.write(move |ledger| match job(ledger, now) {
             // So that nothing of it stays.
             Err(StaffError::Store(error)) => Err(error),
-            done => {
-                if let Ok((_, Some(happening))) = &done {
-                    ledger.note(happening, now)?;
-                }
-                Ok(done)
+            Err(refusal) => Ok(Err(refusal)),
+            Ok((done, events)) => {
+                let events = Vec::from_iter(events);
+                ledger.note_all(&events, now)?;
+                Ok(Ok((done, events)))
             }
         });
         let (done, happened) = changed.await??;

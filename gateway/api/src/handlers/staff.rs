@@ -11,7 +11,6 @@ use gateway_model::{
     view,
     view::{MemberView, TokenView},
 };
-use gateway_ward::Tie;
 use host::exit::Stop;
 use tokio::task::spawn_blocking;
 
@@ -84,14 +83,8 @@ impl Handle<op::Access> for Api {
 
 impl Handle<op::GrantAccess> for Api {
     async fn handle(&self, op: op::GrantAccess, by: &Actor) -> Reply<view::AccessView> {
-        let (patient, grants) = (self.named(&op.patient).await?, self.ward.grants());
-        let is_sharing = by.role() == Role::Doctor && grants.tie(by, &patient) == Tie::Ward;
-        let mut access = grants.grant(&op.name, &patient, true, by).await?;
-        // A doctor who shares a patient of the ward does not lock themselves out by that.
-        if is_sharing {
-            access = grants.grant(&by.to_string(), &patient, true, by).await?;
-        }
-        Ok(self.told(by, access))
+        let patient = self.named(&op.patient).await?;
+        Ok(self.told(by, self.ward.grants().grant(&op.name, &patient, true, by).await?))
     }
 }
 
