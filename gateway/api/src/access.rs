@@ -158,12 +158,12 @@ impl Api {
 
     /// Journals that somebody asked in vain for a conversation or a record, or to give access.
     pub(crate) async fn note_refusal(&self, request: &Request, by: &Actor) {
-        if let Some(typed) = request.patient().filter(|_| {
-            matches!(
-                request.right(),
-                Permission::Consult | Permission::Give | Permission::Record | Permission::Forget
-            )
-        }) && let Ok(patient) = self.named(typed).await
+        let is_audited = matches!(
+            request.right(),
+            Permission::Consult | Permission::Give | Permission::Record | Permission::Forget
+        );
+        if let Some(typed) = request.patient().filter(|_| is_audited)
+            && let Ok(patient) = self.named(typed).await
         {
             let verb = value(request).ok().and_then(|asked| Some(asked.get("verb")?.as_str()?.to_owned()));
             let step = AccessStep::Refused { verb: verb.unwrap_or_default() };

@@ -30,10 +30,7 @@ pub(crate) async fn search(
         return Err(usage("_page is not of this search; follow the link called next as it is"));
     }
     let (store, failed) = (api.ward.store(), |error: StoreError| Stop::from(PeopleError::from(error)));
-    let patient = match patient {
-        Some(patient) => Some(api.named(&patient).await?),
-        None => None,
-    };
+    let patient = api.named_if_any(patient).await?;
     // The journal goes on naming who was erased.
     if let Some(patient) = patient.clone().filter(|_| kind != Kind::AuditEvent) {
         let id = patient.clone();

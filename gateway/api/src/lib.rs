@@ -12,7 +12,6 @@ mod handlers;
 mod jwt;
 mod login;
 mod permissions;
-mod record;
 pub mod scorers;
 mod snapshot;
 pub mod socket;
@@ -78,7 +77,7 @@ pub struct Api {
     proved: Proved,
     browsers: Browsers,
     old_peer: Option<jwt::OldPeer>,
-    exports: record::Exports,
+    exports: handlers::exports::Exports,
     pub chats: channels::Chats,
     station: Arc<Station>,
     /// Who asked the gateway to stop.
@@ -96,7 +95,7 @@ impl Api {
         Self {
             station: Station::new(Arc::clone(&ward), facts.clone()),
             old_peer: None,
-            exports: record::Exports::default(),
+            exports: handlers::exports::Exports::default(),
             ward,
             facts,
             limits,

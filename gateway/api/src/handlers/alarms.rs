@@ -17,11 +17,8 @@ use super::Reply;
 use crate::{Api, MOST_ROWS};
 
 impl Handle<op::Alarms> for Api {
-    async fn handle(
-        &self,
-        op::Alarms { past, patient }: op::Alarms,
-        by: &Actor,
-    ) -> Reply<Vec<view::AlarmView>> {
+    async fn handle(&self, op: op::Alarms, by: &Actor) -> Reply<Vec<view::AlarmView>> {
+        let op::Alarms { past, patient } = op;
         if past.is_none() && patient.is_none() {
             self.ward.monitoring().check_all();
             return Ok(self.seen(by, self.ward.monitoring().alarms(), |alarm| alarm.patient.as_deref()));
@@ -46,22 +43,14 @@ impl Handle<op::Alarm> for Api {
 }
 
 impl Handle<op::TakeAlarm> for Api {
-    async fn handle(
-        &self,
-        op::TakeAlarm { alarm, name }: op::TakeAlarm,
-        by: &Actor,
-    ) -> Reply<view::AlarmView> {
-        Ok(self.ward.monitoring().take_alarm(alarm, by, name.as_deref()).await?)
+    async fn handle(&self, op: op::TakeAlarm, by: &Actor) -> Reply<view::AlarmView> {
+        Ok(self.ward.monitoring().take_alarm(op.alarm, by, op.name.as_deref()).await?)
     }
 }
 
 impl Handle<op::PassAlarm> for Api {
-    async fn handle(
-        &self,
-        op::PassAlarm { alarm, name }: op::PassAlarm,
-        by: &Actor,
-    ) -> Reply<view::AlarmView> {
-        Ok(self.ward.monitoring().pass_alarm(alarm, by, name.as_deref()).await?)
+    async fn handle(&self, op: op::PassAlarm, by: &Actor) -> Reply<view::AlarmView> {
+        Ok(self.ward.monitoring().pass_alarm(op.alarm, by, op.name.as_deref()).await?)
     }
 }
 

@@ -152,12 +152,8 @@ impl Handle<op::Legacy> for Api {
 }
 
 impl Handle<op::LegacyImport> for Api {
-    async fn handle(
-        &self,
-        op::LegacyImport { keys }: op::LegacyImport,
-        by: &Actor,
-    ) -> Reply<view::ImportView> {
-        let keys = pico::key::parse_file(&Zeroizing::new(keys)).map_err(LegacyError::from)?;
+    async fn handle(&self, op: op::LegacyImport, by: &Actor) -> Reply<view::ImportView> {
+        let keys = pico::key::parse_file(&Zeroizing::new(op.keys)).map_err(LegacyError::from)?;
         Ok(self.ward.legacy().import_legacy(keys, BTreeMap::new(), by).await?)
     }
 }

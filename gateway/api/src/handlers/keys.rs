@@ -32,23 +32,15 @@ impl Handle<op::KeysProvision> for Api {
 }
 
 impl Handle<op::KeysRotate> for Api {
-    async fn handle(
-        &self,
-        op::KeysRotate { devices, grace_ms }: op::KeysRotate,
-        by: &Actor,
-    ) -> Reply<KeyFile> {
-        let grace = grace_ms.map_or(GRACE, Duration::from_millis);
-        file(self.ward.mqtt().change_keys(&devices, KeyChange::Rotate { grace }, by).await)
+    async fn handle(&self, op: op::KeysRotate, by: &Actor) -> Reply<KeyFile> {
+        let grace = op.grace_ms.map_or(GRACE, Duration::from_millis);
+        file(self.ward.mqtt().change_keys(&op.devices, KeyChange::Rotate { grace }, by).await)
     }
 }
 
 impl Handle<op::KeysRevoke> for Api {
-    async fn handle(
-        &self,
-        op::KeysRevoke { devices }: op::KeysRevoke,
-        by: &Actor,
-    ) -> Reply<Vec<view::KeyView>> {
-        let revoked = self.ward.mqtt().change_keys(&devices, KeyChange::Revoke, by).await?;
+    async fn handle(&self, op: op::KeysRevoke, by: &Actor) -> Reply<Vec<view::KeyView>> {
+        let revoked = self.ward.mqtt().change_keys(&op.devices, KeyChange::Revoke, by).await?;
         let mut all = self.ward.mqtt().keys(None).await?;
         all.retain(|key| key.device.parse().is_ok_and(|name| revoked.contains_key(&name)));
         Ok(all)
@@ -56,12 +48,8 @@ impl Handle<op::KeysRevoke> for Api {
 }
 
 impl Handle<op::KeysImport> for Api {
-    async fn handle(
-        &self,
-        op::KeysImport { keys }: op::KeysImport,
-        by: &Actor,
-    ) -> Reply<view::KeyImportView> {
-        let read = keyfile::parse(&Zeroizing::new(keys)).map_err(KeyError::from)?;
+    async fn handle(&self, op: op::KeysImport, by: &Actor) -> Reply<view::KeyImportView> {
+        let read = keyfile::parse(&Zeroizing::new(op.keys)).map_err(KeyError::from)?;
         Ok(self.ward.mqtt().import_keys(read, by).await?)
     }
 }

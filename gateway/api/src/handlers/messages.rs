@@ -98,11 +98,8 @@ impl Handle<op::Message> for Api {
 }
 
 impl Handle<op::Attach> for Api {
-    async fn handle(
-        &self,
-        op::Attach { patient, id, size, offset, data }: op::Attach,
-        _: &Actor,
-    ) -> Reply<u32> {
+    async fn handle(&self, op: op::Attach, _: &Actor) -> Reply<u32> {
+        let op::Attach { patient, id, size, offset, data } = op;
         let patient = self.named(&patient).await?;
         Ok(self.ward.messaging().attach(&patient, message_id(&id)?, size, offset, piece(&data)?).await?)
     }

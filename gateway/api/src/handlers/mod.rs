@@ -3,6 +3,7 @@
 mod alarms;
 mod channels;
 mod devices;
+pub(crate) mod exports;
 mod keys;
 mod messages;
 mod patients;

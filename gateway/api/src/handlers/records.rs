@@ -1,4 +1,4 @@
-//! Export, retention and erasure of records, and the journal.
+//! FHIR search, retention of records, and the journal.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use gateway_model::{
     journal::JournalEvent,
     request::{Handle, Request, operations as op},
     view,
-    view::{AuditMatches, AuditPage, ErasureView, ExportPart, FhirPage, HeadView},
+    view::{AuditMatches, AuditPage, FhirPage, HeadView},
 };
 use gateway_ward::audit::ArchiveError;
 use host::exit::Stop;
@@ -18,31 +18,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::Reply;
 use crate::{Api, LONGEST_WAIT, MAX_READER, MOST_ROWS, value};
 
-impl Handle<op::Export> for Api {
-    async fn handle(&self, op: op::Export, by: &Actor) -> Reply<ExportPart> {
-        convert(&self.export(&op.patient, [op.since_ms, op.until_ms], op.files, by).await?)
-    }
-}
-
-impl Handle<op::ExportMore> for Api {
-    async fn handle(
-        &self,
-        op::ExportMore { patient, export }: op::ExportMore,
-        by: &Actor,
-    ) -> Reply<ExportPart> {
-        convert(&self.export_more(&patient, export, by).await?)
-    }
-}
-
 impl Handle<op::Fhir> for Api {
     async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &Actor) -> Reply<FhirPage> {
         crate::fhir::search(self, kind, patient, &parameters, by).await
-    }
-}
-
-impl Handle<op::Erase> for Api {
-    async fn handle(&self, op::Erase { patient, confirmed }: op::Erase, by: &Actor) -> Reply<ErasureView> {
-        self.erase(&patient, confirmed, by).await
     }
 }
 
@@ -88,11 +66,8 @@ impl Handle<op::VerifyJournal> for Api {
 }
 
 impl Handle<op::AuditList> for Api {
-    async fn handle(
-        &self,
-        op::AuditList { filter, before, last }: op::AuditList,
-        _: &Actor,
-    ) -> Reply<AuditMatches> {
+    async fn handle(&self, op: op::AuditList, _: &Actor) -> Reply<AuditMatches> {
+        let op::AuditList { filter, before, last } = op;
         convert(&self.read_audit(Request::AuditList { filter, before, last }).await?)
     }
 }
@@ -138,6 +113,6 @@ impl Handle<op::Follow> for Api {
 }
 
 /// Converts a result of the released `reports` interface to its declared response, which has the same JSON.
-fn convert<T: DeserializeOwned>(result: &impl Serialize) -> Reply<T> {
+pub(super) fn convert<T: DeserializeOwned>(result: &impl Serialize) -> Reply<T> {
     serde_json::from_value(value(result)?).map_err(|error| ErrorCode::Internal.error(error.to_string()))
 }

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 use gateway_model::{
     actor::Actor,
     errors::{ErrorCode, usage},
-    view::ErasureView,
+    request::{Handle, operations as op},
+    view::{ErasureView, ExportPart},
 };
 use gateway_reports::record::Part;
 use gateway_store::StoreError;
@@ -16,6 +17,7 @@ use gateway_ward::{
 use host::{exit::Stop, lock};
 use protocol::time::UnixMillis;
 
+use super::{Reply, records::convert};
 use crate::Api;
 
 /// Exports that are remembered; one that was given up goes when others come.
@@ -60,47 +62,40 @@ fn not_begun(error: PeopleError) -> Stop {
     }
 }
 
-impl Api {
-    pub(crate) async fn export(
-        &self,
-        patient: &str,
-        [since, until]: [Option<u64>; 2],
-        files: bool,
-        by: &Actor,
-    ) -> Result<Part, Stop> {
-        let patient = self.named(patient).await?;
-        let span = UnixMillis(since.unwrap_or(0))..UnixMillis(until.unwrap_or(u64::MAX));
+impl Handle<op::Export> for Api {
+    async fn handle(&self, op: op::Export, by: &Actor) -> Reply<ExportPart> {
+        let patient = self.named(&op.patient).await?;
+        let span = UnixMillis(op.since_ms.unwrap_or(0))..UnixMillis(op.until_ms.unwrap_or(u64::MAX));
         if span.is_empty() {
             return Err(usage("--until is a time before --since"));
         }
         let conversation = self.may(by, &patient).conversation;
-        let wanted = Wanted { patient, span, conversation, files };
+        let wanted = Wanted { patient, span, conversation, files: op.files };
         let (export, part) = self.ward.records().export(wanted, by).await.map_err(not_begun)?;
-        Ok(self.exports.go_on(export, by, part))
+        convert(&self.exports.go_on(export, by, part))
     }
+}
 
-    pub(crate) async fn export_more(&self, patient: &str, number: u64, by: &Actor) -> Result<Part, Stop> {
-        let patient = self.named(patient).await?;
+impl Handle<op::ExportMore> for Api {
+    async fn handle(&self, op: op::ExportMore, by: &Actor) -> Reply<ExportPart> {
+        let patient = self.named(&op.patient).await?;
         let may_read = self.may(by, &patient).conversation;
         let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (Actor, Export)| {
             whose.is_person_of(by) && wanted.patient == patient && (may_read || !wanted.conversation)
         };
-        let found = lock(&self.exports.0).all.extract_if(number..=number, is_theirs).next();
+        let found = lock(&self.exports.0).all.extract_if(op.export..=op.export, is_theirs).next();
         let Some((_, (_, mut export))) = found else {
             return Err(ErrorCode::Unknown.error("this export cannot go on; begin it again"));
         };
         let part = self.ward.records().export_more(&mut export).await.map_err(PeopleError::from)?;
-        Ok(self.exports.go_on(export, by, part))
+        convert(&self.exports.go_on(export, by, part))
     }
+}
 
-    pub(crate) async fn erase(
-        &self,
-        patient: &str,
-        confirmed: bool,
-        by: &Actor,
-    ) -> Result<ErasureView, Stop> {
-        let patient = self.named(patient).await?;
-        if !confirmed {
+impl Handle<op::Erase> for Api {
+    async fn handle(&self, op: op::Erase, by: &Actor) -> Reply<ErasureView> {
+        let patient = self.named(&op.patient).await?;
+        if !op.confirmed {
             let view = self.ward.records().erasure(&patient).await?;
             return Ok(ErasureView { name: view.name.filter(|_| self.sees(by, patient.as_str())), ..view });
         }
