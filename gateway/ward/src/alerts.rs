@@ -254,7 +254,6 @@ impl BroadcastService<'_> {
         if receipts.is_empty() {
             return;
         }
-        let written = receipts.clone();
         let recorded = self.ward.store.write(move |ledger| {
             for (patient, received) in &receipts {
                 match record_receipt(ledger, patient, received) {
@@ -263,9 +262,9 @@ impl BroadcastService<'_> {
                     Err(error) => return Err(error),
                 }
             }
-            Ok(())
+            Ok(receipts)
         });
-        if recorded.await.is_ok() {
+        if let Ok(written) = recorded.await {
             self.ward.state().broadcasts.pending_mut().are_written(&written);
         }
     }
@@ -297,12 +296,8 @@ impl BroadcastService<'_> {
         let unwritten = self.ward.state().broadcasts.pending().undelivered(patient, now.wall);
         let missed = self.ward.store.read(move |view| view.undelivered(&id, now.wall)).await?;
         let State { broadcasts, sessions, .. } = &mut *self.ward.state();
-        broadcasts.catch_up(
-            sessions.roster(),
-            patient,
-            missed.into_iter().map(Arc::new).chain(unwritten),
-            now,
-        );
+        let missed = missed.into_iter().map(Arc::new).chain(unwritten);
+        broadcasts.catch_up(sessions.roster(), patient, missed, now);
         Ok(())
     }
 

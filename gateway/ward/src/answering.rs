@@ -140,12 +140,9 @@ impl MonitoringService<'_> {
     /// [`AlarmError::NotTaken`] if there never was one with this number; [`AlarmError::People`].
     pub async fn alarm(self, number: u64) -> Result<EpisodeView, AlarmError> {
         self.ward.await_journal().await;
-        let read = self
-            .ward
-            .store
-            .list(move |view| view.alarm(number)?.map(|episode| Whole::read(view, episode)).transpose());
-        let whole = read.await.map_err(PeopleError::from)?.ok_or(NotTaken::Over(number))?;
-        Ok(self.whole_alarm(whole))
+        let read = move |view: &ReadTx<'_>| view.alarm(number)?.map(|one| Whole::read(view, one)).transpose();
+        let whole = self.ward.store.list(read).await.map_err(PeopleError::from)?;
+        Ok(self.whole_alarm(whole.ok_or(NotTaken::Over(number))?))
     }
 
     pub(crate) fn whole_alarm(self, Whole { episode, is_mistake, ecg }: Whole) -> EpisodeView {
@@ -178,10 +175,9 @@ impl MonitoringService<'_> {
             return Err(NotTaken::Taken { by: owner.to_owned() }.into());
         }
         let on_duty = state.directory.on_duty(alarm.patient.as_ref());
-        let is_asked = |name: &String| match alarm.call.standing(&on_duty, &all, &state.monitor.times(), now)
-        {
-            Standing::Asked { who } => who == *name,
-            Standing::Taken { by } => by == *name,
+        let standing = alarm.call.standing(&on_duty, &all, &state.monitor.times(), now);
+        let is_asked = |name: &String| match &standing {
+            Standing::Asked { who } | Standing::Taken { by: who } => who == name,
             // A slip in the list must not give it to somebody who is at home.
             Standing::Everybody {} | Standing::Unanswered {} => on_duty.is_empty() || on_duty.contains(name),
         };
@@ -226,8 +222,7 @@ impl MonitoringService<'_> {
     /// No sound for a while; for how long.
     pub fn silence(self, time: Duration, by: &Actor) -> Duration {
         let time = self.ward.with_alarms(|state, now| state.monitor.silence(time, now.mono));
-        let seconds = time.as_secs();
-        self.ward.happened(JournalEvent::Silenced { seconds, by: by.clone() });
+        self.ward.happened(JournalEvent::Silenced { seconds: time.as_secs(), by: by.clone() });
         time
     }
 
@@ -246,7 +241,7 @@ impl MonitoringService<'_> {
             range.map_or(Ok(()), |range| range.check(*sign))?;
         }
         if profile.is_none() && own.is_empty() {
-            return Ok(self.ward.admissions().limits_of(patient).await?);
+            return Ok(self.ward.admissions().stored(patient).await?.limits);
         }
         Ok(self.ward.admissions().change_limits(patient, profile, own, by).await?)
     }

@@ -253,13 +253,12 @@ impl AuditService<'_> {
     ) -> Result<Vec<Row>, StoreError> {
         let after = match done {
             Some(done) => {
-                let kept = self.ward.store.write(move |ledger| ledger.advance(&reader, stream, done)).await;
-                if let Err(error) = kept {
-                    if !error.is_of_the_disk() {
-                        return Err(error);
+                match self.ward.store.write(move |ledger| ledger.advance(&reader, stream, done)).await {
+                    // The reader tracks its own position. If it restarts, it receives some rows again.
+                    Err(error) if error.is_of_the_disk() => {
+                        tracing::warn!(%error, "how far a reader is could not be kept");
                     }
-                    // It knows better itself. After its own end it gets some again.
-                    tracing::warn!(%error, "how far a reader is could not be kept");
+                    kept => kept?,
                 }
                 done
             }

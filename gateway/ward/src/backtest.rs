@@ -121,9 +121,8 @@ struct Pace {
 impl Pace {
     /// How old values may grow, where a device does not send once a second.
     fn limit(&mut self, received: UnixMillis) -> Duration {
-        if let Some(gap) =
-            self.last.replace(received).map(|last| received.since(last)).filter(|gap| !gap.is_zero())
-        {
+        let gap = self.last.replace(received).map_or(Duration::ZERO, |last| received.since(last));
+        if !gap.is_zero() {
             self.gaps = [gap, self.gaps[0]];
         }
         let [newer, older] = self.gaps;
@@ -199,18 +198,12 @@ impl MonitoringService<'_> {
             return Err(PeopleError::Rehearsal.into());
         }
         let mut heard = JoinSet::new();
-        let beds = {
-            let state = self.ward.state();
-            let whose = if patients.is_empty() {
-                state.directory.people().keys().cloned().collect()
-            } else {
-                patients
-            };
-            let bed = |patient: PatientId| match state.directory.get(&patient) {
-                Some(person) => Ok(person.clone()),
-                None => Err(PeopleError::NoPatient(patient)),
-            };
-            whose.into_iter().map(bed).collect::<Result<Vec<Person>, _>>()?
+        let beds: Vec<Person> = if patients.is_empty() {
+            self.ward.state().directory.people().values().cloned().collect()
+        } else {
+            let directory = &self.ward.state().directory;
+            let person = |patient| directory.get(&patient).cloned().ok_or(PeopleError::NoPatient(patient));
+            patients.into_iter().map(person).collect::<Result<_, _>>()?
         };
         for (place, person) in beds.into_iter().enumerate() {
             let limits = [person.limits.clone(), person.limits.clone().changed(profile, own)];

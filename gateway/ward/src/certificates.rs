@@ -39,10 +39,8 @@ impl ProvisioningService<'_> {
     /// # Errors
     /// [`ProvisionError`] names the cause.
     pub async fn load_authority(self) -> Result<(), ProvisionError> {
-        self.ward
-            .store
-            .write(|ledger| ledger.found_authority(&SigningKey::generate(&mut system_rng())))
-            .await?;
+        let key = SigningKey::generate(&mut system_rng());
+        self.ward.store.write(move |ledger| ledger.found_authority(&key)).await?;
         self.ward.keys().load_keys().await?;
         Ok(self.tend_certificates().await?)
     }
@@ -121,16 +119,13 @@ impl ProvisioningService<'_> {
         let mut installed = self.installed(client).await?;
         if let Some(shown) = shown.filter(|shown| shown.serial != installed.serial) {
             let (serial, issuer) = (shown.serial, self.ward.keyring().issuer_of(&shown.der));
-            self.ward
-                .store
-                .write(move |ledger| ledger.keep_certificate(&shown, issuer, &installed.origin))
-                .await?;
+            let origin = installed.origin;
+            self.ward.store.write(move |ledger| ledger.keep_certificate(&shown, issuer, &origin)).await?;
             self.install(client, serial).await?;
             installed = self.installed(client).await?;
         }
-        if installed.expires <= self.ward.now().wall + RENEWAL
-            || installed.authority < self.newest_authority()
-        {
+        let expires_soon = installed.expires <= self.ward.now().wall + RENEWAL;
+        if expires_soon || installed.authority < self.newest_authority() {
             self.renew(client, None).await?;
         }
         Ok(())
@@ -272,17 +267,14 @@ impl ProvisioningService<'_> {
 }
 
 pub(crate) fn view(issued: &Issued, now: UnixMillis) -> CertificateView {
+    let is_revoked = issued.stage == Stage::Revoked;
     CertificateView {
         name: match &issued.client {
             ClientId::Patient(patient) => patient.to_string(),
             ClientId::Wearable(_) => issued.origin.device_serial.clone(),
         },
         serial: hex::encode(issued.serial),
-        status: if issued.stage == Stage::Revoked {
-            Status::Revoked
-        } else {
-            Status::at(issued.expires, now)
-        },
+        status: if is_revoked { Status::Revoked } else { Status::at(issued.expires, now) },
         expires: rfc3339(issued.expires),
     }
 }

@@ -45,10 +45,8 @@ impl NotificationService<'_> {
                 {
                     ledger.end_contact(&other.member, kind)?;
                     let channel = called(&known(ledger, &other.member)?.name, kind);
-                    ledger.note(
-                        &JournalEvent::Channel { channel, step: ChannelStep::Removed { by: by.clone() } },
-                        added,
-                    )?;
+                    let step = ChannelStep::Removed { by: by.clone() };
+                    ledger.note(&JournalEvent::Channel { channel, step }, added)?;
                 }
             }
             ledger.keep_contact(&contact)?;

@@ -62,12 +62,8 @@ impl RecordService<'_> {
             let known = ErasureView { patient: id.to_string(), ..ErasureView::default() };
             if let Some(erasure) = view.erasure(&id)? {
                 let (wiped, in_backup) = (erasure.is_wiped, erasure.is_in_backup);
-                return Ok(Ok(ErasureView {
-                    erased: Some(rfc3339(erasure.time)),
-                    wiped,
-                    in_backup,
-                    ..known
-                }));
+                let erased = Some(rfc3339(erasure.time));
+                return Ok(Ok(ErasureView { erased, wiped, in_backup, ..known }));
             }
             let amounts = view.amounts(&id)?;
             Ok(erasable(view, &id).map(|person| ErasureView { name: person.details.name, amounts, ..known }))

@@ -90,7 +90,7 @@ impl RecordService<'_> {
         });
         let (walk, had, journal_since, restored) = read.await?;
         let person = self.ward.admissions().refresh(&patient).await?;
-        let limits = self.ward.admissions().limits_of(&patient).await?;
+        let limits = self.ward.admissions().stored(&patient).await?.limits;
         let since = (span.start.0 > 0).then(|| rfc3339(span.start));
         let until = (span.end.0 < u64::MAX).then(|| rfc3339(span.end));
         let head = Head {
@@ -117,10 +117,8 @@ impl RecordService<'_> {
             left_out("any stays, earlier limits and gaps", why)
         }));
         if was_here {
-            let why = format!(
-                "at {} the gateway was restored from a copy, which was older",
-                time::exactly(&rfc3339(restored))
-            );
+            let at = time::exactly(&rfc3339(restored));
+            let why = format!("at {at} the gateway was restored from a copy, which was older");
             entries.push(left_out("perhaps the last entries before a failure", why));
         }
         entries.extend(had.into_iter().map(|Had { client, name, since, until }| Entry::Device {
@@ -157,11 +155,8 @@ impl RecordService<'_> {
         let alerts = Next::Alerts(AlertId::new(wanted.span.start, [0; 10]));
         let read = self.ward.store.list(move |view| {
             let alarms = view.alarms_of(&wanted.patient, &wanted.span, after)?.into_iter();
-            alarms
-                .map(|(number, episode)| {
-                    Ok((number, episode.map(|episode| Whole::read(view, episode)).transpose()?))
-                })
-                .collect()
+            let whole = |episode| Whole::read(view, episode);
+            alarms.map(|(number, episode)| Ok((number, episode.map(whole).transpose()?))).collect()
         });
         let alarms: Vec<_> = read.await?;
         let next = alarms.last().map_or(alerts, |(number, ..)| Next::Alarms(*number));

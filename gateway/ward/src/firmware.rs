@@ -118,11 +118,8 @@ impl UpdateService<'_> {
         let tried = runs.as_ref().and_then(|runs| self.ward.state().trials.piece(device, runs, request));
         let bytes = match (tried, runs) {
             (Some(piece), _) => Ok(piece),
-            (None, Some(runs)) => {
-                self.ward
-                    .store
-                    .read(move |view| view.firmware_piece(&runs.hardware, runs.version, request))
-                    .await
+            (None, Some(Firmware { hardware, version, .. })) => {
+                self.ward.store.read(move |view| view.firmware_piece(&hardware, version, request)).await
             }
             (None, None) => Ok(Vec::new()),
         };

@@ -75,11 +75,8 @@ pub async fn page(
     let mut left = Vec::new();
     for person in people {
         let Ok(id) = person.id.parse() else { continue };
-        let is_simulated = ward
-            .records()
-            .vitals(&id, None, 1)
-            .await
-            .is_ok_and(|last| last.iter().any(|sample| sample.simulated));
+        let last = ward.records().vitals(&id, None, 1).await.unwrap_or_default();
+        let is_simulated = last.iter().any(|sample| sample.simulated);
         left.push(Left { person, is_simulated, alarms: ward.records().called_since(&id, since).await? });
     }
     // Whoever has not heard that an emergency is over may still act on it.

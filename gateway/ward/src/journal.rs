@@ -86,14 +86,6 @@ impl Ward {
         }
     }
 
-    /// Waits until all is on the disk.
-    pub(crate) async fn journal_is_written(&self) {
-        let done = self.events.drained.notified();
-        if !self.state().journal.is_empty() {
-            done.await;
-        }
-    }
-
     /// Writes all that waits, in order.
     ///
     /// # Errors
@@ -124,8 +116,11 @@ impl Ward {
     }
 
     pub async fn await_journal(&self) {
-        // What the disk does not take in time, it takes later.
-        timeout(DISK_LIMIT, self.journal_is_written()).await.ok();
+        let drained = self.events.drained.notified();
+        if !self.state().journal.is_empty() {
+            // After a timeout, the write completes in the background.
+            timeout(DISK_LIMIT, drained).await.ok();
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use protocol::{
 use crate::{
     pairing::PeopleError,
     services::MonitoringService,
-    snapshot::{AT_ONCE, Paired},
+    snapshot::AT_ONCE,
     state::{
         monitor::{Monitoring, StoredAlarms},
         sessions::roster::Outbound,
@@ -78,11 +78,6 @@ impl MonitoringService<'_> {
             monitor.check_patient(cx, patient, now);
         }
         self.ward.publish_alarms(state);
-    }
-
-    /// Takes note of who wears what. Of somebody who wears nothing any more, nobody can say how they are.
-    pub(crate) fn load_assignments(self, paired: &Paired) {
-        self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
     }
 
     /// Reads what stood when the gateway ended.

@@ -313,14 +313,14 @@ impl PatientService<'_> {
         Ok(view)
     }
 
-    /// The limits of a patient.
+    /// Reads a patient from the store, even after discharge.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
-    pub(crate) async fn limits_of(self, patient: &PatientId) -> Result<Limits, PeopleError> {
+    pub(crate) async fn stored(self, patient: &PatientId) -> Result<Person, PeopleError> {
         let id = patient.clone();
         let person = self.ward.store.read(move |view| view.person(&id)).await?;
-        person.map(|person| person.limits).ok_or_else(|| PeopleError::NoPatient(patient.clone()))
+        person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))
     }
 
     /// Changes them: those of signs that are named (absent: as the profile has them), or all by a profile.

@@ -125,20 +125,18 @@ impl BroadcastService<'_> {
             let state = self.ward.state();
             let own = computers.iter().filter_map(|all| all.get(patient)).flatten();
             let seen = own.filter_map(|computer| computer.last_seen).max();
-            let reason = match state.sessions.roster().patient(patient) {
+            let reason = match (state.sessions.roster().patient(patient), seen) {
                 _ if without.contains(patient) => "has no computer".into(),
                 _ if drill.cannot_keep.contains(patient) => {
                     "the computer can store nothing: its disk is full or read-only".into()
                 }
-                Some(session) if !session.takes_probes => {
+                (Some(session), _) if !session.takes_probes => {
                     "connected, not proved: the program there is older than drills".into()
                 }
-                Some(_) if !drill.waiting.contains(patient) => "connected after the drill began".into(),
-                Some(_) => "connected, no answer".into(),
-                None => seen.map_or_else(
-                    || "never connected".into(),
-                    |seen| format!("not connected since {}", rfc3339(seen)),
-                ),
+                (Some(_), _) if !drill.waiting.contains(patient) => "connected after the drill began".into(),
+                (Some(_), _) => "connected, no answer".into(),
+                (None, None) => "never connected".into(),
+                (None, Some(seen)) => format!("not connected since {}", rfc3339(seen)),
             };
             Missing { patient: patient.to_string(), reason, cause: None }
         };
@@ -220,10 +218,8 @@ fn proved(
     let others = all.iter().filter(|key| *key != of_alert).map(Some);
     [None].into_iter().chain(others).find_map(|gateway| {
         own.iter().find_map(|Computer { receipts: key, paired, .. }| {
-            let receipt = UnverifiedReceipt::decode(signed)
-                .ok()?
-                .verify(patient, key, gateway.unwrap_or(of_alert))
-                .ok()?;
+            let unverified = UnverifiedReceipt::decode(signed).ok()?;
+            let receipt = unverified.verify(patient, key, gateway.unwrap_or(of_alert)).ok()?;
             Some(Proved { receipt, key: key.clone(), enrolled: *paired, gateway: gateway.cloned() })
         })
     })

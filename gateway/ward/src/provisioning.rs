@@ -240,22 +240,21 @@ impl ProvisioningService<'_> {
         let grant =
             enrolment.grant(client.clone(), &granted, network, rng).map_err(|_| Failure::Configuration)?;
 
-        ledger
-            .create_offer(&Offer {
-                code,
-                kind,
-                patient: patient.clone(),
-                replaces: plan.replaces.is_some(),
-                created: now,
-                expires: now + OFFER_LIFETIME,
-                // The code opens nothing at the gateway's own ports.
-                tries_left: 0,
-                network: None,
-            })
-            .map_err(|error| match error {
-                StoreError::SelectorTaken => ProvisionError::from(PeopleError::SelectorTaken),
-                other => other.into(),
-            })?;
+        let offer = Offer {
+            code,
+            kind,
+            patient: patient.clone(),
+            replaces: plan.replaces.is_some(),
+            created: now,
+            expires: now + OFFER_LIFETIME,
+            // The code opens nothing at the gateway's own ports.
+            tries_left: 0,
+            network: None,
+        };
+        ledger.create_offer(&offer).map_err(|error| match error {
+            StoreError::SelectorTaken => ProvisionError::from(PeopleError::SelectorTaken),
+            other => other.into(),
+        })?;
         ledger.drop_pending(&client)?;
         let name = (kind == ClientKind::Wearable).then_some(&applicant.identity.serial);
         ledger.enrol_pending(&pinned, name, code.selector, now)?;
@@ -284,10 +283,8 @@ impl ProvisioningService<'_> {
     /// # Errors
     /// If the store fails.
     pub async fn is_paired_with(self, client: ClientId, login: KeyId) -> Result<bool, StoreError> {
-        self.ward
-            .store
-            .read(move |view| Ok(view.client(&client)?.is_some_and(|paired| paired.key_id == login)))
-            .await
+        let paired = self.ward.store.read(move |view| view.client(&client)).await?;
+        Ok(paired.is_some_and(|paired| paired.key_id == login))
     }
 
     /// From now on that serial number is taken from that device alone. Only with its maker's key does a manifest correct another.

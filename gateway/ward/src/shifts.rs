@@ -120,28 +120,24 @@ impl RecordService<'_> {
             }
         }
         drop(state);
-        let mut beds: Vec<BedCallsView> = names
-            .into_iter()
-            .map(|(patient, name)| {
-                let of_bed = calls.iter().filter(|called| called.patient.as_ref() == Some(&patient));
-                let of_bed: Vec<&Called> = of_bed.collect();
-                let count =
-                    |begin: &UnixMillis| of_bed.iter().filter(|called| called.shift == *begin).count() as u64;
-                BedCallsView {
-                    patient: patient.to_string(),
-                    name,
-                    calls: counted(&of_bed),
-                    shifts: shifts.iter().map(count).collect(),
-                }
-            })
-            .collect();
+        let bed = |(patient, name): (PatientId, _)| {
+            let of_bed = calls.iter().filter(|called| called.patient.as_ref() == Some(&patient));
+            let of_bed: Vec<&Called> = of_bed.collect();
+            let count =
+                |begin: &UnixMillis| of_bed.iter().filter(|called| called.shift == *begin).count() as u64;
+            BedCallsView {
+                patient: patient.to_string(),
+                name,
+                calls: counted(&of_bed),
+                shifts: shifts.iter().map(count).collect(),
+            }
+        };
+        let mut beds: Vec<BedCallsView> = names.into_iter().map(bed).collect();
         beds.sort_by_key(|bed| Reverse(bed.calls.alarms));
         let mut conditions = BTreeMap::<Condition, u64>::new();
         calls.iter().for_each(|called| *conditions.entry(called.condition).or_default() += 1);
-        let mut conditions: Vec<ConditionCallsView> = conditions
-            .into_iter()
-            .map(|(condition, alarms)| ConditionCallsView { condition, alarms })
-            .collect();
+        let view = |(condition, alarms)| ConditionCallsView { condition, alarms };
+        let mut conditions: Vec<_> = conditions.into_iter().map(view).collect();
         conditions.sort_by_key(|called| Reverse(called.alarms));
         let of_shift = |begin: &UnixMillis| ShiftView {
             since: rfc3339(*begin),

@@ -70,7 +70,7 @@ impl OverviewService<'_> {
             Ok(Paired { clients, settings, last_drill: view.last_drill()?, images })
         });
         let paired = read.await?;
-        self.ward.monitoring().load_assignments(&paired);
+        self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
         Ok(paired)
     }
 

@@ -158,12 +158,10 @@ impl RecordService<'_> {
                         Err(error) => tracing::warn!(%error, "an hour is not drawn yet"),
                     }
                 }
-                self.ward
-                    .store
-                    .write(move |ledger| {
-                        drawn.iter().try_for_each(|(hour, points)| ledger.draw(hour, points))
-                    })
-                    .await?;
+                let saved = self.ward.store.write(move |ledger| {
+                    drawn.iter().try_for_each(|(hour, points)| ledger.draw(hour, points))
+                });
+                saved.await?;
                 // Half of the time is the ward's.
                 tokio::time::sleep(self.ward.now().mono.since(began)).await;
             }
@@ -223,10 +221,8 @@ impl Drawn {
         self.insecure |= insecure.first().copied().unwrap_or_default();
         let values: Vec<f32> = values.iter().copied().map(f32::from_le_bytes).collect();
         let in_an_hour = usize::try_from(HOUR / KEPT_MS).unwrap_or(1);
-        for (at, point) in
-            values.as_chunks::<2>().0.iter().enumerate().filter(|(_, [least, _])| !least.is_nan())
-        {
-            let [least, most] = *point;
+        let (points, _) = values.as_chunks::<2>();
+        for (at, &[least, most]) in points.iter().enumerate().filter(|(_, [least, _])| !least.is_nan()) {
             self.take(since + (at % in_an_hour) as u64 * KEPT_MS, at / in_an_hour, (least, most));
         }
     }

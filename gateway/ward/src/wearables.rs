@@ -209,20 +209,17 @@ impl DeviceService<'_> {
         if !self.ward.state().devices.capabilities(device).sends_waveforms {
             return Err(PeopleError::OnlySends(name.to_owned()).into());
         }
-        let mut goes_on = false;
-        let asked = {
-            let now = self.ward.now().mono;
-            let mut state = self.ward.state();
-            state.sessions.is_connected(device) && {
-                let waveforms = &mut state.devices.entry(device, now).waveforms;
-                goes_on = seconds > 0 && waveforms.are_watched_by(signal, by, now);
-                let request = waveforms.ask(WaveformRequest { signal, seconds }, by, now);
-                state.sessions.instruct(device, Instruction::Waveform(request))
-            }
-        };
-        if !asked {
-            return Err(WearableError::NotConnected(name.to_owned()));
+        let not_connected = || WearableError::NotConnected(name.to_owned());
+        let now = self.ward.now().mono;
+        let mut state = self.ward.state();
+        state.sessions.get(&ClientId::Wearable(device)).ok_or_else(not_connected)?;
+        let waveforms = &mut state.devices.entry(device, now).waveforms;
+        let goes_on = seconds > 0 && waveforms.are_watched_by(signal, by, now);
+        let request = waveforms.ask(WaveformRequest { signal, seconds }, by, now);
+        if !state.sessions.instruct(device, Instruction::Waveform(request)) {
+            return Err(not_connected());
         }
+        drop(state);
         let again =
             seconds > 0 && self.ward.audit().reads_again(Some(patient.clone()), Reading::Signal(signal), by);
         let signal = signal.to_string();

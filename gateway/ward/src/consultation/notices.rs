@@ -51,10 +51,8 @@ impl MessagingService<'_> {
         let (id, since) =
             (patient.clone(), UnixMillis(self.ward.now().wall.0.saturating_sub((UnixMillis(0) + LIFE).0)));
         // What cannot be read now goes with the next message or login.
-        let Ok(Some(message)) = self.ward.store.read(move |view| view.undelivered_message(&id, since)).await
-        else {
-            return;
-        };
+        let undelivered = self.ward.store.read(move |view| view.undelivered_message(&id, since)).await;
+        let Ok(Some(message)) = undelivered else { return };
         let content = message.entry.content();
         let draft = Draft {
             id: alert_id(content.id, message.time),
@@ -76,10 +74,8 @@ impl MessagingService<'_> {
         let id = patient.clone();
         let marked = async {
             let unread = self.ward.store.read(move |view| view.unread_messages(&id, false)).await?;
-            let Some((number, _)) = unread.into_iter().find(|(_, id)| alert_id(*id, alert.made()) == alert)
-            else {
-                return Ok(());
-            };
+            let noticed = unread.into_iter().find(|(_, id)| alert_id(*id, alert.made()) == alert);
+            let Some((number, _)) = noticed else { return Ok(()) };
             let read = if stage == Stage::Acknowledged { number } else { 0 };
             self.mark(patient, NOTICE.to_vec(), number, number, read).await?;
             self.send_notice(patient).await;

@@ -75,10 +75,8 @@ impl MessagingService<'_> {
         let (id, computer) = (patient.clone(), self.ward.state().context().computer(patient));
         let read = self.ward.store.list(move |view| {
             let messages = view.messages_before(&id, before.unwrap_or(u64::MAX), last.min(MOST))?;
-            let range = messages
-                .last()
-                .zip(messages.first())
-                .map(|(first, last)| [first, last].map(|one| one.cursor.number));
+            let ends = messages.last().zip(messages.first());
+            let range = ends.map(|(first, last)| [first, last].map(|one| one.cursor.number));
             Ok((view.person(&id)?.is_some(), range))
         });
         let (is_known, range) = read.await?;
@@ -93,11 +91,8 @@ impl MessagingService<'_> {
         let read = self.ward.store.list(move |view| {
             let messages =
                 view.messages_before(&id, last + 1, u32::try_from(last + 1 - first).unwrap_or(MOST))?;
-            let views = messages
-                .iter()
-                .rev()
-                .filter_map(|message| message_view(view, &id, message, computer).transpose());
-            let messages = views.collect::<Result<_, _>>()?;
+            let views = messages.iter().rev().map(|message| message_view(view, &id, message, computer));
+            let messages = views.filter_map(Result::transpose).collect::<Result<_, _>>()?;
             Ok(ConversationView { messages, before: (first > 1).then_some(first), ..heading(view, &id)? })
         });
         Ok(self.with_live_state(read.await?, patient))
@@ -128,10 +123,8 @@ impl MessagingService<'_> {
     ) -> Result<PieceView, ConsultError> {
         let id = patient.clone();
         let read = self.ward.store.list(move |view| {
-            let Some(message) = view.message(&id, number)?.filter(|message| message.withdrawn.is_none())
-            else {
-                return Ok(None);
-            };
+            let message = view.message(&id, number)?.filter(|message| message.withdrawn.is_none());
+            let Some(message) = message else { return Ok(None) };
             let content = message.entry.content();
             let upload = view.upload(&id, content.id)?.filter(Upload::is_whole);
             let Some((file, upload)) = content.attachment().zip(upload) else { return Ok(None) };

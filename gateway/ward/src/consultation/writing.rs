@@ -37,10 +37,8 @@ impl MessagingService<'_> {
     }
 
     async fn must_be_here(self, patient: &PatientId) -> Result<(), ConsultError> {
-        let id = patient.clone();
-        let person = self.ward.store.read(move |view| view.person(&id)).await?;
-        let here = person.filter(|person| person.discharged.is_none());
-        Ok(here.map(drop).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?)
+        let is_here = self.ward.admissions().stored(patient).await?.discharged.is_none();
+        if is_here { Ok(()) } else { Err(PeopleError::NoPatient(patient.clone()).into()) }
     }
 
     /// Takes a piece of the file for a message that is yet to be sent, if it is the next. Gives how many bytes are there.
@@ -115,9 +113,8 @@ impl MessagingService<'_> {
         name: String,
     ) -> Result<Attachment, ConsultError> {
         let read = self.ward.store.list(move |view| {
-            let Some(upload) = view.upload(&patient, id)?.filter(|upload| upload.is_whole()) else {
-                return Ok(None);
-            };
+            let upload = view.upload(&patient, id)?.filter(|upload| upload.is_whole());
+            let Some(upload) = upload else { return Ok(None) };
             Ok(Some(Attachment::of(&name, &view.file_bytes(&upload, 0, MAX_FILE)?)))
         });
         Ok(read.await?.ok_or(ConsultError::Upload)??)
@@ -138,10 +135,8 @@ impl MessagingService<'_> {
                 if whose == patient && *last >= number)
         });
         let message = self.message_view(patient, number).await?;
-        let is_there = matches!(
-            self.ward.state().context().computer(patient),
-            Computer::Connected | Computer::CannotAnswer
-        );
+        let computer = self.ward.state().context().computer(patient);
+        let is_there = matches!(computer, Computer::Connected | Computer::CannotAnswer);
         if message.state != MessageState::Waiting || !is_there {
             return Ok(message);
         }
@@ -166,16 +161,14 @@ impl MessagingService<'_> {
         if *wrote != author(by) || !matches!(body, Body::Text { .. }) {
             return Err(ConsultError::NotOwn(number));
         }
-        let (entry, by) = (
-            self.sign(patient, MessageId::from_bytes(random_bytes()), Body::Withdrawal(*id), by)?,
-            by.clone(),
-        );
+        let entry = self.sign(patient, MessageId::from_bytes(random_bytes()), Body::Withdrawal(*id), by)?;
+        let event = told(patient, ConsultationStep::Withdrawn { message: number }, Some(by));
         let withdrawn = self.change_conversation(patient, move |ledger, patient, now| {
             if ledger.message(patient, number)?.is_some_and(|message| message.withdrawn.is_some()) {
                 return Ok(((), Vec::new()));
             }
             ledger.add_message(patient, &entry, None, now)?;
-            Ok(((), vec![told(patient, ConsultationStep::Withdrawn { message: number }, Some(&by))]))
+            Ok(((), vec![event]))
         });
         withdrawn.await?;
         self.message_view(patient, number).await

@@ -42,12 +42,8 @@ impl Drops {
     pub(super) fn view(&self, now: Monotonic) -> Vec<DroppedView> {
         let view = |(reason, dropped): (&Refusal, &Dropped)| {
             let (at, device) = dropped.last.clone()?;
-            Some(DroppedView {
-                reason: *reason,
-                count: dropped.count,
-                device,
-                goes_on: now.since(at) < TOLD_AGAIN && !dropped.is_mended,
-            })
+            let goes_on = now.since(at) < TOLD_AGAIN && !dropped.is_mended;
+            Some(DroppedView { reason: *reason, count: dropped.count, device, goes_on })
         };
         self.0.iter().filter_map(view).collect()
     }
@@ -73,16 +69,12 @@ impl MqttService<'_> {
     pub(crate) fn publish_drops(self) {
         let (now, is_last) = (self.ward.now().mono, self.ward.state().sessions.is_stopping());
         for (reason, dropped) in &mut self.hospital().drops.0 {
-            if dropped.untold.0 > 0
-                && (is_last || dropped.told.is_none_or(|told| now.since(told) >= TOLD_AGAIN))
-            {
+            let is_due = is_last || dropped.told.is_none_or(|told| now.since(told) >= TOLD_AGAIN);
+            if dropped.untold.0 > 0 && is_due {
                 dropped.told = Some(now);
                 let (count, devices) = mem::take(&mut dropped.untold);
-                self.ward.happened(JournalEvent::Dropped {
-                    reason: *reason,
-                    count,
-                    devices: devices.into_iter().collect(),
-                });
+                let devices = devices.into_iter().collect();
+                self.ward.happened(JournalEvent::Dropped { reason: *reason, count, devices });
             }
         }
     }

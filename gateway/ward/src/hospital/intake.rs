@@ -235,11 +235,8 @@ impl MqttService<'_> {
 }
 
 /// `is_usual`: without `VITALWARD_LOG=hospital=debug`, too.
-fn log(
-    Opened { bed: Bed { device, patient, .. }, vitals, mark, .. }: &Opened,
-    score: Option<Score>,
-    is_usual: bool,
-) {
+fn log(opened: &Opened, score: Option<Score>, is_usual: bool) {
+    let Opened { bed: Bed { device, patient, .. }, vitals, mark, .. } = opened;
     if is_usual || tracing::enabled!(target: "hospital", tracing::Level::DEBUG) {
         let (verb, form) = if mark.is_some() { ("Decrypted", "encrypted") } else { ("PLAIN", "plain") };
         let score = score.map_or_else(|| "no score".into(), |score| format!("{:.2}", score.normalized));

@@ -121,11 +121,8 @@ impl MqttService<'_> {
                 let name = self.keyed_device(typed)?.name;
                 let view =
                     self.hospital().devices.get(&name).map(|device| device.view(None, self.ward.now().wall));
-                if view.is_some_and(|key| key.uses_old_key && key.grace_until.is_some()) {
-                    Err(KeyError::InGrace(name))
-                } else {
-                    Ok(name)
-                }
+                let is_in_grace = view.is_some_and(|key| key.uses_old_key && key.grace_until.is_some());
+                if is_in_grace { Err(KeyError::InGrace(name)) } else { Ok(name) }
             }
             _ => self.keyed_device(typed).map(|device| device.name),
         };
@@ -287,10 +284,8 @@ impl Edit<'_> {
     }
 
     fn revoke(&mut self, device: HospitalDevice) -> Result<(), StoreError> {
-        self.keep(
-            &HospitalDevice { revoked: Some(self.now), grace_until: None, ..device },
-            KeyStep::Revoked {},
-        )
+        let revoked = HospitalDevice { revoked: Some(self.now), grace_until: None, ..device };
+        self.keep(&revoked, KeyStep::Revoked {})
     }
 
     fn import(

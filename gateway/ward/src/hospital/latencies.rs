@@ -20,10 +20,8 @@ pub(crate) struct Latency(Histogram);
 impl Latency {
     #[expect(clippy::expect_used, reason = "names and buckets are constants")]
     fn new(name: &str, help: &str, buckets: &[f64]) -> Self {
-        Self(
-            Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets.into()))
-                .expect("a valid histogram"),
-        )
+        let options = HistogramOpts::new(name, help).buckets(buckets.into());
+        Self(Histogram::with_opts(options).expect("a valid histogram"))
     }
 
     pub(crate) fn observe(&self, time: Duration) {

@@ -170,11 +170,9 @@ impl<'a> MqttService<'a> {
         let _alone = self.ward.taking.lock().await;
         let marks = self.hospital().forget(self.ward.now().wall);
         // What stays on the disk is forgotten after the next start.
-        self.ward
-            .store
-            .write(move |ledger| marks.iter().try_for_each(|marks| ledger.keep_marks(marks)))
-            .await
-            .ok();
+        let saved =
+            self.ward.store.write(move |ledger| marks.iter().try_for_each(|marks| ledger.keep_marks(marks)));
+        saved.await.ok();
     }
 
     /// `None`: the gateway has nothing to do with any.
@@ -183,12 +181,8 @@ impl<'a> MqttService<'a> {
         let is_storing = *self.ward.store.health().borrow() == StoreHealth::Ok;
         let keys = hospital.devices.values().filter(|device| device.stored.revoked.is_none()).count();
         let those = |is_so: fn(&Session) -> bool| {
-            hospital
-                .sessions
-                .iter()
-                .filter(|(_, session)| is_so(session))
-                .map(|(name, _)| name.clone())
-                .collect()
+            let matching = hospital.sessions.iter().filter(|(_, session)| is_so(session));
+            matching.map(|(name, _)| name.clone()).collect()
         };
         let sending = hospital.sessions.values().filter(|session| now.since(session.heard) <= session.limit);
         let lacks_bed =

@@ -183,10 +183,8 @@ impl MqttService<'_> {
             let names = opened.iter().map(|opened| &opened.bed.device);
             let absent = names.filter(|name| !hospital.sessions.get(name).is_some_and(Session::is_open));
             let absent = absent.filter_map(|name| Some((name, hospital.devices.get(name)?)));
-            absent
-                .filter(|(_, device)| !device.is_nobodys)
-                .map(|(name, device)| (name, device.stored.id))
-                .collect()
+            let assigned = absent.filter(|(_, device)| !device.is_nobodys);
+            assigned.map(|(name, device)| (name, device.stored.id)).collect()
         };
         if !absent.is_empty() {
             self.end_hospital_sessions();
@@ -207,10 +205,9 @@ impl MqttService<'_> {
                     continue;
                 }
             };
-            let now = self.ward.now().mono;
             let session = Session {
                 feed,
-                heard: now,
+                heard: self.ward.now().mono,
                 limit: source.cadence.age_limit(),
                 is_late: false,
                 is_undated: false,

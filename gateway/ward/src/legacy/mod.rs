@@ -252,13 +252,8 @@ impl<'a> LegacyService<'a> {
                     ledger.admit(patient, now)?;
                     happened.push(stay_event(Stay::Admitted {}, patient, &by));
                 }
-                ledger.bind_sender(
-                    device.id,
-                    &device.name,
-                    KeyId::from_bytes(random_bytes()),
-                    patient,
-                    now,
-                )?;
+                let assignment = KeyId::from_bytes(random_bytes());
+                ledger.bind_sender(device.id, &device.name, assignment, patient, now)?;
                 happened.push(assigned(&device, patient, &by));
             }
             ledger.note_all(&happened, now)?;

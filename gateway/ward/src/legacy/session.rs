@@ -64,11 +64,8 @@ impl LegacyService<'_> {
                 self.ward.state().devices.entry(device, now.mono).copies.refuse(now.mono);
             }
             let refused = &mut self.legacy_state().refused;
-            match refused
-                .iter()
-                .enumerate()
-                .find(|(_, (_, from, known, _))| (*from, known) == (source.ip(), &why))
-            {
+            let mut earlier = refused.iter().enumerate();
+            match earlier.find(|(_, (_, from, known, _))| (*from, known) == (source.ip(), &why)) {
                 Some((_, (at, ..))) if now.mono.since(*at) < TOLD_AGAIN => return,
                 Some((place, _)) => drop(refused.remove(place)),
                 None if refused.len() >= REFUSALS => drop(refused.remove(0)),
@@ -82,12 +79,8 @@ impl LegacyService<'_> {
             };
             refused.push((now.mono, source.ip(), why, view));
         }
-        self.ward.sessions().refused_because(
-            &source.to_string(),
-            client.as_ref(),
-            &Fault::DeniedUnknown,
-            reason,
-        );
+        let source = source.to_string();
+        self.ward.sessions().refused_because(&source, client.as_ref(), &Fault::DeniedUnknown, reason);
     }
 
     /// How a device stands: from where it is connected, if it is, and what came.
@@ -121,12 +114,8 @@ impl LegacyService<'_> {
         };
         if let Some((why, source)) = bad {
             let reason = format!("a record of {name}: {why}; `gateway legacy list` counts them");
-            self.ward.sessions().refused_because(
-                &source.to_string(),
-                Some(&ClientId::Wearable(device)),
-                &Fault::PeerLimit("record"),
-                reason,
-            );
+            let (source, client) = (source.to_string(), ClientId::Wearable(device));
+            self.ward.sessions().refused_because(&source, Some(&client), &Fault::PeerLimit("record"), reason);
         }
     }
 

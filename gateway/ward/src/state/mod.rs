@@ -225,6 +225,7 @@ impl State {
         monitor.unassign_source(cx, patient, device, by, now);
     }
 
+    /// Loads which patient wears which device. The condition of a patient left without one is unknown.
     pub(crate) fn load_assignments(&mut self, clients: &[EnrolledClient], now: Now) {
         let [added, removed] = self.devices.load(self.sessions.valid(clients), now.wall);
         // The store may list a new device before its first login is complete.

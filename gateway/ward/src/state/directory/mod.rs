@@ -99,20 +99,14 @@ impl Directory {
 
     /// The SpO2 scale of a patient's NEWS2.
     pub(crate) fn scale(&self, patient: &PatientId) -> Scale {
-        if self.get(patient).is_some_and(|person| person.low_oxygen.is_some()) {
-            Scale::Two
-        } else {
-            Scale::One
-        }
+        let has_order = self.get(patient).is_some_and(|person| person.low_oxygen.is_some());
+        if has_order { Scale::Two } else { Scale::One }
     }
 
     /// The ids that equal this one, ignoring case.
     pub(crate) fn alike(&self, typed: &PatientId) -> BTreeSet<&PatientId> {
-        self.people
-            .keys()
-            .chain(&self.paired)
-            .filter(|id| id.as_str().eq_ignore_ascii_case(typed.as_str()))
-            .collect()
+        let here = self.people.keys().chain(&self.paired);
+        here.filter(|id| id.as_str().eq_ignore_ascii_case(typed.as_str())).collect()
     }
 
     pub(crate) fn is_here(&self, patient: &PatientId) -> bool {

@@ -79,20 +79,18 @@ impl Health {
             let confirmed = confirmed.map(rfc3339);
             ChannelView { channel, kind, who: None, address, names: false, confirmed, trouble, behind }
         };
-        let people = directory.staff().contacts.iter().filter_map(
-            |Contact { member, kind, address, names, .. }| {
-                let who = directory.name_of(member)?;
-                let mut view = view(called(who, *kind), *kind, is_shown(who).then(|| address.clone()));
-                if !servers.iter().any(|(_, known, _)| known == kind) {
-                    view.trouble = Some(format!(
-                        "the settings have no [{kind}]; add it, or: gateway channel remove {who:?} {kind}"
-                    ));
-                }
-                Some(ChannelView { who: Some(who.to_owned()), names: *names, ..view })
-            },
-        );
+        let personal = |Contact { member, kind, address, names, .. }: &Contact| {
+            let who = directory.name_of(member)?;
+            let mut view = view(called(who, *kind), *kind, is_shown(who).then(|| address.clone()));
+            if !servers.iter().any(|(_, known, _)| known == kind) {
+                view.trouble = Some(format!(
+                    "the settings have no [{kind}]; add it, or: gateway channel remove {who:?} {kind}"
+                ));
+            }
+            Some(ChannelView { who: Some(who.to_owned()), names: *names, ..view })
+        };
         let own =
             servers.iter().map(|(channel, kind, host)| view(channel.clone(), *kind, Some(host.clone())));
-        own.chain(people).collect()
+        own.chain(directory.staff().contacts.iter().filter_map(personal)).collect()
     }
 }

@@ -75,9 +75,8 @@ impl JournalQueue {
         let is_new = self.alarms.insert(episode.alarm.number, Arc::new(episode)).is_none();
         if is_new && self.alarms.len() > MOST {
             let ended = self.alarms.values().filter(|episode| episode.ended.is_some());
-            if let Some((_, number)) =
-                ended.map(|episode| (episode.alarm.priority, episode.alarm.number)).min()
-            {
+            let least_urgent = ended.map(|episode| (episode.alarm.priority, episode.alarm.number)).min();
+            if let Some((_, number)) = least_urgent {
                 self.alarms.remove(&number);
                 self.dropped += 1;
             }
