@@ -33,8 +33,8 @@ pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)>
 
 /// Columns that where and who should have.
 const WHO: usize = 18;
-/// Columns of an alarm's text that a count never takes: `at 14:03:22 VENTRICULAR FIBRILLATION…`.
-const TEXT: usize = 37;
+/// Columns of an alarm's text that a count never takes, however short its name.
+const TEXT: usize = 25;
 
 /// Draws it; whether it had room for the keys.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
@@ -134,7 +134,9 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     }
     // A count is shown whole, or in a shorter form: the end of a long text gives way to it.
     let start = format!("{before}{who}: ");
-    let spare = width.saturating_sub(columns(&start) + columns(&word.text).min(TEXT));
+    let time = columns(&word.text).saturating_sub(columns(&alarm.text));
+    let reserved = TEXT.max(time + columns(&alarm.condition.said()) + 1);
+    let spare = width.saturating_sub(columns(&start) + columns(&word.text).min(reserved));
     let counts = [short, format!("; +{}", others().count())];
     let count = counts.into_iter().find(|count| count.len() <= spare).unwrap_or_default();
     cut(&(start + &word.text), width - count.len()) + &count

@@ -294,7 +294,7 @@ fn banner_never_cuts_the_count_of_other_alarms() {
     ward.calls.list.alarms[1].call = Some(::alarms::Standing::Unanswered {});
     ward.calls.list.alarms[0].text =
         "NO HEARTBEAT for 20 s, put on standby by Nurse A: check the patient".into();
-    for (size, end) in [((92, 24), "…; +1 UNANSWERED"), ((72, 16), "…; +1"), ((40, 12), "…")] {
+    for (size, end) in [((80, 24), "…; +1 UNANSWERED"), ((60, 16), "…; +1"), ((40, 12), "…")] {
         let screen = drawn(&mut ward, size, START);
         let banner = screen.lines().nth(1).unwrap();
         assert!(banner.contains("NO HEARTBEAT") && banner.ends_with(end), "{banner}");
