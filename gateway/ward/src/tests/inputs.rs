@@ -14,7 +14,7 @@ use crate::{
 
 const CUFF: DeviceId = DeviceId::from_bytes([9; 16]);
 
-async fn attach(ward: &Ward, patient: &str) -> Feed {
+async fn assign(ward: &Ward, patient: &str) {
     let (inputs, name) = (ward.inputs(), "cuff".parse().unwrap());
     inputs.register(
         [CUFF],
@@ -26,7 +26,11 @@ async fn attach(ward: &Ward, patient: &str) -> Feed {
         by: by(),
     };
     inputs.assign(CUFF, &name, &id(patient), event, |_| Ok(())).await.unwrap();
-    inputs.attach(CUFF, "test", Cadence::UNTOLD).await.unwrap().unwrap()
+}
+
+async fn attach(ward: &Ward, patient: &str) -> Feed {
+    assign(ward, patient).await;
+    ward.inputs().attach(CUFF, "test", Cadence::UNTOLD).await.unwrap().unwrap()
 }
 
 fn shock(ward: &Ward) -> Report {
@@ -79,12 +83,15 @@ async fn reading_that_arrives_during_shutdown_is_evaluated() {
 }
 
 #[tokio::test]
-async fn numbers_continue_when_the_last_session_finishes_during_a_reconnect() {
+async fn numbers_continue_when_the_last_session_finishes_during_a_reassignment() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "A").await;
     let old = attach(&ward, "P001").await;
     let last = old.submit(shock(&ward)).seq;
+    enter(&ward, "B").await;
+    ward.pairing().revoke(ClientKind::Wearable, "cuff", &by()).await.unwrap();
+    assign(&ward, "P002").await;
     let (new, ()) = tokio::join!(ward.inputs().attach(CUFF, "test", Cadence::UNTOLD), async { drop(old) });
     assert_eq!(new.unwrap().unwrap().next_seq().0, last.0 + 1);
 }
