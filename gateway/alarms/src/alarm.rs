@@ -198,6 +198,7 @@ impl Alarm {
     pub(crate) fn is_critical(&self) -> bool {
         self.condition.is_physiological()
             && (self.priority == Priority::High || self.is_late && self.is_called())
+            || self.condition == Condition::HeartbeatUnconfirmed
     }
 
     /// Restores its timers from their wall-clock times.

@@ -83,8 +83,10 @@ pub enum Condition {
     Consciousness,
     /// A device's rhythm analysis has found this.
     Rhythm(Arrhythmia),
-    /// The ECG is too noisy for rhythm analysis, or has been lost. Without a pulse, this may hide a cardiac arrest.
+    /// The ECG is too noisy for rhythm analysis, or has been lost.
     CannotAnalyse,
+    /// The electrodes are on, but neither a beat nor a pulse is recognised. Noise may hide a cardiac arrest.
+    HeartbeatUnconfirmed,
 }
 
 /// How the returns of a condition are joined into one alarm.
@@ -152,6 +154,7 @@ impl Condition {
             | Self::SignLost(_)
             | Self::Rhythm(_)
             | Self::CannotAnalyse
+            | Self::HeartbeatUnconfirmed
             | Self::ElectrodeOff
             | Self::LooseElectrode
             | Self::FingerOff
@@ -165,7 +168,7 @@ impl Condition {
     /// Whether it describes the patient's state, measured or observed. All others are technical.
     #[must_use]
     pub const fn is_physiological(self) -> bool {
-        self.is_of_body() || self.is_observed()
+        self.is_of_body() || self.is_observed() || matches!(self, Self::HeartbeatUnconfirmed)
     }
 
     /// Whether a device raised it about the heart's rate, rhythm or pulse.
@@ -223,7 +226,8 @@ impl Condition {
             Self::SignLost(sign) => format!("{} not measured: check the sensor", sign.label()),
             Self::Question => "question not answered".into(),
             Self::Rhythm(kind) => kind.names().1.into(),
-            Self::CannotAnalyse => "cannot analyse ECG: check the patient and electrodes".into(),
+            Self::CannotAnalyse => "cannot analyse ECG: check the electrodes".into(),
+            Self::HeartbeatUnconfirmed => "heartbeat unconfirmed (ECG unreadable)".into(),
         }
     }
 
@@ -306,6 +310,7 @@ impl fmt::Display for Condition {
             Self::Question => "question",
             Self::Rhythm(kind) => kind.names().0,
             Self::CannotAnalyse => "cannot_analyse_ecg",
+            Self::HeartbeatUnconfirmed => "heartbeat_unconfirmed",
         })
     }
 }

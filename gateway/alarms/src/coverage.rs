@@ -9,10 +9,6 @@ use super::{Finding, Priority, Sign, Times, Watch, dwell::Timer};
 
 /// This much of each outage does not add up: any reconnect takes it.
 const RECONNECT: Duration = Duration::from_secs(2);
-/// A device reports an unconfirmed heartbeat after this long.
-const UNCONFIRMED_AFTER: Duration = Duration::from_secs(20);
-/// That has high priority once the ECG has been unreadable for this long, whatever the ward's no-data time.
-const UNCONFIRMED_HIGH: Duration = Duration::from_secs(90);
 
 /// Which of a patient's signs are expected, and for how long they have been missing.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -125,8 +121,7 @@ impl Coverage {
         expected.finding(is_missing, open_for, [delay / 2, delay * 2], now)
     }
 
-    /// The same for the rhythm analysis, with medium priority after two and a half times the no-data time. If no
-    /// heartbeat is confirmed either, it calls at once: the noise may hide a cardiac arrest.
+    /// The same for the rhythm analysis, with medium priority after two and a half times the no-data time.
     pub fn analysis(
         &mut self,
         watch: &Watch,
@@ -135,17 +130,7 @@ impl Coverage {
         now: Monotonic,
     ) -> Option<Finding> {
         let delay = Duration::from_millis(times.unwatched_ms);
-        let is_unconfirmed = watch.is_heartbeat_unconfirmed(now);
-        let is_missing = is_unconfirmed || !watch.is_analysed(now);
-        let least = open_for.max(is_unconfirmed.then_some(UNCONFIRMED_AFTER));
-        // An open alarm lasts until the ECG is analysed, so an electrode that comes off does not cancel the call.
-        let low = if least.is_some() { Duration::ZERO } else { delay / 2 };
-        let mut found = self.analysis.as_mut()?.finding(is_missing, least, [low, delay * 5 / 2], now)?;
-        if is_unconfirmed {
-            found.priority =
-                if found.since >= Some(UNCONFIRMED_HIGH) { Priority::High } else { Priority::Medium };
-        }
-        Some(found)
+        self.analysis.as_mut()?.finding(!watch.is_analysed(now), open_for, [delay / 2, delay * 5 / 2], now)
     }
 
     /// Stops the signs' timers while another alarm explains why values are missing.
@@ -191,6 +176,3 @@ impl Coverage {
         self.signs.iter().filter(|(_, expected)| expected.is_stopped).map(|(sign, _)| *sign)
     }
 }
-
-#[cfg(test)]
-mod tests;

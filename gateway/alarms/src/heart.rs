@@ -11,12 +11,15 @@ use protocol::{
     vitals::{KnownQuantity, Sample},
 };
 
-use super::{Alarms, Condition, Finding, Moment, Priority, Watch, track::At};
+use super::{Alarm, Alarms, Condition, Finding, Moment, Priority, Watch, track::At};
 
 /// A device reports "no beat" after this long without one.
 pub(crate) const NO_BEAT_AFTER: Duration = Duration::from_secs(4);
 /// The time without a beat that raises the alarm. In recordings, slipping electrodes give "no beat" for up to 3 s.
 pub(crate) const ASYSTOLE_AFTER: Duration = Duration::from_secs(7);
+/// A device reports an unconfirmed heartbeat after the first time. It has high priority after the second.
+pub(crate) const UNCONFIRMED_AFTER: Duration = Duration::from_secs(20);
+const UNCONFIRMED_HIGH: Duration = Duration::from_secs(90);
 /// The heart must beat for this long before the alarm ends.
 const RECOVERY: Duration = Duration::from_secs(10);
 /// A report that is this much older than the newest ECG cannot contradict it.
@@ -72,9 +75,19 @@ impl Report {
         self.rhythm == Some(Ok(Rhythm::ASYSTOLE))
     }
 
-    /// Whether it shows asystole, and whether it shows "no pulse"; `None` if it cannot tell.
-    pub(crate) const fn arrests(self) -> [Option<bool>; 2] {
-        match (self.ecg, self.oximeter) {
+    fn is_unconfirmed(self) -> bool {
+        self.rhythm == Some(Err(Reason::LOW_PERFUSION))
+    }
+
+    /// Fibrillation under noise can read as brief VT, so that rate alone confirms no heartbeat.
+    fn confirms_heartbeat(self) -> bool {
+        self.has_pulse
+            && (self.rhythm != Some(Ok(Rhythm::VENTRICULAR_TACHYCARDIA)) || self.oximeter == Some(Ok(true)))
+    }
+
+    /// Whether it shows asystole, "no pulse" and an unconfirmed heartbeat; `None` if it cannot tell.
+    pub(crate) fn arrests(self) -> [Option<bool>; 3] {
+        let [asystole, no_pulse] = match (self.ecg, self.oximeter) {
             _ if self.has_pulse => [Some(false); 2],
             (Some(Ecg::NoBeat), _) => [Some(true), None],
             (Some(Ecg::Settling), Some(Err(Reason::LOW_PERFUSION))) if self.rhythm.is_some() => {
@@ -83,7 +96,8 @@ impl Report {
             (Some(Ecg::Settling | Ecg::Fibrillation), _) => [Some(false), None],
             (_, Some(Err(Reason::LOW_PERFUSION))) => [None, Some(true)],
             _ => [None; 2],
-        }
+        };
+        [asystole, no_pulse, if self.has_pulse { Some(false) } else { self.is_unconfirmed().then_some(true) }]
     }
 }
 
@@ -145,14 +159,18 @@ impl Watch {
         self.reports(now).any(|(_, report)| report.has_pulse)
     }
 
-    /// Whether a device recognises neither a heartbeat in its ECG nor a pulse, and no other reading shows one.
-    pub(crate) fn is_heartbeat_unconfirmed(&self, now: Monotonic) -> bool {
-        let is_current = |at, limit| At::from(now).since(at) <= limit;
-        self.devices.values().any(|worn| {
-            worn.report.is_some_and(|(at, report)| {
-                report.rhythm == Some(Err(Reason::LOW_PERFUSION)) && is_current(at, worn.limit)
-            })
-        }) && !self.has_pulse(now)
+    /// The finding for an unconfirmed heartbeat. Only a heartbeat ends its `open` alarm; an electrode that comes off does not.
+    #[must_use]
+    pub fn unconfirmed_heartbeat(&self, open: Option<&Alarm>, now: Monotonic) -> Option<Finding> {
+        let is_reported = self.devices.values().any(|worn| {
+            worn.report
+                .is_some_and(|(at, report)| report.is_unconfirmed() && At::from(now).since(at) <= worn.limit)
+        });
+        let is_present = (is_reported || open.is_some_and(Alarm::is_ongoing))
+            && !self.reports(now).any(|(_, report)| report.confirms_heartbeat());
+        let is_long = open.is_some_and(|alarm| alarm.began.elapsed(now) >= UNCONFIRMED_HIGH);
+        let priority = if is_long { Priority::High } else { Priority::Medium };
+        is_present.then_some(Finding { since: Some(UNCONFIRMED_AFTER), ..Finding::of(priority) })
     }
 
     /// Treats a restored asystole as confirmed, so that a plain heart rate does not end it.

@@ -16,7 +16,7 @@ use super::{
     Alarm, Condition, Finding, Priority, Range,
     course::{Course, LateEpisode, Timing, episode},
     dwell::Dwell,
-    heart::{ASYSTOLE_AFTER, Asystole, NO_BEAT_AFTER, Report},
+    heart::{ASYSTOLE_AFTER, Asystole, NO_BEAT_AFTER, Report, UNCONFIRMED_AFTER},
     limits::{Level, Limits, Place, Rule, Side, Sign, Witness},
     rhythm::Analysis,
     track::{At, Delays, ISOLATED, JITTER, Reading, Track},
@@ -33,9 +33,10 @@ const CUFF_SERIES: u8 = 10;
 const WAITED: Duration = Duration::from_secs(3);
 /// Cardiac arrest in late data: the condition, how long the device takes to report it, and the further delay. For live data
 /// `heart` compares all devices.
-const ARRESTS: [(Condition, Duration, Delays); 2] = [
+const ARRESTS: [(Condition, Duration, Delays); 3] = [
     (Condition::NoHeartbeat, NO_BEAT_AFTER, Delays([ASYSTOLE_AFTER.saturating_sub(NO_BEAT_AFTER); 3])),
     (Condition::NoPulse, Duration::ZERO, Delays([Condition::NoPulse.held(); 3])),
+    (Condition::HeartbeatUnconfirmed, UNCONFIRMED_AFTER, Delays([Duration::ZERO; 3])),
 ];
 
 /// The result of an evaluation.
@@ -125,14 +126,18 @@ impl Worn {
                 continue;
             }
             let arrest = Reading {
-                place: Place::Far(Side::Low),
+                place: if condition == Condition::HeartbeatUnconfirmed {
+                    Place::Beyond(Side::Low)
+                } else {
+                    Place::Far(Side::Low)
+                },
                 is_spot: report.confirms_asystole(),
                 ..Reading::NORMAL
             };
             let reading = is_present.map(|is_present| if is_present { arrest } else { Reading::NORMAL });
             evaluated.add_arrest(device, condition, lead, course.add(reading, timing, delays));
             // The live rule sees only the newest sample of an upload, and would miss an episode inside it.
-            if condition == Condition::NoPulse
+            if condition != Condition::NoHeartbeat
                 && course.live.reported == Some(at)
                 && timing.now.since(at) > WAITED
             {

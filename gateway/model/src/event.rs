@@ -445,6 +445,9 @@ impl QuantityView {
             (Reason::SATURATED, "sensor at its end"),
         ];
         let reason = self.reason()?;
+        if self.name == KnownQuantity::RHYTHM.name && reason == Reason::LOW_PERFUSION.to_string() {
+            return Some("heartbeat unconfirmed");
+        }
         Some(PLAINLY.iter().find(|(known, _)| known.to_string() == reason).map_or(reason, |(_, said)| said))
     }
 

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use alarms::{Alarms, Change, Condition, Coverage, Heard, Limits, Priority, Step, Times, Watch};
+use alarms::{Alarms, Change, Condition, Heard, Limits, Priority, Step, Watch};
 use protocol::{
     cadence::Settings,
     id::{BootId, DeviceId, PatientId, Seq},
@@ -61,7 +61,6 @@ pub(super) fn play(
     let mut wearer = Wearer::new(Patient::new(None, scenario, None)?)?;
     let (patient, device) = (&"P001".parse::<PatientId>()?, DeviceId::from_random([0; 16]));
     let (mut alarms, mut watch) = (Alarms::default(), Watch::new(Limits::default()));
-    let (mut coverage, times) = (Coverage::default(), Times::default());
     let limit = Settings::LIVE.cadence().age_limit();
     let (mut log, mut felt) = (Log::default(), None);
     for second in 1..=seconds {
@@ -79,14 +78,10 @@ pub(super) fn play(
             .hear(&mut watch, &Heard { patient, device, sample, taken: Some(now.wall), limit }, now)
             .or(felt);
         alarms.advance(patient, &mut watch, now);
-        coverage.learn(&watch, now.mono);
-        if watch.is_in_arrest(now.mono) {
-            coverage.pause();
-        } else {
-            let open = alarms.get(Some(patient), Condition::CannotAnalyse).filter(|alarm| alarm.is_ongoing());
-            let open_for = open.map(|alarm| alarm.onset().elapsed(now.mono));
-            let found = coverage.analysis(&watch, open_for, &times, now.mono);
-            alarms.find(Some(patient), Condition::CannotAnalyse, found, now);
+        if !watch.is_in_arrest(now.mono) {
+            let condition = Condition::HeartbeatUnconfirmed;
+            let found = watch.unconfirmed_heartbeat(alarms.get(Some(patient), condition), now.mono);
+            alarms.find(Some(patient), condition, found, now);
         }
         alarms.judge_again(patient, Some(&watch), felt, now);
         log.findings.push(Rhythm::of(&sample.quantities).unwrap_or(Err(Reason::NO_SIGNAL)));

@@ -10,7 +10,10 @@ use protocol::{
     time::Now,
 };
 
-use super::{LastSeen, Monitor, monitoring::Monitoring};
+use super::{
+    LastSeen, Monitor,
+    monitoring::{ECG_LOST, Monitoring},
+};
 use crate::state::context::Context;
 
 impl Monitor {
@@ -110,7 +113,7 @@ impl Monitor {
             }
             changed.insert(patient.clone(), now.mono);
             // These may rest on the removed device. They return if they still apply.
-            for condition in [Condition::DevicesDisagree, Condition::NoPulse, Condition::CannotAnalyse] {
+            for condition in [Condition::DevicesDisagree, Condition::NoPulse].into_iter().chain(ECG_LOST) {
                 alarms.find(Some(patient), condition, None, now);
             }
             if let Some(monitoring) = monitoring.get_mut(patient) {
@@ -161,8 +164,8 @@ impl Monitor {
         self.administer(cx, patient, Latch::Unmonitored, Some(by), now, |monitor| {
             monitor.watches.get_mut(patient).into_iter().for_each(|watch| watch.supersede(sign, now.mono));
             monitor.alarms.find(Some(patient), Condition::SignLost(sign), None, now);
-            if sign == Sign::HeartRate {
-                monitor.alarms.find(Some(patient), Condition::CannotAnalyse, None, now);
+            for condition in ECG_LOST.into_iter().filter(|_| sign == Sign::HeartRate) {
+                monitor.alarms.find(Some(patient), condition, None, now);
             }
         });
         let worn = cx.devices.worn_by(patient).iter().map(|worn| worn.device);

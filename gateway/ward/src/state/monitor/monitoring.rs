@@ -19,6 +19,9 @@ use serde::{Deserialize, Serialize};
 use super::{Monitor, help::Answered, spot::Spots};
 use crate::state::context::Context;
 
+/// The conditions of an ECG that cannot be analysed.
+pub(super) const ECG_LOST: [Condition; 2] = [Condition::CannotAnalyse, Condition::HeartbeatUnconfirmed];
+
 /// Standby periods that are remembered for evaluating a backlog.
 const STANDBYS: usize = 16;
 /// Patients whose changes are written in one transaction.
@@ -205,13 +208,14 @@ impl Monitor {
             return coverage.pause();
         }
         let has_alarms = alarms.concern(patient);
-        for condition in Sign::ALL.map(Condition::SignLost).into_iter().chain([Condition::CannotAnalyse]) {
+        for condition in Sign::ALL.map(Condition::SignLost).into_iter().chain(ECG_LOST) {
             let open = has_alarms.then(|| alarms.get(Some(patient), condition)).flatten();
             let open_for =
                 open.filter(|alarm| alarm.is_ongoing()).map(|alarm| alarm.onset().elapsed(now.mono));
             let lost = match condition {
                 Condition::SignLost(sign) => coverage.sign(sign, watch, open_for, times, now.mono),
-                _ => coverage.analysis(watch, open_for, times, now.mono),
+                Condition::CannotAnalyse => coverage.analysis(watch, open_for, times, now.mono),
+                _ => watch.unconfirmed_heartbeat(open, now.mono).filter(|_| coverage.expects_analysis()),
             };
             if open.is_some() || lost.is_some() {
                 found.push((condition, lost));

@@ -45,6 +45,7 @@ impl Monitor {
                 Some(Group::SpotReadings(device))
             }
             (Condition::SignLost(_) | Condition::CannotAnalyse, _) => Some(Group::LostSigns),
+            (Condition::HeartbeatUnconfirmed, _) => Some(Group::Heart),
             (condition, _) if condition.is_observed() => Some(Group::Observations),
             (condition, _) => condition.is_cardiac().then_some(Group::Heart),
         }

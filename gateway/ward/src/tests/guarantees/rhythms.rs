@@ -200,15 +200,57 @@ async fn unconfirmed_heartbeat_calls_at_once_and_escalates_across_a_restart() {
             scene.run(seconds, &noise(reason));
             assert_eq!(
                 [&scene.call()["condition"], &scene.call()["priority"]],
-                ["cannot_analyse_ecg", priority]
+                ["heartbeat_unconfirmed", priority]
             );
             if restarts {
                 scene.restart().await;
             }
         }
         scene.run(5, &sinus());
-        scene.assert_quiet();
+        assert_eq!(scene.call()["state"], "latched");
     }
+}
+
+#[tokio::test]
+async fn unconfirmed_heartbeat_calls_again_after_a_pulse_and_outlasts_brief_vt() {
+    let (mut scene, hidden) = (monitored().await, noise(Reason::LOW_PERFUSION));
+    scene.run(75, &hidden);
+    scene.accept("A");
+    scene.run(10, &unreadable(Reason::LOW_QUALITY));
+    scene.run(1, &hidden);
+    assert_eq!(scene.call()["condition"], "heartbeat_unconfirmed");
+    scene.accept("A");
+    for _ in 0..4 {
+        scene.run(3, &[HR.measured(110, 0), Rhythm::VENTRICULAR_TACHYCARDIA.quantity()]);
+        scene.run(15, &noise(Reason::LOW_QUALITY));
+    }
+    let call = &scene.calls()[0];
+    assert_eq!([&call["condition"], &call["priority"]], ["heartbeat_unconfirmed", "high"]);
+}
+
+#[tokio::test]
+async fn unconfirmed_heartbeat_during_an_outage_is_one_call() {
+    for (afterwards, state) in [(sinus(), "latched"), (noise(Reason::LOW_PERFUSION), "on")] {
+        let mut scene = monitored().await;
+        scene.disconnect();
+        scene.run(15, &noise(Reason::LOW_PERFUSION));
+        scene.run(30, &afterwards);
+        scene.reconnect(true);
+        scene.run(10, &afterwards);
+        assert_eq!([&scene.call()["condition"], &scene.call()["state"]], ["heartbeat_unconfirmed", state]);
+    }
+}
+
+#[tokio::test]
+async fn heartbeat_needs_no_confirmation_beside_a_pulse_or_once_unmonitored() {
+    let mut scene = monitored().await;
+    let oximeter = [scene.sample(0, &[SPO2.measured(97, 0)])];
+    scene.ward.show_vitals(DeviceId::from_bytes([1; 16]), &id("P001"), UnixMillis(0), &oximeter, false);
+    scene.run(5, &noise(Reason::LOW_PERFUSION));
+    scene.assert_quiet();
+    scene.ward.monitoring().unmonitor(&id("P001"), ::alarms::Sign::HeartRate, &by()).await.unwrap();
+    scene.run(30, &noise(Reason::LOW_PERFUSION));
+    scene.assert_quiet();
 }
 
 #[tokio::test]
