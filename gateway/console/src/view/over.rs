@@ -77,7 +77,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
         Screen::Pick(picker) => draw_picker(frame, room, picker, cx),
         Screen::Form(form) => draw_form(frame, room, form, state),
         Screen::Until { patient, field } => {
-            let hint = "A time such as 14:30, or how long: 2 h, 30 min. Until then only their call for help is an alarm.";
+            let hint = "A time such as 14:30, or how long: 2 h, 30 min. Until then only help calls and observations alarm.";
             typing(frame, &format!("Standby for {}: until when?", state.names.get(patient)), field, hint)
         }
         Screen::Code { patient, field } => {

@@ -56,7 +56,11 @@ pub(super) enum Cell {
 impl Cell {
     fn of(quantity: &Quantity) -> Self {
         if let Some(rhythm) = Rhythm::of(std::slice::from_ref(quantity)) {
-            return rhythm.map_or_else(Self::Missing, Self::Rhythm);
+            return match rhythm {
+                // This marks an unconfirmed heartbeat, and says nothing about perfusion.
+                Err(Reason::LOW_PERFUSION) => Self::Missing(Reason::LOW_QUALITY),
+                other => other.map_or_else(Self::Missing, Self::Rhythm),
+            };
         }
         match quantity.reading {
             Ok(measured) if quantity.is_plausible() => Self::Measured(measured),

@@ -82,7 +82,9 @@ impl Devices {
         let is_live = alarm.is_ongoing()
             && (step == Some(&Step::Began {})
                 || step == Some(&Step::Again {}) && alarm.recurrences == 0 && alarm.is_late);
-        if is_live && alarm.condition.is_of_body() && alarm.is_called() {
+        let needs_ecg =
+            alarm.condition.is_of_body() || alarm.condition == alarms::Condition::HeartbeatUnconfirmed;
+        if is_live && needs_ecg && alarm.is_called() {
             self.ask_ecg(sessions, alarm, now);
         }
     }

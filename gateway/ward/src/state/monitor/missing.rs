@@ -234,11 +234,20 @@ impl Monitor {
         let monitoring = self.monitoring.get(patient);
         let is_expected =
             |sign| monitoring.is_none_or(|known| known.coverage.stopped().all(|stopped| stopped != sign));
-        found.extend([
-            (Condition::LooseElectrode, loose),
-            (Condition::ElectrodeOff, sensor(ecg, Reason::LEAD_OFF).filter(|_| is_expected(Sign::HeartRate))),
-            (Condition::FingerOff, sensor(oxygen, Reason::FINGER_OFF).filter(|_| is_expected(Sign::SpO2))),
-        ]);
+        // After a restart, these last until the device is back or overdue.
+        if is_known {
+            found.extend([
+                (Condition::LooseElectrode, loose),
+                (
+                    Condition::ElectrodeOff,
+                    sensor(ecg, Reason::LEAD_OFF).filter(|_| is_expected(Sign::HeartRate)),
+                ),
+                (
+                    Condition::FingerOff,
+                    sensor(oxygen, Reason::FINGER_OFF).filter(|_| is_expected(Sign::SpO2)),
+                ),
+            ]);
+        }
         found.extend(dead);
 
         let computer = ClientId::Patient(patient.clone());

@@ -1,4 +1,4 @@
-//! Alarms whose samples are stored or uploaded after the episode.
+//! Alarms whose samples are stored or uploaded with a delay.
 
 use super::*;
 
@@ -25,4 +25,16 @@ async fn episode_inside_an_upload_asks_staff_to_check_the_patient() {
     scene.run(90, &normal());
     scene.reconnect(false);
     assert_eq!([&scene.call()["state"], &scene.call()["advice"]], ["latched", "check"]);
+}
+
+#[tokio::test]
+async fn sensor_alarm_waits_for_its_device_after_a_restart() {
+    let (mut scene, off) = (Scene::new().await, failing(SPO2, Reason::FINGER_OFF));
+    scene.run(10, &off);
+    scene.restart().await;
+    for sample in [&[][..], &off] {
+        scene.run(3, sample);
+        let [alarm] = &scene.alarms()[..] else { panic!("{:?}", scene.alarms()) };
+        assert!(alarm["condition"] == "finger_off" && alarm["count"].is_null(), "{alarm}");
+    }
 }
