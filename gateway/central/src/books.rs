@@ -1,4 +1,4 @@
-//! What becomes of a batch: whose it is, whether it follows what is there, and how far that then goes. Values only.
+//! Tracks each clinic's cursors and decides whether a batch continues the stored records. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use protocol::time::UnixMillis;
 use region::{Batch, Both, Name};
 use serde::{Deserialize, Serialize};
 
-/// More than a gateway that takes over every week has in ten years.
+/// Maximum incarnations per gateway; enough for over ten years of weekly failovers.
 const MOST_LIVES: usize = 1_000;
 
-/// Why a second installation is refused under a name.
+/// The error for a second gateway installation that uses an existing clinic name.
 pub(crate) const TAKEN: &str =
-    "this name belongs to another installation; admit this one under a name of its own";
+    "this clinic name belongs to another installation; admit this gateway under a different name";
 
-/// By kind: when, and what.
+/// The latest operator warning of each kind, as Unix milliseconds and text.
 pub(crate) type Notes = BTreeMap<String, (u64, String)>;
 
-/// A row of `clinics`.
+/// A clinic's gateway id, counters and warnings: one row of the `clinics` table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Clinic {
     pub(crate) clinic: Name,
@@ -31,7 +31,7 @@ pub(crate) struct Clinic {
     pub(crate) ahead_ms: u64,
 }
 
-/// A row of `lives`.
+/// The stored cursors of one gateway incarnation: one row of the `lives` table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Life {
     pub(crate) clinic: Name,
@@ -41,18 +41,18 @@ pub(crate) struct Life {
     pub(crate) hole: Option<u32>,
 }
 
-/// What is told once it is committed.
+/// An event that is printed after its transaction commits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum News {
-    /// What lies between these cursors was lost on the way, and is asked for again.
+    /// The records between these cursors were lost in transit; the gateway is asked to resend them.
     Hole {
         clinic: Name,
         life: u64,
         after: Both,
         until: Both,
     },
-    /// Between these cursors the gateway had deleted records before it could send them.
+    /// The gateway deleted records between these cursors before it could send them.
     Gap {
         clinic: Name,
         life: u64,
@@ -64,7 +64,7 @@ pub(crate) enum News {
         clinic: Name,
         reason: String,
     },
-    /// Something that a person should know.
+    /// A warning for the operator.
     Note {
         clinic: Name,
         kind: &'static str,
@@ -72,18 +72,19 @@ pub(crate) enum News {
     },
 }
 
-/// A batch's records are to be stored, unless they are there.
+/// The information needed to store an accepted batch without creating duplicates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Taken {
-    /// Up to these cursors they came before.
+    /// Records up to these cursors have been received before.
     pub(crate) had: Both,
-    /// Whether they may have come in another life, under other cursors.
+    /// Whether another incarnation of the gateway may have sent the same records under different cursors.
     pub(crate) has_other_lives: bool,
-    /// Up to this time they may lie in another week than theirs, since they came long before it.
+    /// The latest far-future timestamp received. Records dated up to then may be stored in the partition of their
+    /// arrival week.
     pub(crate) ahead: UnixMillis,
 }
 
-/// Of the clinics that have sent something.
+/// Cursors, counters and pending events of the clinics in the current transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Books {
     pub(crate) clinics: BTreeMap<Name, Clinic>,
@@ -109,7 +110,7 @@ impl Books {
 
     pub(crate) fn refuse(&mut self, name: &Name, reason: &str, now: UnixMillis) {
         let clinic = self.clinic(name);
-        // A flood is counted, and told once a minute.
+        // Count every rejection, but report a repeated reason only once a minute.
         let is_news = clinic.refusal.as_deref() != Some(reason)
             || clinic.refused_ms.is_none_or(|last| last / 60_000 != now.0 / 60_000);
         clinic.refused = clinic.refused.saturating_add(1);
@@ -117,14 +118,17 @@ impl Books {
         self.news.extend(is_news.then(|| News::Refused { clinic: name.clone(), reason: reason.into() }));
     }
 
-    /// The status has it for a week; it is told once a minute at most.
+    /// Records an operator warning. The status shows it for a week, and its event is emitted at most once a minute.
     pub(crate) fn note(&mut self, name: &Name, kind: &'static str, text: String, now: UnixMillis) {
         let last = self.clinic(name).notes.insert(kind.into(), (now.0, text.clone()));
         let is_news = last.is_none_or(|(at, _)| at / 60_000 != now.0 / 60_000);
         self.news.extend(is_news.then(|| News::Note { clinic: name.clone(), kind, text }));
     }
 
-    /// Nothing behind a hole is taken: then one pair of cursors says all that is here, and the gateway sends it again anyway.
+    /// Accepts a batch and advances the cursors, or returns `None` if earlier records are missing.
+    ///
+    /// Dropping batches after a hole lets one pair of cursors describe all stored records; the gateway resends them
+    /// anyway.
     pub(crate) fn take(&mut self, name: &Name, batch: &Batch) -> Result<Option<Taken>, &'static str> {
         let Batch { life, parent, round, after, until, gone, .. } = *batch;
         let gateway = batch.gateway.to_string();
@@ -140,7 +144,7 @@ impl Books {
             lives.push(Life { clinic: name.clone(), life, has: inherited.unwrap_or_default(), hole: None });
         }
         let known =
-            lives.iter_mut().find(|known| known.life == life).ok_or("this gateway has had too many lives")?;
+            lives.iter_mut().find(|known| known.life == life).ok_or("this gateway has had too many incarnations (failovers or restores)")?;
         let (had, clinic) = (known.has, name.clone());
         if after.passes(had) {
             if known.hole.replace(round).is_none() {
@@ -176,7 +180,7 @@ mod tests {
         Batch { life, after: at(after), until: at(until), ..made_up(0, 0, UnixMillis(0)) }
     }
 
-    /// Whether it is taken, and how far its life is then.
+    /// Submits a batch; returns whether it was accepted and its incarnation's journal cursor.
     fn take(books: &mut Books, batch: &Batch) -> (bool, u64) {
         let name = "north".parse().unwrap();
         let is_taken = books.take(&name, batch).unwrap().is_some();
@@ -184,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cursor_passes_no_hole_which_is_told_once_and_goes_not_back_for_what_comes_again() {
+    fn cursor_stops_at_a_hole_and_never_moves_back() {
         let books = &mut Books::default();
         let all = [(0, 5), (8, 9), (9, 9), (0, 3), (3, 9)]
             .map(|(after, until)| take(books, &batch(0, after, until)));
@@ -196,20 +200,21 @@ mod tests {
     }
 
     #[test]
-    fn a_new_life_inherits_only_what_it_shares_with_its_parent_and_the_centre_has() {
+    fn incarnation_inherits_only_shared_stored_records() {
         let books = &mut Books::default();
         take(books, &batch(0, 0, 150));
         let child =
             |life, same, after| Batch { parent: Some((0, at(same))), ..batch(life, after, after + 1) };
         assert_eq!(take(books, &child(1, 100, 100)), (true, 101));
-        // Its first batch was lost; its parent's last one was; it does not know its parent.
+        // Three cases: the new incarnation's first batch was lost, its parent's last batch was lost, or it names no
+        // parent.
         assert_eq!(take(books, &child(2, 100, 110)), (false, 100));
         assert_eq!(take(books, &child(3, 160, 160)), (false, 150));
         assert_eq!(take(books, &batch(4, 100, 101)), (false, 0));
     }
 
     #[test]
-    fn a_gap_counts_once_and_another_installation_not_at_all() {
+    fn gap_counts_once_and_other_installation_is_rejected() {
         let (books, name) = (&mut Books::default(), "north".parse().unwrap());
         let gap = Batch { gone: at(4), ..batch(0, 0, 5) };
         assert_eq!([take(books, &gap), take(books, &gap)], [(true, 5); 2]);

@@ -1,4 +1,4 @@
-//! A connection to whichever server is the primary, and its tables.
+//! Connects to the current PostgreSQL primary and applies schema migrations.
 
 use std::time::{Duration, SystemTime};
 
@@ -12,16 +12,16 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::settings::Settings;
 
-/// One that was released never changes.
+/// Schema migrations. Never change one that has been released.
 const MIGRATIONS: [(&str, &str); 1] = [("V1__first", include_str!("migrations/V1__first.sql"))];
 
-/// For all servers together to let somebody in.
+/// Total connection timeout across all configured PostgreSQL servers.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// The end of the year 9999: a later time is stored as this.
+/// The end of the year 9999 in Unix milliseconds. Later timestamps are clamped to this value.
 pub(crate) const LATEST: u64 = 253_402_300_799_000;
 
-/// Locks end with their session, so the server too must notice a client that has gone. Compiling a statement would take longer than any
-/// of ours runs.
+/// PostgreSQL session settings. Keepalives let the server detect a dead client and release its locks. JIT is off
+/// because compiling would take longer than running any of our statements.
 const SESSION: &str =
     "SET tcp_keepalives_idle = 5; SET tcp_keepalives_interval = 1; SET tcp_user_timeout = 10000;
                        SET jit = off; SET timezone = 'UTC'; SET client_min_messages = warning";
@@ -29,7 +29,7 @@ const SESSION: &str =
 pub(crate) async fn connect(settings: &Settings) -> anyhow::Result<Client> {
     let config = &settings.postgres;
     let connected = async {
-        // Each connection ends with its client, which also tells what went wrong.
+        // The connection task ends when its client is dropped, and errors are reported through the client.
         let client = if config.get_ssl_mode() == SslMode::Disable {
             let (client, connection) = config.connect(NoTls).await?;
             tokio::spawn(connection);
@@ -45,11 +45,11 @@ pub(crate) async fn connect(settings: &Settings) -> anyhow::Result<Client> {
     };
     timeout(PATIENCE, Box::pin(connected))
         .await
-        .unwrap_or_else(|_| Err(anyhow!("no answer")))
-        .context("no primary of PostgreSQL lets central in (check `postgres` and the certificates; only if the primary is gone, promote the standby)")
+        .unwrap_or_else(|_| Err(anyhow!("timed out")))
+        .context("cannot connect to a PostgreSQL primary (check `postgres` and the certificates; promote the standby only if the primary is down)")
 }
 
-/// The same with the tables of this version.
+/// Connects to the primary and migrates the schema to this version.
 pub(crate) async fn open(settings: &Settings) -> anyhow::Result<Client> {
     let mut db = connect(settings).await?;
     migrate(&mut db).await?;
@@ -61,12 +61,12 @@ pub(crate) async fn migrate(db: &mut Client) -> anyhow::Result<()> {
         MIGRATIONS.iter().map(|(name, sql)| Migration::unapplied(name, sql)).collect();
     db.batch_execute("SELECT pg_advisory_lock(hashtext(current_schema), 1)").await?;
     Runner::new(&all?).set_grouped(true).run_async(db).await.context(
-        "the tables cannot be made (the role must own the database, and no later version of central may have used it)",
+        "cannot create the tables (the role must own the database, and no later version of central may have used it)",
     )?;
     Ok(db.batch_execute("SELECT pg_advisory_unlock(hashtext(current_schema), 1)").await?)
 }
 
-/// Rows whose one column is JSON.
+/// Deserialises rows that consist of a single JSON column.
 pub(crate) fn parsed<T: DeserializeOwned>(rows: &[Row]) -> anyhow::Result<Vec<T>> {
     rows.iter().map(|row| Ok(serde_json::from_str(row.try_get(0)?)?)).collect()
 }

@@ -1,4 +1,4 @@
-//! `central demo`: a centre on the stage, and two clinics of real gateways with SIMULATED wearables.
+//! `central demo`: runs a local central server and two clinics with real gateways and SIMULATED wearables.
 
 use std::{
     io::{Write, stdout},
@@ -18,23 +18,23 @@ use crate::{
     },
 };
 
-/// Name at the centre, own name, and patients.
+/// Each demo clinic's name on the central server, display name and number of patients.
 const CLINICS: [(&str, &str, usize); 2] = [("north", "North clinic", 3), ("south", "South practice", 2)];
-/// Admitted for whoever watches.
+/// A spare clinic name under which the user can connect their own gateway.
 const YOURS: &str = "yours";
-/// So that there is an alarm to see.
+/// Simulates a cardiac arrest so that the demo shows an alarm.
 const SCENARIO: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The heart stops\"\n[[timeline]]\nat = 20\ndo = \"heart stop\"\n";
 
-/// Until Ctrl-C; then nothing is left.
+/// Runs the demo until Ctrl-C, then stops its processes and removes its files.
 ///
 /// # Errors
-/// A program is missing, or does not come up.
+/// Fails if a required program is missing or does not start.
 pub async fn run(clock: Clock) -> anyhow::Result<()> {
     let (mut signals, mut out) = (Signals::listen(true)?, stdout());
     Stage::needs()?;
     writeln!(
         out,
-        "Starting three nodes of NATS, PostgreSQL with a standby, and a leaf node for each clinic ..."
+        "Starting three NATS nodes, PostgreSQL with a standby, and a leaf node for each clinic ..."
     )?;
     let stage = Stage::open(&[CLINICS[0].0, CLINICS[1].0, YOURS])?;
     let mut central = Central::start(Settings::read(&stage.settings())?, EventLines::silent(), clock).await?;
@@ -43,14 +43,14 @@ pub async fn run(clock: Clock) -> anyhow::Result<()> {
         for clinic in CLINICS {
             open_clinic(&stage, &programs, clinic, &mut clinics)?;
         }
-        writeln!(out, "Two clinics send SIMULATED vitals; in each, a heart stops after 20 s.")?;
+        writeln!(out, "Two clinics send SIMULATED vitals; in each, one patient has a cardiac arrest after 20 s.")?;
     } else {
         writeln!(
             out,
-            "No clinics are simulated: gateway and wearable are not beside this program (cargo build --release)."
+            "No clinics are simulated: gateway and wearable are not in this program's directory (cargo build --release)."
         )?;
     }
-    writeln!(out, "\nThe region:      http://{}", central.web.context("no pages")?)?;
+    writeln!(out, "\nThe region:      http://{}", central.web.context("the web interface is off")?)?;
     writeln!(out, "Its token:       {}", stage.token)?;
     writeln!(out, "In a terminal:   central status --config {}", stage.settings().display())?;
     let (folder, [port, _]) = (stage.path().display(), stage.ports.postgres);
@@ -63,7 +63,7 @@ pub async fn run(clock: Clock) -> anyhow::Result<()> {
         stage.address
     )?;
     writeln!(out, "Your own clinic: gateway --id D001 --config {}", stage.settings_of(YOURS).display())?;
-    writeln!(out, "\nCtrl-C ends it all, and removes {}.", stage.path().display())?;
+    writeln!(out, "\nPress Ctrl-C to stop the demo and remove {}.", stage.path().display())?;
     tokio::select! {
         () = signals.next() => Ok(()),
         error = central.failed() => Err(error),

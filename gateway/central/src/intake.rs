@@ -1,4 +1,5 @@
-//! Follows the stream. A message leaves it when it is acknowledged, and that is after its commit.
+//! Consumes the NATS record stream. A message is acknowledged, and so removed from the stream, only after it is
+//! committed.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -22,40 +23,40 @@ pub(crate) const PART: &str = "intake";
 pub(crate) const STREAM: &str = "VITALWARD";
 pub(crate) const CONSUMER: &str = "central";
 
-/// Messages in a transaction, and for how long they are gathered.
+/// Maximum messages per database transaction.
 pub(crate) const AT_ONCE: usize = 200;
 const GATHERED: Duration = Duration::from_millis(500);
-/// For an answer of the stream's leader. A request that met an election is not answered at all.
+/// Timeout for a reply from the stream's leader. Requests sent during a leader election get no reply.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// For a commit.
+/// Timeout for a database commit.
 const COMMIT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let settings = &shared.settings;
     let stream = jetstream(settings).await?.get_or_create_stream(stream(settings)).await.context(
-        "the stream cannot be had (most nodes of NATS must run, as many as replicas for a new one, with room for stream_megabytes)",
+        "cannot open the stream (a majority of NATS nodes must be running; a new stream needs as many nodes as replicas, each with room for stream_megabytes)",
     )?;
     let mut writer = Writer::new(database::open(settings).await?, settings.keep).await?;
     let consumer =
-        from_the_oldest(&stream).await.context("the stream cannot be read (most nodes of NATS must run)")?;
+        from_the_oldest(&stream).await.context("cannot read the stream (a majority of NATS nodes must be running)")?;
     let mut delivered = 0;
     loop {
         shared.stands(PART, None);
-        let messages = next(&consumer, &mut delivered).await.context("the stream is read anew")?;
+        let messages = next(&consumer, &mut delivered).await.context("restarting from the oldest message in the stream")?;
         if messages.is_empty() {
-            writer.db.batch_execute("").await.context("PostgreSQL has gone")?;
+            writer.db.batch_execute("").await.context("lost the connection to PostgreSQL")?;
             continue;
         }
         let raw: Vec<_> = messages
             .iter()
             .map(|message| (Name::of_subject(&message.subject), message.payload.clone()))
             .collect();
-        // What has no name is nobody's: no account of a clinic reaches its subject.
+        // Skip messages whose subject has no valid clinic name: no clinic account can publish to such a subject.
         let decode = |(name, payload): (Option<Name>, _)| Some(Came::new(name?, &Vec::from(payload)));
         let came: Vec<Came> = spawn_blocking(move || raw.into_iter().filter_map(decode).collect()).await?;
         let written = timeout(COMMIT, writer.write(&came)).await;
-        let news = written.context("PostgreSQL does not commit (does its synchronous standby run?)")?;
-        news.context("PostgreSQL does not take the records")?.iter().for_each(|news| shared.lines.emit(news));
+        let news = written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
+        news.context("cannot write the records to PostgreSQL")?.iter().for_each(|news| shared.lines.emit(news));
         for message in messages {
             message.ack().await.map_err(|error| anyhow!(error))?;
         }
@@ -68,7 +69,7 @@ pub(crate) async fn jetstream(settings: &Settings) -> anyhow::Result<jetstream::
     Ok(context)
 }
 
-/// When it is full it refuses: the gateways keep all, and try again.
+/// Returns the stream's configuration. A full stream rejects new messages, which the gateways retain and retry.
 fn stream(settings: &Settings) -> Config {
     Config {
         name: STREAM.into(),
@@ -82,30 +83,30 @@ fn stream(settings: &Settings) -> Config {
     }
 }
 
-/// A new consumer. The old one would hold back what it had handed out, and what came after would look like a hole.
+/// Recreates the consumer. The old one would withhold its unacknowledged messages, which would then appear to be lost.
 async fn from_the_oldest(stream: &Stream) -> anyhow::Result<PullConsumer> {
-    // There may be none. If one stays, the numbers of its messages give it away.
+    // Ignore errors: the consumer may not exist, and the sequence check detects one that was not deleted.
     stream.delete_consumer(CONSUMER).await.ok();
     let config =
         pull::Config { durable_name: Some(CONSUMER.into()), ack_wait: 2 * COMMIT, ..pull::Config::default() };
     Ok(stream.create_consumer(config).await?)
 }
 
-/// The next messages, in the stream's order.
+/// Fetches the next messages in stream order, and fails if one was skipped.
 async fn next(consumer: &PullConsumer, delivered: &mut u64) -> anyhow::Result<Vec<Message>> {
     let mut batch = consumer.batch().max_messages(AT_ONCE).expires(GATHERED).messages().await?;
     let mut messages = Vec::new();
     while let Some(message) =
-        timeout(PATIENCE, batch.try_next()).await.context("no answer")?.map_err(|error| anyhow!(error))?
+        timeout(PATIENCE, batch.try_next()).await.context("timed out")?.map_err(|error| anyhow!(error))?
     {
         *delivered += 1;
         let number = message.info().map_err(|error| anyhow!(error))?.consumer_sequence;
-        ensure!(number == *delivered, "a message went astray");
+        ensure!(number == *delivered, "a message was lost in delivery");
         messages.push(message);
     }
     if messages.is_empty() {
         let info = consumer.get_info().await?;
-        ensure!(info.delivered.consumer_sequence == *delivered, "a message went astray");
+        ensure!(info.delivered.consumer_sequence == *delivered, "a message was lost in delivery");
     }
     Ok(messages)
 }

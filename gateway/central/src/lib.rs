@@ -1,7 +1,8 @@
-//! The centre of a region: writes what its gateways send into PostgreSQL, each record once, and shows all clinics.
+//! A region's central server: stores each record from its gateways exactly once in PostgreSQL, and shows all clinics.
 //!
-//! Three parts run side by side, each with connections of its own, and each begins again by itself: `intake` follows the stream,
-//! `listener` takes the wards' pictures and answers them, `keeper` erases and lets old weeks go. `status` and `web` only read the database.
+//! Three tasks run concurrently, each with its own connections, and restart after an error. `intake` consumes the
+//! record stream, `listener` stores and answers ward snapshots, and `keeper` applies erasure and retention. `status`
+//! and `web` only read the database.
 
 mod books;
 mod database;
@@ -31,31 +32,32 @@ use tokio::task::JoinSet;
 
 use crate::settings::Settings;
 
-/// How soon a part that has failed begins again.
+/// Delay before a failed task restarts.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A centre that runs, until it is dropped. It may end at any moment: nothing is acknowledged that is not committed.
+/// A running central server, which stops when dropped. Stopping is always safe because only committed records are
+/// acknowledged.
 #[derive(Debug)]
 pub struct Central {
-    /// Where browsers are served.
+    /// The address of the web interface, if enabled.
     pub web: Option<SocketAddr>,
     parts: JoinSet<Infallible>,
 }
 
-/// What its parts share.
+/// State shared by the central server's tasks.
 #[derive(Debug)]
 struct Shared {
     settings: Settings,
     lines: EventLines,
-    /// Of each part that has tried: what keeps it from its work.
+    /// The current error, if any, of each task that has reported its state.
     troubles: Mutex<BTreeMap<&'static str, Option<String>>>,
 }
 
 impl Central {
-    /// Neither NATS nor PostgreSQL has to run yet.
+    /// Starts the central server. NATS and PostgreSQL need not be running yet.
     ///
     /// # Errors
-    /// The port for browsers is taken, or the token cannot be read.
+    /// Fails if the web port is in use or the token cannot be read.
     pub async fn start(settings: Settings, lines: EventLines, clock: Clock) -> Result<Self, Stop> {
         let shared = Arc::new(Shared { settings, lines, troubles: Mutex::default() });
         let pages = web::Pages::open(&shared, clock).await?;
@@ -73,10 +75,11 @@ impl Central {
         Ok(Self { web, parts })
     }
 
-    /// Waits until a part has panicked. What is left would look as if it worked: end the program.
+    /// Waits until a task panics. The caller must then exit, because the remaining tasks would make the server look
+    /// healthy.
     pub async fn failed(&mut self) -> anyhow::Error {
         self.parts.join_next().await;
-        anyhow::anyhow!("a part died, so central ends; start it again")
+        anyhow::anyhow!("a task stopped unexpectedly, so central is shutting down; restart it")
     }
 }
 
@@ -96,7 +99,7 @@ impl Shared {
         self.troubles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells it if it is news.
+    /// Records a task's health and emits an event if it changed.
     fn stands(&self, part: &'static str, trouble: Option<String>) {
         let line = json!({"event": "part", "part": part, "works": trouble.is_none(), "trouble": trouble});
         let mut troubles = self.troubles();

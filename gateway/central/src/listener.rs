@@ -1,5 +1,5 @@
-//! Keeps each ward's last picture, and answers it with what the database has of that gateway. This passes the stream by, so the view is
-//! of now also while a week is caught up.
+//! Stores each ward's latest snapshot and replies with that gateway's stored cursors. Snapshots bypass the record
+//! stream, so the display stays current during a long backlog.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -18,14 +18,16 @@ use tokio_postgres::Client;
 use crate::{Shared, books::TAKEN, database};
 
 pub(crate) const PART: &str = "listener";
-/// For how long pictures are gathered for one statement.
+/// How long snapshots are collected before they are stored in one statement.
 const GATHERED: Duration = Duration::from_millis(500);
-/// Of a clinic's, only so many are unpacked: a flood costs little.
+/// Maximum snapshots decoded per clinic in each round, which bounds the cost of a flood.
 const OF_EACH: usize = 3;
-/// For the statement. What has waited longer is thrown away with the connection, and not taken for new.
+/// Timeout for storing snapshots. On timeout, queued snapshots are dropped with the connection so that they are not
+/// shown as current.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Of two copies of a gateway the later life is shown, for as long as it speaks. Another installation is not.
+/// Stores snapshots. If two copies of a gateway report, the later incarnation wins while it keeps sending. Snapshots
+/// from another installation are ignored.
 const KEEP: &str = "
     WITH new AS (
         SELECT new.*, coalesce(clinics.gateway <> new.gateway, false) AS is_another, samples, journal, hole,
@@ -41,12 +43,12 @@ const KEEP: &str = "
     )
     SELECT is_another, samples, journal, hole, refusal FROM new ORDER BY place";
 
-/// The last message of each life of a clinic, and what it says.
+/// The latest snapshot, decoded and raw, from each incarnation of each clinic's gateway.
 type Heard = BTreeMap<Name, Vec<(Picture, Vec<u8>)>>;
 
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let db = database::open(&shared.settings).await?;
-    // The next picture comes in a second; none is worth a wait for a disk or a standby.
+    // Snapshots are replaced every second, so do not wait for the disk or the standby.
     db.batch_execute("SET synchronous_commit = off").await?;
     let nats = shared.settings.login.connect().await.map_err(|why| anyhow!(why))?;
     let mut messages = nats.subscribe(ALL_PICTURES).await?;
@@ -78,9 +80,9 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
             }
         }
         for (name, answer) in
-            timeout(PATIENCE, keep(&db, &heard)).await.context("PostgreSQL does not answer")??
+            timeout(PATIENCE, keep(&db, &heard)).await.context("PostgreSQL is not responding")??
         {
-            // Never to a subject that the message names: that could be one which only the centre may use.
+            // Never use the message's own reply subject: it could name a subject reserved for the central server.
             nats.publish(name.answers(), answer.encode().map_err(|why| anyhow!(why))?.into()).await?;
         }
         shared.stands(PART, None);
@@ -100,7 +102,7 @@ async fn keep<'a>(db: &Client, heard: &'a Heard) -> anyhow::Result<Vec<(&'a Name
     let rows = db
         .query(KEEP, &[&names, &gateways, &lives, &clocks, &raw])
         .await
-        .context("PostgreSQL does not take the pictures")?;
+        .context("cannot write the ward snapshots to PostgreSQL")?;
     let mut answers = Vec::new();
     for ((name, picture, _), row) in all.into_iter().zip(rows) {
         let number =

@@ -1,4 +1,4 @@
-//! The program `central`: parses the command line, runs a centre or looks at one, and ends with an exit code.
+//! The `central` program: parses the command line, then runs or inspects a central server.
 
 use std::{
     fmt::Display,
@@ -18,12 +18,12 @@ use host::{
 };
 use serde::Serialize;
 
-/// The centre of a region: writes what its gateways send into PostgreSQL, each record once, and shows all clinics. Without a verb it
-/// runs, and prints a line of JSON for each event.
+/// A region's central server: stores its gateways' records in PostgreSQL, each exactly once, and shows all clinics.
+/// Without a command, it runs the server and prints one JSON line per event.
 #[derive(Debug, Parser)]
 #[command(name = "central", version)]
 struct Cli {
-    /// The settings.
+    /// Path of the configuration file.
     #[arg(long, global = true, value_name = "FILE", default_value = "central.toml")]
     config: PathBuf,
     #[command(subcommand)]
@@ -32,20 +32,20 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show a whole region on this machine, with SIMULATED clinics, in a temporary folder.
+    /// Run a demo region with SIMULATED clinics on this machine, in a temporary directory.
     Demo,
-    /// When each clinic was last heard, how far behind it is, and its alarms.
+    /// Show each clinic's last contact, backlog and alarms.
     Status {
         /// Print one JSON object.
         #[arg(long)]
         json: bool,
     },
-    /// Measure rows per second and bytes per row on this machine, in a temporary folder.
+    /// Measure rows per second and bytes per row on this machine, in a temporary directory.
     Measure {
-        /// How many gateways of 20 beds send.
+        /// Number of simulated gateways, each with 20 beds.
         #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u16).range(1..=2_000))]
         gateways: u16,
-        /// How many seconds of samples each sends.
+        /// Seconds of samples that each gateway sends.
         #[arg(long, default_value_t = 50, value_parser = value_parser!(u64).range(1..=3_600))]
         seconds: u64,
         /// Print one JSON object.
@@ -75,7 +75,7 @@ async fn run(Cli { config, verb }: Cli) -> anyhow::Result<()> {
         Some(Verb::Measure { gateways, seconds, json }) => {
             let mut signals = Signals::listen(true)?;
             tokio::select! {
-                () = signals.next() => Err(anyhow::anyhow!("cut off; nothing was measured")),
+                () = signals.next() => Err(anyhow::anyhow!("interrupted; nothing was measured")),
                 figures = Box::pin(measure::run(gateways.into(), seconds, clock)) => print(&figures?, json),
             }
         }

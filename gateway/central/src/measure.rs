@@ -1,5 +1,5 @@
-//! `central measure`: how many samples a second the centre stores, and what each takes, beside a bare `COPY` of the same rows. On the
-//! stage, so with mutual TLS and a synchronous standby, all on this machine.
+//! `central measure`: measures samples stored per second and bytes per sample, against a plain `COPY` of the same rows.
+//! It uses a local cluster with mutual TLS and a synchronous standby.
 
 use std::fmt;
 
@@ -21,30 +21,30 @@ use crate::{
     stage::Stage,
 };
 
-/// Of a clinic. Each sends a sample a second, and a batch is a second's.
+/// Beds per clinic. Each bed sends one sample a second, and each batch covers one second.
 const BEDS: u64 = 20;
-/// As many as a simulated wearable sends.
+/// Quantities per sample, matching the simulated wearable.
 const QUANTITIES: usize = 17;
-/// Clinics that wait for the stream's acknowledgement at once.
+/// Number of concurrent publishers waiting for the stream's acknowledgement.
 const SENDERS: usize = 50;
 
-/// What was measured.
+/// Results of the storage benchmark.
 #[derive(Debug, Serialize)]
 pub struct Figures {
     gateways: usize,
     samples: u64,
-    /// From the first batch that is sent to the last commit.
+    /// Samples stored per second, from the first batch sent to the last commit.
     stored_per_second: u64,
-    /// Into a table without an index, in transactions of the same size.
+    /// Baseline: samples copied per second into an unindexed table, in transactions of the same size.
     copied_per_second: u64,
-    /// Table and index.
+    /// Bytes per stored sample, including the index.
     stored_bytes: u64,
     copied_bytes: u64,
     log_bytes: u64,
     wire_bytes: u64,
 }
 
-/// The batch of one second of a ward of `beds`; SIMULATED.
+/// Returns a batch with one second of SIMULATED samples for `beds` beds.
 #[must_use]
 pub fn made_up(second: u64, beds: u64, began: UnixMillis) -> Batch {
     let (now, first) = (UnixMillis(began.0 + second * 1_000), second * beds);
@@ -76,10 +76,10 @@ pub fn made_up(second: u64, beds: u64, began: UnixMillis) -> Batch {
     }
 }
 
-/// So many seconds of so many gateways, as fast as they are taken.
+/// Sends `seconds` of samples from each of `gateways` gateways at full speed and measures their storage.
 ///
 /// # Errors
-/// A program is missing or fails, or not every sample is there once.
+/// Fails if a required program is missing or fails, or if a sample is lost or duplicated.
 pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<Figures> {
     let stage = Stage::open(&[])?;
     let settings = Settings::read(&stage.settings())?;
@@ -104,7 +104,7 @@ pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<
         .await
         .is_err()
     {
-        ensure!(clock.elapsed() < waited + 60 * AGAIN, "the stream does not come up");
+        ensure!(clock.elapsed() < waited + 60 * AGAIN, "the NATS stream did not start in time");
         sleep(AGAIN).await;
     }
     let samples = gateways as u64 * seconds * BEDS;
@@ -135,7 +135,7 @@ pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<
         sleep(AGAIN / 20).await;
     }
     let (stored_per_second, log_bytes) = (per_second(began)?, (log()? - log_before) / samples);
-    ensure!(number("SELECT count(*) FROM samples")? == samples, "not every sample is there once");
+    ensure!(number("SELECT count(*) FROM samples")? == samples, "samples were lost or duplicated");
 
     db.batch_execute("CREATE TABLE bare (LIKE samples, is_doubtful boolean)").await?;
     let began = clock.elapsed();
@@ -167,7 +167,7 @@ impl fmt::Display for Figures {
         let Self { gateways, samples, log_bytes, wire_bytes, .. } = self;
         writeln!(
             f,
-            "{samples} samples of {QUANTITIES} quantities, from {gateways} gateways of {BEDS} beds; each is there once"
+            "{samples} samples of {QUANTITIES} quantities, from {gateways} gateways of {BEDS} beds; each stored exactly once"
         )?;
         writeln!(f, "{:24}{:>12}{:>12}", "", "rows/s", "bytes/row")?;
         writeln!(f, "{:24}{:12}{:12}", "NATS and central", self.stored_per_second, self.stored_bytes)?;

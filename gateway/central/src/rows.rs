@@ -1,4 +1,4 @@
-//! Records as rows of PostgreSQL, and in which week each lies.
+//! Converts records to PostgreSQL rows and assigns each to a weekly partition.
 
 use std::{collections::HashMap, pin::pin, time::Duration};
 
@@ -14,25 +14,27 @@ use tokio_postgres::{Transaction, binary_copy::BinaryCopyInWriter, types::Type};
 use crate::database::time;
 
 const DAY: u64 = 86_400_000;
-/// The beginning of 2020: a time before that is of a clock that was never set.
+/// The start of 2020 in Unix milliseconds. An earlier timestamp comes from a clock that was never set.
 const EARLIEST: u64 = 1_577_836_800_000;
 
-/// A Monday as PostgreSQL counts dates: in days since 1 January 2000.
+/// A week, identified by its Monday as a PostgreSQL date (days since 1 January 2000).
 pub(crate) type Week = i32;
 
-/// Where a record goes.
+/// The weekly partition, if any, in which a record is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Filed {
-    /// Into the week of its time.
+    /// The record is stored in the week of its timestamp.
     In(Week),
-    /// Its time cannot be true, and must not make a table: into the week in which it comes.
+    /// The timestamp is implausible and must not create a partition, so the record is stored in the week of its
+    /// arrival.
     Astray(Week),
-    /// It is older than is kept, by the gateway's clock and by the centre's.
+    /// The record is past the retention period by both the gateway's and the central server's clock.
     Expired,
 }
 
 impl Filed {
-    /// `received`, `made`: the gateway's clock when it got the record, and when it sent it; `now`: the centre's.
+    /// Chooses a record's partition. `received` and `made` are the gateway's times of receiving and sending it; `now`
+    /// is the central server's time.
     pub(crate) fn of(
         [time, received]: [UnixMillis; 2],
         made: UnixMillis,
@@ -44,7 +46,7 @@ impl Filed {
         };
         // A device's clock may be years behind.
         let last = time.max(received);
-        // 1 January 1970 was a Thursday, 10 957 days before PostgreSQL's first.
+        // 1 January 1970 was a Thursday, 10 957 days before PostgreSQL's epoch.
         let week =
             |time: UnixMillis| Week::try_from((time.0 / DAY + 3) / 7 * 7).unwrap_or_default() - 3 - 10_957;
         match time.0 {
@@ -55,22 +57,23 @@ impl Filed {
     }
 }
 
-/// A record on its way in.
+/// A record to be inserted, with its clinic and partition.
 #[derive(Debug)]
 pub(crate) struct Filing<'a, T> {
     pub(crate) clinic: &'a Name,
     pub(crate) record: &'a T,
     pub(crate) week: Week,
-    /// Whether it may lie in another week already, where no index of this one finds it.
+    /// Whether the record may already exist in another partition, where this partition's unique index cannot detect it.
     pub(crate) is_doubtful: bool,
 }
 
-/// When a sample was taken, as far as anybody knows.
+/// Returns the best available estimate of when a sample was taken.
 pub(crate) fn taken(record: &Record) -> UnixMillis {
     record.sample.taken.wall.or(record.dated).unwrap_or(record.received)
 }
 
-/// What a quantity has that seldom changes: code, unit, and exponent, method and calibration or a reason.
+/// A quantity's rarely changing metadata: code, unit, and either exponent, method and calibration or the reason for a
+/// missing value.
 type Shape<'a> = (&'a Code, &'a str, Result<(i8, Method, u16), Reason>);
 
 fn shape(Quantity { code, unit, reading }: &Quantity) -> Shape<'_> {
@@ -94,7 +97,7 @@ fn layout(shapes: &[Shape<'_>]) -> ([u8; 16], String) {
     (crypto::sha256("layout", &[text.as_bytes()]).first_chunk().copied().unwrap_or_default(), text)
 }
 
-/// No text of PostgreSQL has a zero byte, and a device may send one.
+/// Replaces NUL bytes, which a device may send but PostgreSQL text cannot hold.
 fn storable(value: Value) -> Value {
     let clean = |text: String| text.replace('\0', "\u{fffd}");
     match value {
@@ -105,13 +108,14 @@ fn storable(value: Value) -> Value {
     }
 }
 
-/// Copies samples into a table with the columns of `samples` and one for doubt, and their layouts into `layouts`.
+/// Copies samples into `table`, which has the columns of `samples` plus `is_doubtful`, and inserts their metadata into
+/// `layouts`.
 pub(crate) async fn copy_samples(
     db: &Transaction<'_>,
     table: &str,
     samples: &[Filing<'_, Record>],
 ) -> anyhow::Result<()> {
-    // A date is a number on the wire, and a UUID its bytes.
+    // In the binary `COPY` format, a date is encoded as an integer and a UUID as raw bytes.
     let types = [
         [Type::INT8, Type::INT8, Type::INT8, Type::TIMESTAMPTZ, Type::TIMESTAMPTZ],
         [Type::INT4, Type::BYTEA, Type::BYTEA, Type::BOOL, Type::BOOL],
@@ -157,11 +161,12 @@ pub(crate) async fn copy_samples(
     Ok(())
 }
 
-/// A row's JSON as it can be stored. As text: parsed, it may take a hundred times as much memory.
+/// A journal event's JSON, sanitised for storage. It is held as text because parsed JSON can take a hundred times the
+/// memory.
 #[derive(Debug)]
 pub(crate) struct Happening {
     text: String,
-    /// Whom it erases.
+    /// The patient whose data this event erases, if any.
     pub(crate) erases: Option<String>,
 }
 
@@ -172,14 +177,14 @@ impl Happening {
         let (event, patient) = (word("event"), word("patient"));
         if event.is_none() || patient.is_none() && parsed.get("patient").is_some_and(|other| !other.is_null())
         {
-            return Err("a batch has a row that is no happening");
+            return Err("a batch contains an invalid journal event");
         }
         let erases = patient.filter(|_| event == Some("patient_erased")).map(str::to_owned);
         Ok(Self { text: parsed.to_string(), erases })
     }
 }
 
-/// Copies rows of the journal into `new_rows`.
+/// Copies journal rows into the staging table `new_rows`.
 pub(crate) async fn copy_rows(
     db: &Transaction<'_>,
     rows: &[(Filing<'_, Row>, &Happening)],
@@ -200,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_wrong_clock_makes_a_table_or_loses_a_record() {
+    fn wrong_clock_creates_no_partition_and_loses_no_record() {
         // Thursday, 1 January 2026, and the Monday before.
         let (today, monday) = (20_454, 9_494);
         let filed = |time: u64, made: u64| {

@@ -1,4 +1,4 @@
-//! The settings file.
+//! Reads and validates the central server's configuration file.
 
 use std::{
     fmt,
@@ -21,7 +21,7 @@ const MAX_FILE: usize = 64 << 10;
 const WEB_PORT: u16 = 8480;
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// As it is written. Files lie beside it.
+/// The configuration file before validation. Paths are relative to its directory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Written {
@@ -42,18 +42,18 @@ struct Written {
     web_behind_proxy: bool,
 }
 
-/// What a centre runs with.
+/// The central server's validated configuration.
 #[derive(Clone)]
 pub struct Settings {
-    /// Its certificates are for PostgreSQL, too.
+    /// NATS connection settings. The same certificates are used for PostgreSQL.
     pub login: Login,
     pub(crate) postgres: tokio_postgres::Config,
     pub(crate) replicas: usize,
     pub(crate) stream_bytes: i64,
     pub(crate) keep: Duration,
-    /// Where browsers are served, and the file with what they must show.
+    /// The web interface's listen address and access token file.
     pub(crate) web: Option<(SocketAddr, PathBuf)>,
-    /// Whether they come by TLS.
+    /// Whether browsers connect through a TLS proxy.
     pub(crate) web_behind_proxy: bool,
 }
 
@@ -64,17 +64,19 @@ impl fmt::Debug for Settings {
 }
 
 impl Settings {
+    /// Reads and validates the configuration file.
+    ///
     /// # Errors
-    /// What to mend.
+    /// Fails if the file is unreadable or invalid; the message explains the fix.
     pub fn read(path: &Path) -> Result<Self, Stop> {
         let text = file::read_text(path, MAX_FILE)
-            .map_err(|error| format!("{error}; name the settings with --config, or try: central demo"));
+            .map_err(|error| format!("{error}; specify the configuration file with --config, or try: central demo"));
         text.and_then(|text| Self::parse(&text, path))
             .map_err(|why| Stop::new(Exit::Configuration, format!("{}: {why}", path.display())))
     }
 
     fn parse(text: &str, path: &Path) -> Result<Self, String> {
-        // Without the line itself: somebody may have written a password into it, and this goes to a log.
+        // Do not quote the offending line: it may contain a password, and this error is logged.
         let written: Written = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             format!("line {}: {}", before.split('\n').count(), error.message())
@@ -98,11 +100,11 @@ impl Settings {
             postgres,
             replicas: Some(written.replicas.unwrap_or(3))
                 .filter(|replicas| (1..=5).contains(replicas))
-                .ok_or("replicas says on how many nodes of NATS the stream lies: 1 to 5")?,
+                .ok_or("replicas must be 1 to 5: the number of NATS nodes that store the stream")?,
             stream_bytes: i64::from(written.stream_megabytes.unwrap_or(1_024).max(1)) << 20,
             keep: keep
                 .filter(|keep| (7 * DAY..=3_660 * DAY).contains(keep))
-                .ok_or("keep says for how long records stay: \"7d\" to \"3660d\"")?,
+                .ok_or("keep, the retention period, must be \"7d\" to \"3660d\"")?,
             web: written.web()?.zip(beside(&written.token_file)),
             web_behind_proxy: written.web_behind_proxy,
         })
@@ -113,11 +115,11 @@ impl Written {
     fn postgres(&self) -> Result<tokio_postgres::Config, String> {
         let config: Option<tokio_postgres::Config> = self.postgres.parse().ok();
         let mut config = config.filter(|config| !config.get_hosts().is_empty()).ok_or(
-            "postgres is written like \"host=db1,db2 user=central dbname=central\"; certificates have keys of their own",
+            "postgres must look like \"host=db1,db2 user=central dbname=central\"; certificates have separate settings",
         )?;
         if config.get_password().is_some() {
             return Err(
-                "no password belongs in this file; set postgres_password_file to a file that has it".into()
+                "no password is allowed in this file; put it in a separate file and set postgres_password_file".into()
             );
         }
         let is_local = config.get_hosts().iter().all(|host| matches!(host, Host::Unix(_)));
@@ -125,11 +127,11 @@ impl Written {
             _ if is_local => config.ssl_mode(SslMode::Disable),
             SslMode::Disable if self.allow_plain => &mut config,
             SslMode::Disable => {
-                return Err("with sslmode=disable everybody on the way reads all vitals; leave it out, or set allow_plain = true".into());
+                return Err("sslmode=disable sends vitals unencrypted; remove it, or set allow_plain = true".into());
             }
             _ => config.ssl_mode(SslMode::Require),
         };
-        // A server that has gone silent is given up within ten seconds.
+        // These timeouts detect an unresponsive server within ten seconds.
         let second = Duration::from_secs(1);
         config.target_session_attrs(TargetSessionAttrs::ReadWrite).application_name("central");
         config.connect_timeout(3 * second).tcp_user_timeout(10 * second);
@@ -142,23 +144,23 @@ impl Written {
             Some("off") => return Ok(None),
             Some(typed) => typed
                 .parse()
-                .map_err(|_| format!("web is written like \"127.0.0.1:{WEB_PORT}\", or \"off\""))?,
+                .map_err(|_| format!("web must be an address such as \"127.0.0.1:{WEB_PORT}\", or \"off\""))?,
             None => SocketAddr::from((Ipv4Addr::LOCALHOST, WEB_PORT)),
         };
         if self.token_file.is_none() {
             return Err(
-                "the pages need token_file (make one: openssl rand -hex 16 >token); or set web = \"off\""
+                "the web interface needs token_file (create one: openssl rand -hex 16 >token); or set web = \"off\""
                     .into(),
             );
         }
         if !address.ip().is_loopback() && !self.web_behind_proxy {
-            return Err("the pages have no TLS of their own; put a proxy with TLS before them, then set web_behind_proxy = true".into());
+            return Err("the web interface does not support TLS; put a proxy with TLS in front of it, then set web_behind_proxy = true".into());
         }
         Ok(Some(address))
     }
 }
 
-/// The one line of a file.
+/// Reads a secret from a file and trims surrounding whitespace.
 pub(crate) fn secret(key: &str, path: &Path) -> Result<Zeroizing<String>, String> {
     let text = file::read_text(path, 1_024).map_err(|error| format!("{key}: {}: {error}", path.display()))?;
     Ok(Zeroizing::new(Zeroizing::new(text).trim().to_owned()))
@@ -169,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_leak_is_refused_with_what_to_do_and_no_password_is_repeated() {
+    fn unsafe_settings_are_rejected_without_echoing_passwords() {
         let good = "nats = ['nats://a']\nallow_plain = true\npostgres = 'host=db'\nweb = 'off'\n";
         let parse = |from, to| Settings::parse(&good.replace(from, to), Path::new("central.toml"));
         assert_eq!(parse("", "").unwrap().postgres.get_ssl_mode(), SslMode::Require);

@@ -1,4 +1,4 @@
-//! How the region stands, for `central status` and for the pages. Ages are by the database's clock alone.
+//! The region's status, for `central status` and the web interface. Ages use only the database's clock.
 
 use std::{fmt, time::Duration};
 
@@ -11,11 +11,11 @@ use tokio_postgres::Client;
 
 use crate::{database, intake, settings::Settings};
 
-/// A clinic that has not spoken for so long is silent: what it said last is not shown as what is so.
+/// A clinic counts as silent after this long without a snapshot, and its last values are no longer shown as current.
 pub(crate) const SILENT_MS: u64 = 10_000;
-/// A clock that is off by more is told.
+/// A gateway clock offset larger than this produces a warning.
 const CLOCK_MS: u64 = 60_000;
-/// For so long a refusal is told.
+/// How long the status shows a warning after a batch is rejected.
 const REFUSAL_MS: u64 = 3_600_000;
 
 const CLINICS: &str = "
@@ -28,10 +28,10 @@ const CLINICS: &str = "
            EXISTS (SELECT FROM lives WHERE (clinic, life) = (clinics.clinic, pictures.life) AND hole IS NOT NULL) AS has_hole
     FROM clinics FULL JOIN pictures USING (clinic) WHERE $1::text IS NULL OR clinic = $1 ORDER BY clinic";
 
-/// The region.
+/// The status of the record stream and of every clinic.
 #[derive(Debug, Serialize)]
 pub struct Status {
-    /// Null if it does not answer.
+    /// The record stream's status, or null if it does not respond.
     stream: Option<StreamStatus>,
     stream_trouble: Option<String>,
     clinics: Vec<ClinicStatus>,
@@ -41,25 +41,25 @@ pub struct Status {
 struct StreamStatus {
     /// Batches that are not in the database yet.
     waiting: u64,
-    /// The node that leads it.
+    /// The NATS node that leads the stream.
     leader: Option<String>,
-    /// Nodes that have all of it, and those that should.
+    /// Number of nodes with an up-to-date copy of the stream, out of `replicas`.
     current: usize,
     replicas: usize,
 }
 
-/// A clinic. What comes from its picture is as it was `heard_ms` ago.
+/// A clinic's status. Values from its snapshot are `heard_ms` old.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct ClinicStatus {
     pub(crate) clinic: String,
-    /// What it calls itself.
+    /// The clinic's display name, as set on its gateway.
     pub(crate) title: Option<String>,
-    /// Null: never.
+    /// Milliseconds since the clinic's last snapshot, or null if none has arrived.
     pub(crate) heard_ms: Option<u64>,
     pub(crate) silent: bool,
-    /// Whether some of its vitals are made up.
+    /// Whether any of the clinic's vitals are simulated.
     pub(crate) simulated: bool,
-    /// About how many records the database lacks.
+    /// Approximate number of the clinic's records not yet in the database.
     pub(crate) behind: Both,
     pub(crate) patients: usize,
     pub(crate) open_alarms: usize,
@@ -67,16 +67,16 @@ pub(crate) struct ClinicStatus {
     #[serde(skip)]
     pub(crate) beds: Vec<Bed>,
     clock_ahead_ms: Option<i64>,
-    /// As in the table `clinics`.
+    /// How often records were lost in transit. This and the following counters come from the `clinics` table.
     holes: u64,
     gone: u64,
     expired: u64,
     refused: u64,
-    /// What a person should know, a sentence for each.
+    /// Warnings for the operator, one sentence each.
     pub(crate) worries: Vec<String>,
 }
 
-/// All clinics, or one with its beds.
+/// Returns the status of all clinics, or of the clinic `only` including its beds.
 pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<Vec<ClinicStatus>> {
     let rows = db
         .query(CLINICS, &[&only.map(Name::as_str)])
@@ -109,11 +109,11 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
         let clock = status.clock_ahead_ms.filter(|ms| ms.unsigned_abs() > CLOCK_MS);
         let worries = [
             row.try_get::<_, bool>("has_hole")?
-                .then(|| "records were lost on the way; its gateway is asked for them again".into()),
-            refusal.map(|(ms, why)| format!("refused {} ago: {why}", age(ms))),
+                .then(|| "records were lost in transit; the gateway has been asked to resend them".into()),
+            refusal.map(|(ms, why)| format!("records refused {} ago: {why}", age(ms))),
             clock.map(|ms| {
                 format!(
-                    "its clock is {} {} the centre's",
+                    "the gateway's clock is {} {} the central server's",
                     age(ms.unsigned_abs()),
                     if ms > 0 { "ahead of" } else { "behind" }
                 )
@@ -129,9 +129,9 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
 impl ClinicStatus {
     fn show(&mut self, picture: Picture, with_beds: bool) {
         self.worries.extend(
-            picture.is_replaced.then(|| "this is an OLD COPY of its gateway, which serves nobody".into()),
+            picture.is_replaced.then(|| "this gateway is SUPERSEDED by a newer copy and serves no clients".into()),
         );
-        self.worries.extend(picture.trouble.map(|why| format!("its gateway says: {}", short(&why))));
+        self.worries.extend(picture.trouble.map(|why| format!("the gateway reports: {}", short(&why))));
         self.title = picture.title.as_deref().map(short);
         (self.behind, self.patients, self.open_alarms) =
             (picture.behind, picture.patients, picture.open_alarms);
@@ -140,7 +140,7 @@ impl ClinicStatus {
         self.beds = if with_beds { picture.beds } else { Vec::new() };
     }
 
-    /// When it was last heard.
+    /// Formats the time since the clinic's last snapshot.
     pub(crate) fn heard(&self) -> String {
         match self.heard_ms {
             None => "NEVER HEARD".into(),
@@ -149,7 +149,7 @@ impl ClinicStatus {
         }
     }
 
-    /// How far behind it is.
+    /// Formats the number of the clinic's records not yet in the database.
     pub(crate) fn lacks(&self) -> String {
         let Both { samples, journal } = self.behind;
         let count = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
@@ -165,20 +165,22 @@ pub(crate) fn age(ms: u64) -> Readable {
     Readable(Duration::from_millis(ms))
 }
 
-/// What a gateway has written, fit for a screen.
+/// Sanitises text from a gateway for display and truncates it to 200 characters.
 pub(crate) fn short(text: &str) -> String {
     format!("{:.200}", harmless(text))
 }
 
 impl Status {
+    /// Reads the region's status from PostgreSQL and NATS.
+    ///
     /// # Errors
-    /// The database cannot be read.
+    /// Fails if the database cannot be read.
     pub async fn read(settings: &Settings) -> anyhow::Result<Self> {
         let clinics = clinics(&database::connect(settings).await?, None).await?;
         let stream = async {
             let stream = intake::jetstream(settings).await?.get_stream(intake::STREAM).await;
             let info = stream
-                .context("the stream does not answer (most nodes of NATS must run)")?
+                .context("the stream is not responding (a majority of NATS nodes must be running)")?
                 .cached_info()
                 .clone();
             let (leader, others) =
@@ -196,7 +198,7 @@ impl Status {
         let stream = Box::pin(stream).await;
         let stream_trouble = match &stream {
             Ok(StreamStatus { current, replicas, .. }) => (current < replicas)
-                .then(|| "a node lacks the stream, or is gone (most nodes of NATS must run)".into()),
+                .then(|| "a node is offline or its copy of the stream is lagging (a majority of NATS nodes must be running)".into()),
             Err(error) => Some(format!("{error:#}")),
         };
         Ok(Self { stream: stream.ok(), stream_trouble, clinics })
@@ -206,13 +208,13 @@ impl Status {
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(StreamStatus { waiting, current, replicas, .. }) = &self.stream {
-            writeln!(f, "stream: {waiting} batches wait, on {current} of {replicas} nodes")?;
+            writeln!(f, "stream: {waiting} batches queued, on {current} of {replicas} nodes")?;
         }
         if let Some(trouble) = &self.stream_trouble {
             writeln!(f, "WARNING: {trouble}")?;
         }
         if self.clinics.is_empty() {
-            return writeln!(f, "No clinic has spoken yet. A gateway does when its settings have [central].");
+            return writeln!(f, "No clinic has connected yet. Add [central] to a gateway's configuration file.");
         }
         let width = self.clinics.iter().map(|one| one.clinic.len()).max().unwrap_or_default().max(6);
         writeln!(f, "{:width$}  {:18}  {:>8}  {:>6}  BEHIND", "CLINIC", "HEARD", "PATIENTS", "ALARMS")?;

@@ -1,4 +1,4 @@
-//! Messages into the database: their rows and the cursors in one transaction.
+//! Writes stream messages to the database, committing their records and cursors in one transaction.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,16 +13,16 @@ use crate::{
     rows::{self, Filed, Filing, Happening, Week},
 };
 
-/// No fault, mostly.
-pub(crate) const STANDS_BY: &str = "another central writes into this database; this one takes over when that ends. If there is none, a commit waits for the standby";
+/// The status message while another instance holds the writer lock. This is usually not a fault.
+pub(crate) const STANDS_BY: &str = "another central is writing to this database; this one takes over when it stops. If no other is running, a commit is waiting for the PostgreSQL standby";
 
-/// `COPY` knows no `ON CONFLICT`, so all comes here first.
+/// Creates staging tables, which are needed because `COPY` does not support `ON CONFLICT`.
 const STAGING: &str = "
     CREATE TEMPORARY TABLE new_samples (LIKE samples, is_doubtful boolean) ON COMMIT DELETE ROWS;
     CREATE TEMPORARY TABLE new_rows (n bigint, time timestamptz, week date, clinic text COLLATE \"C\", text text, is_doubtful boolean)
         ON COMMIT DELETE ROWS";
 
-/// `OFFSET 0` keeps the planner from reading the whole past to look for a few rows.
+/// Inserts the staged samples. `OFFSET 0` stops the planner from scanning the whole table to find a few rows.
 const SAMPLES: &str = "
     INSERT INTO samples
     SELECT DISTINCT ON (clinic, patient, device, boot, seq, since_boot)
@@ -43,7 +43,7 @@ const ROWS: &str = "
         SELECT FROM journal WHERE (clinic, n, time, event) = (new.clinic, new.n, new.time, new.event) OFFSET 0))
     ON CONFLICT DO NOTHING";
 
-/// A restored gateway knows nothing of who came, or was erased, after its backup was made.
+/// Finds new samples of erased patients. A restored gateway does not know of admissions or erasures after its backup.
 const OF_ERASED: &str =
     "SELECT DISTINCT clinic, patient FROM new_samples JOIN erased USING (clinic, patient)";
 const ADMITTED_TWICE: &str = "
@@ -53,12 +53,12 @@ const ADMITTED_TWICE: &str = "
         WHERE (clinic, patient, event) = (new.clinic, new.text::jsonb ->> 'patient', 'patient') AND time < new.time
           AND happening ->> 'step' IN ('admitted', 'discharged') ORDER BY time DESC LIMIT 1)";
 
-/// A message of the stream.
+/// A decoded message from the record stream.
 #[derive(Debug)]
 pub(crate) struct Came {
-    /// By its subject.
+    /// The sending clinic, taken from the NATS subject.
     clinic: Name,
-    /// With the JSON of each row; or why it is refused.
+    /// The batch with the JSON of each journal row, or the reason for rejecting it.
     batch: Result<(Batch, Vec<Happening>), String>,
 }
 
@@ -72,19 +72,19 @@ impl Came {
     }
 }
 
-/// The only one of its database.
+/// Writes records. An advisory lock allows only one writer per database.
 #[derive(Debug)]
 pub(crate) struct Writer {
     pub(crate) db: Client,
     keep: Duration,
 }
 
-/// What a transaction stores.
+/// The records to be stored in one transaction.
 #[derive(Default)]
 struct New<'a> {
     samples: Vec<Filing<'a, Record>>,
     rows: Vec<(Filing<'a, Row>, &'a Happening)>,
-    /// Clinics, and their patients.
+    /// The patients to erase, as parallel lists of clinic names and patient ids.
     erased: (Vec<&'a str>, Vec<&'a str>),
     weeks: BTreeSet<Week>,
 }
@@ -97,18 +97,19 @@ impl Writer {
         Ok(Self { db, keep })
     }
 
-    /// When this returns, all is committed or refused.
+    /// Stores the messages. On success, each has been either committed or recorded as rejected.
     pub(crate) async fn write(&mut self, came: &[Came]) -> anyhow::Result<Vec<News>> {
         match self.commit(came).await {
             Err(error) if is_of_the_data(&error) => {}
             written => return written,
         }
-        // No check has foreseen it. It must not keep the others out for good.
+        // PostgreSQL rejected data that passed validation. Retry each message alone, so that one bad batch cannot
+        // block the others.
         let mut news = Vec::new();
         for one in came.chunks(1) {
             news.extend(match (self.commit(one).await, one) {
                 (Err(error), [Came { clinic, .. }]) if is_of_the_data(&error) => {
-                    let batch = Err("a batch has something that PostgreSQL does not take".into());
+                    let batch = Err("a batch contains data that PostgreSQL rejects".into());
                     self.commit(&[Came { clinic: clinic.clone(), batch }]).await?
                 }
                 (written, _) => written?,
@@ -137,13 +138,13 @@ impl Writer {
                         let (all_expired, all_gone) = (known.expired, known.gone);
                         if expired > 0 {
                             let text = format!(
-                                "{all_expired} records came older than keep, and were not stored; if they are not old, its clock was wrong"
+                                "{all_expired} records arrived older than keep (the retention period) and were not stored; if they are recent, the gateway's clock was wrong"
                             );
                             books.note(clinic, "expired", text, now);
                         }
                         if batch.gone != Both::default() && all_gone > 0 {
                             let text = format!(
-                                "about {all_gone} records were deleted there before they could be sent"
+                                "about {all_gone} records were deleted on the gateway before they could be sent"
                             );
                             books.note(clinic, "gone", text, now);
                         }
@@ -164,8 +165,9 @@ impl Writer {
 }
 
 impl<'a> New<'a> {
-    /// Also what came before: a gateway whose folder was put back gives its numbers to other records. Gives how many are too old, and
-    /// the latest time that cannot be true.
+    /// Adds a batch's records; returns the number of expired records and the latest implausible timestamp.
+    ///
+    /// Records with known cursors are added too, because a gateway whose data directory was rolled back reuses cursors.
     fn add(
         &mut self,
         clinic: &'a Name,
@@ -212,7 +214,7 @@ impl<'a> New<'a> {
         (expired, astray)
     }
 
-    /// Gives what a person should know, of which clinic and kind.
+    /// Inserts the records and returns operator warnings as (clinic, kind, text).
     async fn store(self, db: &Transaction<'_>) -> anyhow::Result<Vec<(Name, &'static str, String)>> {
         let mut notes = Vec::new();
         let mut note = |found: Vec<tokio_postgres::Row>, kind, what: &str| {
@@ -232,7 +234,7 @@ impl<'a> New<'a> {
             note(
                 db.query(OF_ERASED, &[]).await?,
                 "of_erased",
-                "is erased here, and samples that still come are NOT STORED",
+                "was erased on the central server, so new samples are NOT STORED",
             )?;
             db.batch_execute(SAMPLES).await?;
         }
@@ -282,7 +284,8 @@ async fn write_books(db: &Transaction<'_>, books: &Books) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The classes "data exception" and "program limit exceeded": the same would fail again.
+/// Returns whether the SQLSTATE class is "data exception" or "program limit exceeded", so that a retry would fail
+/// again.
 fn is_of_the_data(error: &anyhow::Error) -> bool {
     let state = error.downcast_ref::<tokio_postgres::Error>().and_then(tokio_postgres::Error::code);
     state.is_some_and(|state| ["22", "54"].iter().any(|class| state.code().starts_with(class)))

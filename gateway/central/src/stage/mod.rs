@@ -1,8 +1,8 @@
-//! The production layout on one machine, for the demo, the measurement and the stories: the files of `deploy/central` as they are, with
-//! Debian's programs, in a temporary folder, on a loopback address of its own.
+//! Runs the production deployment on one machine for the demo, the benchmark and end-to-end tests. It uses the
+//! unmodified files of `deploy/central`, Debian's programs, a temporary directory and a dedicated loopback address.
 #![expect(
     clippy::missing_errors_doc,
-    reason = "always the same: a program of the stage has failed, with what it said"
+    reason = "every error is a failed child process, with its output"
 )]
 
 mod postgres;
@@ -36,13 +36,14 @@ const NODE: &str = include_str!("../../../../deploy/central/nats.conf");
 const LEAF: &str = include_str!("../../../../deploy/central/leaf.conf");
 const CENTRAL: &str = include_str!("../../../../deploy/central/central.toml");
 
-/// Three nodes of NATS, a leaf node for each clinic, and PostgreSQL with its standby. All ends when it is dropped, or its thread ends.
+/// A local cluster: three NATS nodes, a leaf node per clinic, and PostgreSQL with a standby. The processes stop when
+/// this is dropped or the thread that started them exits.
 #[derive(Debug)]
 pub struct Stage {
-    /// Where all of them listen.
+    /// The loopback address on which all the cluster's servers listen.
     pub address: String,
     pub ports: Ports,
-    /// For the pages.
+    /// The access token for the web interface.
     pub token: String,
     nodes: BTreeMap<usize, Process>,
     leaves: Vec<Process>,
@@ -51,7 +52,7 @@ pub struct Stage {
     folder: TempDir,
 }
 
-/// Of each node, and of primary and standby.
+/// The ports of the three NATS nodes and of the PostgreSQL primary and standby.
 #[derive(Debug, Clone, Copy)]
 pub struct Ports {
     pub clients: [u16; 3],
@@ -61,7 +62,7 @@ pub struct Ports {
 }
 
 impl Stage {
-    /// Where NATS is, if all is installed.
+    /// Checks that all required programs are installed and returns the path of `nats-server`.
     pub fn needs() -> Result<PathBuf, Stop> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let find = |name| {
@@ -72,19 +73,19 @@ impl Stage {
         find("nats-server").filter(|_| has_others).ok_or_else(|| {
             Stop::new(
                 Exit::Unavailable,
-                "programs are missing; first: sudo apt-get install nats-server postgresql openssl util-linux",
+                "required programs are missing; install them: sudo apt-get install nats-server postgresql openssl util-linux",
             )
         })
     }
 
-    /// With these clinics admitted.
+    /// Starts the cluster and issues credentials for `clinics`.
     pub fn open(clinics: &[&str]) -> anyhow::Result<Self> {
         let nats = Self::needs()?;
-        // The user of PostgreSQL must get through it; every key in it is its owner's alone.
+        // The `postgres` user must be able to traverse this directory. Each key inside is readable only by its owner.
         let folder = tempfile::Builder::new()
             .prefix("vitalward-central-")
             .tempdir()
-            .context("no temporary folder; set TMPDIR")?;
+            .context("cannot create a temporary directory; set TMPDIR")?;
         fs::set_permissions(folder.path(), Permissions::from_mode(0o711))?;
         let [a, b, c, _] = system_rng().next_u32().to_be_bytes();
         let address = format!("127.{}.{b}.{}", a.clamp(1, 254), c.clamp(1, 254));
@@ -130,19 +131,19 @@ impl Stage {
         self.folder.path()
     }
 
-    /// The settings of `central`.
+    /// Returns the path of the central server's configuration file.
     #[must_use]
     pub fn settings(&self) -> PathBuf {
         self.path().join("central.toml")
     }
 
-    /// The settings of a clinic's gateway.
+    /// Returns the path of the configuration file for a clinic's gateway.
     #[must_use]
     pub fn settings_of(&self, clinic: &str) -> PathBuf {
         self.path().join("clinics").join(clinic).join("gateway.toml")
     }
 
-    /// Starts one of the three, with what it had on its disk.
+    /// Starts one of the three NATS nodes, reusing any data that it has on disk.
     pub fn start_node(&mut self, node: usize) -> anyhow::Result<()> {
         let (name, Ports { clients, leaves, cluster, .. }) = (format!("nats{node}"), self.ports);
         let mut server = command(&self.nats, self.path(), None);
@@ -154,7 +155,7 @@ impl Stage {
         for (variable, ports) in [("CLIENTS", clients), ("LEAVES", leaves), ("CLUSTER", cluster)] {
             server.env(
                 variable,
-                format!("{}:{}", self.address, ports.get(node).context("there are three nodes")?),
+                format!("{}:{}", self.address, ports.get(node).context("the node number must be 0, 1 or 2")?),
             );
         }
         let mut server = Process::start(&mut server, self.path().join(format!("{name}.log")))?;
@@ -163,22 +164,22 @@ impl Stage {
         Ok(())
     }
 
-    /// kill -9.
+    /// Kills a NATS node with SIGKILL.
     pub fn kill_node(&mut self, node: usize) {
         self.nodes.remove(&node);
     }
 
-    /// kill -9.
+    /// Kills the PostgreSQL primary with SIGKILL.
     pub fn kill_primary(&mut self) {
         self.postgres.kill_primary();
     }
 
-    /// Makes the standby the primary, once that was killed.
+    /// Promotes the PostgreSQL standby after the primary has been killed.
     pub fn promote(&self) -> anyhow::Result<()> {
         self.postgres.promote()
     }
 
-    /// What `psql` prints for it: a line for each row, `|` between columns.
+    /// Runs `sql` with `psql` and returns one line per row, with `|` between columns.
     pub fn ask(&self, sql: &str) -> anyhow::Result<String> {
         output(self.postgres.psql("central")?.args(["-c", sql]))
     }
@@ -212,7 +213,7 @@ impl Stage {
         Ok(fs::write(self.settings(), text + "web = \"127.0.0.1:0\"\nstream_megabytes = 200\n")?)
     }
 
-    /// A list that both NATS and TOML read.
+    /// Formats a list of URLs in a syntax valid in both NATS configuration and TOML.
     fn urls(&self, scheme: &str, ports: &[u16]) -> String {
         format!(
             "{:?}",
@@ -221,7 +222,7 @@ impl Stage {
     }
 }
 
-/// Ports that stay taken as long as `held` lives, so that none is given twice.
+/// Allocates free ports. Their listeners stay in `held` so that no port is allocated twice.
 fn free<const N: usize>(address: &str, held: &mut Vec<TcpListener>) -> std::io::Result<[u16; N]> {
     let mut ports = [0; N];
     for port in &mut ports {

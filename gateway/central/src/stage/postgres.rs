@@ -1,4 +1,4 @@
-//! A primary and its synchronous standby.
+//! Runs a local PostgreSQL primary and its synchronous standby.
 
 use std::{
     fs,
@@ -15,10 +15,10 @@ use super::process::{Process, command, output};
 const SETTINGS: &str = include_str!("../../../../deploy/central/postgresql.conf");
 const ACCESS: &str = include_str!("../../../../deploy/central/pg_hba.conf");
 const SETUP: &str = include_str!("../../../../deploy/central/setup.sql");
-/// A server that is killed leaves nothing outside its folder.
+/// Extra PostgreSQL settings so that a killed server leaves nothing outside its data directory.
 const HERE: &str = "dynamic_shared_memory_type = mmap\nshared_buffers = '64MB'\n";
 
-/// Where Debian has the programs of the newest version.
+/// Returns the `bin` directory of the newest PostgreSQL version in Debian's layout.
 pub(super) fn programs() -> Option<PathBuf> {
     let versions = fs::read_dir("/usr/lib/postgresql").ok()?.flatten().map(|entry| entry.path().join("bin"));
     versions.filter(|folder| folder.join("initdb").exists()).max()
@@ -26,7 +26,7 @@ pub(super) fn programs() -> Option<PathBuf> {
 
 #[derive(Debug)]
 pub(super) struct Postgres {
-    /// The primary first; each with the name of its folder, and its port.
+    /// Each server's process, directory name and port, with the primary first.
     servers: Vec<(Process, &'static str, u16)>,
     programs: PathBuf,
     folder: PathBuf,
@@ -34,9 +34,9 @@ pub(super) struct Postgres {
 }
 
 impl Postgres {
-    /// `stage` has the certificates.
+    /// Starts the primary and the standby with the certificates in the directory `stage`.
     pub(super) fn start(stage: &Path, address: &str, [first, second]: [u16; 2]) -> anyhow::Result<Self> {
-        let (programs, folder) = (programs().context("no PostgreSQL")?, stage.join("postgres"));
+        let (programs, folder) = (programs().context("PostgreSQL is not installed")?, stage.join("postgres"));
         let mut postgres =
             Self { servers: Vec::new(), programs, folder: folder.clone(), address: address.into() };
         output(
@@ -81,9 +81,9 @@ impl Postgres {
         Ok(())
     }
 
-    /// At the primary, as its owner.
+    /// Returns a `psql` command that connects to the primary as its owner.
     pub(super) fn psql(&self, database: &str) -> anyhow::Result<Command> {
-        let (.., port) = self.servers.first().context("no server runs")?;
+        let (.., port) = self.servers.first().context("no PostgreSQL server is running")?;
         let mut psql = self.command("psql");
         psql.args(["-XqAt", "-v", "ON_ERROR_STOP=1", "-d", database, "-p", &port.to_string(), "-h"])
             .arg(&self.folder);
@@ -98,8 +98,8 @@ impl Postgres {
     }
 
     pub(super) fn promote(&self) -> anyhow::Result<()> {
-        let (_, name, _) = self.servers.first().context("no server runs")?;
-        // It has no standby of its own to wait for.
+        let (_, name, _) = self.servers.first().context("no PostgreSQL server is running")?;
+        // The promoted server has no standby, so its commits must not wait for one.
         let alone =
             ["-c", "ALTER SYSTEM SET synchronous_standby_names = ''", "-c", "SELECT pg_reload_conf()"];
         output(self.psql("postgres")?.args(alone))?;

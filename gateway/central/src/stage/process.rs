@@ -1,4 +1,4 @@
-//! Other people's programs as children that end with this one.
+//! Runs external programs as child processes that exit with their parent.
 
 use std::{
     fs::File,
@@ -12,14 +12,15 @@ use anyhow::{Context, bail, ensure};
 use host::Clock;
 use rustix::process::{Pid, Signal, kill_process};
 
-/// For a server to come up, on a busy machine.
+/// Start-up timeout for a server, long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A program in a folder. The kernel ends it when the thread ends that started it, however that ends. `user`: as whom it runs.
+/// Builds a command that runs `program` in `folder`, optionally as `user`. The kernel kills the process when the thread
+/// that started it exits for any reason.
 pub(crate) fn command(program: &Path, folder: &Path, user: Option<&str>) -> Command {
     let mut command = Command::new("setpriv");
     command.args(user.iter().flat_map(|user| ["--reuid", user, "--regid", user, "--clear-groups"]));
-    // In a group of its own, Ctrl-C does not reach it before its turn.
+    // A separate process group shields the child from Ctrl-C, so that children are stopped in order.
     command
         .args(["--pdeathsig", "KILL"])
         .arg(program)
@@ -29,37 +30,37 @@ pub(crate) fn command(program: &Path, folder: &Path, user: Option<&str>) -> Comm
     command
 }
 
-/// Runs it to its end; what it printed.
+/// Runs a command to completion and returns its standard output.
 pub(crate) fn output(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr).trim());
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// A program that runs until this is dropped.
+/// A child process that is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Process {
     child: Child,
     log: PathBuf,
-    /// What ends it at once.
+    /// The signal that stops the process immediately.
     pub(crate) end: Signal,
 }
 
 impl Process {
-    /// What it says goes into the file `log`.
+    /// Starts the process with its standard error redirected to the file `log`.
     pub(crate) fn start(command: &mut Command, log: PathBuf) -> anyhow::Result<Self> {
         let child = command.stdout(Stdio::null()).stderr(File::create(&log)?).spawn();
         Ok(Self { child: child.with_context(|| format!("{command:?}"))?, log, end: Signal::KILL })
     }
 
-    /// Waits until it has said this.
+    /// Waits until the process's log contains `words`.
     pub(crate) fn says(&mut self, words: &str) -> anyhow::Result<()> {
         let log = self.log.clone();
         self.until(|| std::fs::read_to_string(&log).ok().filter(|said| said.contains(words))).map(drop)
     }
 
-    /// Asks until there is an answer.
-    #[expect(clippy::disallowed_methods, reason = "these programs tell nobody that they are ready")]
+    /// Polls `ask` until it returns a value. Fails if the process exits or the start-up timeout passes.
+    #[expect(clippy::disallowed_methods, reason = "these programs do not signal readiness, so they must be polled")]
     pub(crate) fn until<T>(&mut self, mut ask: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
         let clock = Clock::start();
         while self.child.try_wait()?.is_none() && clock.elapsed() < PATIENCE {
@@ -69,7 +70,7 @@ impl Process {
             std::thread::sleep(Duration::from_millis(50));
         }
         bail!(
-            "a server does not come up; {} says:\n{}",
+            "a server did not start; {} contains:\n{}",
             self.log.display(),
             std::fs::read_to_string(&self.log)?
         )

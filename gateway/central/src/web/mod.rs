@@ -1,4 +1,4 @@
-//! The port for browsers: who gets in, and what they may ask. Nothing changes anything.
+//! The central server's read-only web interface: authentication and routes.
 
 mod pages;
 
@@ -37,17 +37,17 @@ use crate::{
     writer::STANDS_BY,
 };
 
-/// Too long to be guessed, however fast somebody asks.
+/// Minimum token length, long enough to resist guessing without a rate limit.
 const SHORTEST_TOKEN: usize = 24;
 const COOKIE: &str = "vitalward-central";
 const SESSION: Duration = Duration::from_secs(12 * 3_600);
-/// Connections at once; each has one request, and so long for it.
+/// Maximum concurrent connections. Each serves one request within a timeout.
 const CONNECTIONS: usize = 256;
 const PATIENCE: Duration = Duration::from_secs(10);
-/// For the database.
+/// Timeout for reading a page's data from the database.
 const READING: Duration = Duration::from_secs(4);
 
-/// The look is that of a gateway's own pages.
+/// Static files. The stylesheet and icon are shared with the gateway's web interface.
 const FILES: [(&str, &str, &str); 4] = [
     ("/files/style.css", "text/css", include_str!("../../../web/files/style.css")),
     ("/files/icon.svg", "image/svg+xml", include_str!("../../../web/files/icon.svg")),
@@ -121,7 +121,7 @@ impl Pages {
             let (place, Ok((stream, _))) =
                 (Arc::clone(&places).acquire_owned().await, self.listener.accept().await)
             else {
-                // Out of descriptors, mostly.
+                // Accepting usually fails for lack of file descriptors, so wait and retry.
                 sleep(Duration::from_millis(100)).await;
                 continue;
             };
@@ -141,7 +141,8 @@ impl Site {
         same(shown, &self.token)
     }
 
-    /// Says until when it holds. Nothing is kept of it, so it outlives a restart, and ends with the token.
+    /// Returns a session cookie value that is valid until `until`. It is stateless, so it survives a restart and is
+    /// invalidated by changing the token.
     fn pass(&self, until: u64) -> String {
         format!(
             "{until}.{}",
@@ -165,7 +166,7 @@ impl Site {
 
     async fn show(&self, only: Option<&Name>, draw: fn(&[ClinicStatus]) -> Option<Markup>) -> Response {
         let read = async {
-            // One that fails, or is cut off, is not put back.
+            // Take the cached connection out, so that it is discarded if the query fails or is cancelled.
             let mut kept = self.db.lock().await;
             let db = match kept.take().filter(|db| !db.is_closed()) {
                 Some(db) => db,
@@ -175,14 +176,14 @@ impl Site {
             *kept = Some(db);
             anyhow::Ok(clinics)
         };
-        let read = timeout(READING, Box::pin(read)).await.context("PostgreSQL does not answer").flatten();
+        let read = timeout(READING, Box::pin(read)).await.context("PostgreSQL is not responding").flatten();
         let mut troubles: Vec<String> = self.shared.troubles().values().flatten().cloned().collect();
         troubles.retain(|trouble| trouble != STANDS_BY);
         let (code, main) = match read.map(|clinics| draw(&clinics)) {
             Ok(Some(main)) => (StatusCode::OK, main),
             Ok(None) => (StatusCode::NOT_FOUND, pages::unknown()),
             Err(error) => {
-                troubles = vec![format!("Nothing can be shown: {error:#}")];
+                troubles = vec![format!("Cannot load the clinics: {error:#}")];
                 (StatusCode::SERVICE_UNAVAILABLE, Markup::default())
             }
         };

@@ -1,13 +1,13 @@
-//! The region's pages, of the parts that a gateway's stylesheet knows. `maud` escapes whatever a gateway has written.
+//! Renders the region's pages with the gateway's CSS classes. `maud` escapes all text received from gateways.
 
 use maud::{DOCTYPE, Markup, html};
 use region::{Alarm, Bed, Priority};
 
 use crate::status::{ClinicStatus, age, short};
 
-/// Class and label of each of a bed's signs.
+/// The CSS class and label of each vital sign on a bed tile.
 const SIGNS: [(&str, &str); 4] = [("hr", "HR"), ("spo2", "SpO₂"), ("resp", "RESP"), ("temp", "TEMP")];
-/// Alarms on a page.
+/// Maximum alarms listed on a page.
 const MOST_ALARMS: usize = 200;
 
 fn page(is_live: bool, body: &Markup) -> String {
@@ -37,9 +37,9 @@ pub(super) fn door(was_wrong: bool) -> String {
                 p.field {
                     label for="token" { "Token" }
                     input #token name="token" type="password" autocomplete="current-password" required autofocus;
-                    small { "Ask whoever runs the centre. It is in the token_file of its settings." }
+                    small { "Ask the central server's administrator. The token is in the file named by token_file." }
                 }
-                @if was_wrong { p.trouble role="alert" { "That is not the token." } }
+                @if was_wrong { p.trouble role="alert" { "Incorrect token." } }
                 button.main { "Sign in" }
             }
         }
@@ -51,11 +51,11 @@ pub(super) fn inside(troubles: &[String], main: &Markup) -> String {
     let body = html! {
         div.above {
             header {
-                div { a.clinic href="/" { "The region" } span.quiet { "Alarms are answered in their clinics. Not a medical device." } }
+                div { a.clinic href="/" { "The region" } span.quiet { "Each clinic responds to its own alarms. Not a medical device." } }
                 form method="post" action="/leave" { button { "Sign out" } }
             }
-            noscript { p.silent { "Without JavaScript this page stays as it was when it was loaded." } }
-            p.silent #silent role="alert" hidden { "THE CENTRE DOES NOT ANSWER: nothing is known of any clinic." }
+            noscript { p.silent { "Without JavaScript, this page does not update." } }
+            p.silent #silent role="alert" hidden { "THE CENTRAL SERVER IS NOT RESPONDING: the state of all clinics is unknown." }
         }
         main {
             @for trouble in troubles { p.bad { (trouble) } }
@@ -66,7 +66,7 @@ pub(super) fn inside(troubles: &[String], main: &Markup) -> String {
 }
 
 pub(super) fn unknown() -> Markup {
-    html! { p.empty { "No clinic of this name has spoken. " a href="/" { "All clinics" } } }
+    html! { p.empty { "No clinic with this name has connected. " a href="/" { "All clinics" } } }
 }
 
 pub(super) fn region(clinics: &[ClinicStatus]) -> Markup {
@@ -77,14 +77,14 @@ pub(super) fn region(clinics: &[ClinicStatus]) -> Markup {
         (alarms(clinics))
         h2 { "Clinics" }
         @if clinics.is_empty() {
-            p.empty { "No clinic has spoken yet. A gateway does when its settings have [central]." }
+            p.empty { "No clinic has connected yet. Add [central] to a gateway's configuration file." }
         } @else {
             div.table { table {
-                thead { tr { th { "Clinic" } th { "Heard" } th { "Behind" } th { "Patients" } th { "Alarms" } th { "Warnings" } } }
+                thead { tr { th { "Clinic" } th { "Last contact" } th { "Backlog" } th { "Patients" } th { "Alarms" } th { "Warnings" } } }
                 tbody { @for clinic in in_order { tr {
                     td { (link(clinic)) " " span.quiet { (clinic.title.as_deref().unwrap_or_default()) } }
-                    td data-head="Heard" { (heard(clinic)) }
-                    td data-head="Behind" { (clinic.lacks()) }
+                    td data-head="Last contact" { (heard(clinic)) }
+                    td data-head="Backlog" { (clinic.lacks()) }
                     td data-head="Patients" { @if clinic.silent { "--" } @else { (clinic.patients) } }
                     td data-head="Alarms" { @if clinic.silent { "--" } @else { (clinic.open_alarms) } }
                     td { @for worry in &clinic.worries { p.warning { (worry) } } }
@@ -98,8 +98,8 @@ pub(super) fn clinic(clinic: &ClinicStatus) -> Markup {
     html! {
         div.title {
             h1 { (clinic.title.as_deref().unwrap_or(&clinic.clinic)) }
-            span { "heard: " (heard(clinic)) }
-            span.quiet { "behind: " (clinic.lacks()) }
+            span { "last contact: " (heard(clinic)) }
+            span.quiet { "backlog: " (clinic.lacks()) }
         }
         @for worry in &clinic.worries { p.warning { (worry) } }
         ul.wall { @for one in &clinic.beds { (bed(clinic, one)) } }
@@ -118,7 +118,7 @@ fn heard(clinic: &ClinicStatus) -> Markup {
     html! { span.lamp.severe[clinic.silent] data-state=[(!clinic.silent).then_some("connected")] { (clinic.heard()) } }
 }
 
-/// Those of a silent clinic stay in the list, as what was last known.
+/// Renders the open alarms. A silent clinic's alarms stay in the list, marked as last known.
 fn alarms(clinics: &[ClinicStatus]) -> Markup {
     let mut all: Vec<_> =
         clinics.iter().flat_map(|clinic| clinic.alarms.iter().map(move |alarm| (clinic, alarm))).collect();
@@ -128,19 +128,19 @@ fn alarms(clinics: &[ClinicStatus]) -> Markup {
     let silent = clinics.iter().filter(|clinic| clinic.silent).count();
     html! {
         h2 { "Open alarms" }
-        @if silent > 0 { p.warning { "Silent clinics may have others: " (silent) " of " (clinics.len()) " are silent." } }
+        @if silent > 0 { p.warning { "Silent clinics may have other alarms: " (silent) " of " (clinics.len()) " are silent." } }
         @if all.is_empty() {
-            p.quiet { "None is known." }
+            p.quiet { "No alarms reported." }
         } @else {
             div.table { table {
-                thead { tr { th { "Alarm" } th { "Clinic" } th { "Patient" } th { "For" } th { "With whom" } } }
+                thead { tr { th { "Alarm" } th { "Clinic" } th { "Patient" } th { "Duration" } th { "Responder" } } }
                 tbody { @for (clinic, alarm) in &all { tr {
                     td { span.severe[alarm.priority == Priority::High].caution[alarm.priority == Priority::Medium] { (short(&alarm.text)) } }
                     td data-head="Clinic" { (link(clinic)) }
                     td data-head="Patient" { (alarm.patient.as_deref().map_or_else(|| "the gateway".into(), short)) }
-                    td data-head="For" { (age(alarm.for_ms)) }
-                    td data-head="With whom" {
-                        (short(alarm.with.as_deref().unwrap_or("nobody is asked")))
+                    td data-head="Duration" { (age(alarm.for_ms)) }
+                    td data-head="Responder" {
+                        (short(alarm.with.as_deref().unwrap_or("not assigned")))
                         @if clinic.silent { " " span.warning { "(last known: " (clinic.heard()) ")" } }
                     }
                 } } }
@@ -174,7 +174,7 @@ fn bed(clinic: &ClinicStatus, bed: &Bed) -> Markup {
                 div class=(class) { dt { (label) } dd { (short(value.as_deref().filter(|_| !clinic.silent).unwrap_or("--"))) } }
             } }
             p.origin { @if !clinic.silent { (short(&bed.notes.join(" · "))) } }
-            p.need { @if clinic.silent { "the clinic is silent" } @else { (short(&worst.map(need).unwrap_or_default())) } }
+            p.need { @if clinic.silent { "no data from the clinic" } @else { (short(&worst.map(need).unwrap_or_default())) } }
         }
     }
 }
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_gateway_writes_is_no_markup_and_a_silent_clinic_has_no_numbers() {
+    fn pages_escape_gateway_text_and_hide_stale_values() {
         let text = || "<script>".to_owned();
         let mut one = ClinicStatus::default();
         (one.title, one.worries, one.heard_ms) = (Some(text()), vec![text()], Some(0));

@@ -1,34 +1,35 @@
-// Asks for the page again and again. What could not be renewed is taken away: an old page looks like a well region.
+// Refreshes the page periodically. If that fails, the content is removed, because a stale page would suggest that all
+// is well.
 
-const EVERY = 2000;
-const PATIENCE = 5000;
+const REFRESH_MS = 2000;
+const TIMEOUT_MS = 5000;
 
 const main = document.querySelector("main");
 const silent = document.querySelector("#silent");
-let renewed = Date.now();
+let refreshed = Date.now();
 
 function watch() {
-  silent.hidden = Math.abs(Date.now() - renewed) < EVERY + PATIENCE;
+  silent.hidden = Math.abs(Date.now() - refreshed) < REFRESH_MS + TIMEOUT_MS;
   if (!silent.hidden) main.replaceChildren();
 }
 
-async function renew() {
+async function refresh() {
   try {
-    const answer = await fetch(location.href, { signal: AbortSignal.timeout(PATIENCE) });
+    const answer = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (answer.status === 401) return location.reload();
-    // A proxy's own error page is no answer of the centre.
+    // The selector does not match a proxy's error page, so such a page counts as a failed refresh.
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").querySelector(".above + main");
     const place = [...main.querySelectorAll("a")].indexOf(document.activeElement);
     main.replaceChildren(...fresh.childNodes);
     main.querySelectorAll("a")[place]?.focus({ preventScroll: true });
-    renewed = Date.now();
+    refreshed = Date.now();
     watch();
   } catch {
-    // `watch` says it.
+    // `watch` shows the warning once the page is stale.
   }
-  setTimeout(renew, EVERY);
+  setTimeout(refresh, REFRESH_MS);
 }
 
-setTimeout(renew, EVERY);
+setTimeout(refresh, REFRESH_MS);
 setInterval(watch, 500);
 document.addEventListener("visibilitychange", watch);
