@@ -1,5 +1,5 @@
-//! A patient with a wearable: both paired with a code that a person would carry, both logged in. The patient reads an
-//! alert some time after it is shown, and acknowledges it.
+//! A simulated patient client and wearable, both paired by code and logged in. The patient acknowledges each alert
+//! after a reading delay.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -38,32 +38,32 @@ use crate::{
     news::{Board, What},
 };
 
-/// Longest wait for a client to pair and log in; a machine under load takes seconds.
+/// Timeout for a client to pair and log in, which takes seconds on a busy machine.
 const ADMISSION_LIMIT: Duration = Duration::from_secs(60);
-/// Longest wait for a client's goodbye.
+/// Timeout for a client to shut down.
 const GOODBYE: Duration = Duration::from_secs(2);
-/// Seconds for which a wearable has been worn when it starts: signals have settled, and a desaturation has begun.
+/// Seconds of simulated wear before a wearable starts, so that its signals have settled and any desaturation has begun.
 const WORN: u32 = 75;
 
-/// Who will lie in a bed.
+/// The configuration of one simulated patient and their wearable.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub patient: PatientId,
-    /// What the wearable is called.
+    /// The wearable's name.
     pub wearable: WearableName,
-    /// What happens to the patient.
+    /// The clinical scenario to simulate.
     pub scenario: Scenario,
-    /// Which recordings from where.
+    /// The seed that selects the signal recordings and their starting positions.
     pub seed: u64,
-    /// From the moment an alert is shown until the patient acknowledges it.
+    /// The delay between an alert being shown and the patient acknowledging it.
     pub reading: Duration,
 }
 
 impl Plan {
-    /// The usual patient of a number from 1 on: P001 wears W001. The third one desaturates.
+    /// Returns the default plan for patient `number`, counted from 1: P001 wears W001. The third patient desaturates.
     ///
     /// # Errors
-    /// None for a number that fits an id.
+    /// Fails only if `number` is too large for an id.
     pub fn usual(number: usize) -> anyhow::Result<Self> {
         let index = number.saturating_sub(1);
         let scenario = match index % 5 {
@@ -82,19 +82,19 @@ impl Plan {
     }
 }
 
-/// A patient with a wearable, in the ward.
+/// A running patient client and its wearable.
 #[derive(Debug)]
 pub struct Bed {
-    /// The patient's computer.
+    /// The patient client.
     pub patient: Patient,
-    /// What the patient wears.
+    /// The patient's wearable.
     pub wearable: Wearable,
 }
 
 #[derive(Debug)]
 pub struct Patient {
     pub id: PatientId,
-    /// What it can be told.
+    /// Sends commands to the patient client.
     pub commands: mpsc::Sender<AgentCommand>,
     cable: Cable,
     task: JoinHandle<Result<(), AgentError>>,
@@ -105,15 +105,15 @@ pub struct Patient {
 #[derive(Debug)]
 pub struct Wearable {
     pub name: WearableName,
-    /// What it can be told.
+    /// Sends commands to the simulated wearable.
     pub orders: mpsc::Sender<Order>,
-    /// How it stands.
+    /// The wearable's current state.
     pub state: watch::Receiver<DeviceState>,
     task: JoinHandle<Result<Ended, DeviceError>>,
     _reader: JoinSet<()>,
 }
 
-/// What is needed to let somebody in.
+/// The gateway handles needed to pair and connect a client.
 #[derive(Debug, Clone)]
 pub(crate) struct Door {
     pub(crate) ward: Arc<Ward>,
@@ -122,7 +122,7 @@ pub(crate) struct Door {
 }
 
 impl Bed {
-    /// Pairs both with the gateway and logs them in. Their data goes below `home`.
+    /// Pairs and logs in a patient client and a wearable, with their data directories under `home`.
     pub(crate) async fn admit(plan: Plan, door: Door, home: &Path) -> anyhow::Result<Self> {
         let patient = Patient::admit(&plan, &door, home).await?;
         let wearable = Wearable::admit(&plan, &door, home).await?;
@@ -134,7 +134,7 @@ impl Patient {
     async fn admit(plan: &Plan, door: &Door, home: &Path) -> anyhow::Result<Self> {
         let id = plan.patient.clone();
         let code = door.invite(ClientKind::Patient, &id).await?;
-        let cable = Cable::to(door.facts.patients).await.context("no port for the patient's connection")?;
+        let cable = Cable::to(door.facts.patients).await.context("cannot open a port for the patient's connection")?;
         let config = AgentConfig {
             id: Some(id.clone()),
             doctor: Some(door.ward.identity().doctor.clone()),
@@ -150,11 +150,11 @@ impl Patient {
                 board.post(What::Patient(id.clone(), event.clone()));
                 match event {
                     AgentEvent::Session { .. } => return Ok(()),
-                    AgentEvent::Stopped { message } => bail!("{id} gave up: {message}"),
+                    AgentEvent::Stopped { message } => bail!("{id} stopped: {message}"),
                     _ => {}
                 }
             }
-            bail!("{id} ended before it was logged in")
+            bail!("{id} stopped before it logged in")
         };
         in_time(&id, is_in).await?;
         let AgentHandle { events, commands } = agent;
@@ -163,31 +163,31 @@ impl Patient {
         Ok(Self { id, commands, cable, task, board, _reader: reader })
     }
 
-    /// Pulls the network cable. Neither side is told.
+    /// Simulates unplugging the patient's network cable, with no disconnect message to either side.
     pub fn pull_cable(&self) {
         self.board.post(What::Pulled(self.id.clone()));
         self.cable.pull();
     }
 
-    /// Plugs it in again; the client comes back by itself with its next try.
+    /// Restores the simulated network link. The client reconnects on its next attempt.
     pub fn plug_in(&self) {
         self.board.post(What::PluggedIn(self.id.clone()));
         self.cable.plug_in();
     }
 
-    /// Says goodbye and ends. What it said last may still be in the cable.
+    /// Stops the patient client. Returns its proxy, which may still be forwarding the last messages.
     pub(crate) async fn stop(self) -> anyhow::Result<Cable> {
-        // One that ended by itself tells why below.
+        // If the client has already stopped, its task result below gives the reason.
         self.commands.send(AgentCommand::Stop).await.ok();
         let ended = tokio::time::timeout(GOODBYE, self.task).await;
         ended
-            .with_context(|| format!("{} did not end in time", self.id))??
+            .with_context(|| format!("{} did not stop in time", self.id))??
             .with_context(|| self.id.to_string())?;
         Ok(self.cable)
     }
 }
 
-/// Passes events on, and is the person in front of the screen.
+/// Forwards the client's events and simulates the patient by acknowledging each alert after the delay `reading`.
 async fn read(
     id: PatientId,
     mut events: mpsc::Receiver<AgentEvent>,
@@ -209,7 +209,7 @@ async fn read(
             let (alert, commands) = (alert.id, commands.clone());
             unread.spawn(async move {
                 tokio::time::sleep(reading).await;
-                // A client that ended meanwhile needs no acknowledgement.
+                // Ignore the error: a client that has stopped needs no acknowledgement.
                 commands.send(AgentCommand::Acknowledge(alert)).await.ok();
             });
         }
@@ -230,7 +230,7 @@ impl Wearable {
             ..DeviceConfig::new(name.clone(), door.facts.wearables.to_string(), folder)
         };
         let Device { mut events, state, orders, mut task, .. } =
-            device::start(config).with_context(|| format!("{name} does not start"))?;
+            device::start(config).with_context(|| format!("cannot start {name}"))?;
         let board = door.board.clone();
         let is_in = async {
             while let Some(event) = events.recv().await {
@@ -240,8 +240,8 @@ impl Wearable {
                     return Ok(());
                 }
             }
-            (&mut task).await?.with_context(|| format!("{name} gave up"))?;
-            bail!("{name} ended before it was logged in")
+            (&mut task).await?.with_context(|| format!("{name} stopped"))?;
+            bail!("{name} stopped before it logged in")
         };
         in_time(&name, is_in).await?;
         let mut reader = JoinSet::new();
@@ -254,14 +254,14 @@ impl Wearable {
         Ok(Self { name, orders, state, task, _reader: reader })
     }
 
-    /// Waits until the gateway has acknowledged everything, at most `limit`, and ends. Returns how it stood then.
+    /// Waits up to `limit` for all samples to be acknowledged, then stops the wearable and returns its final state.
     pub(crate) async fn stop(mut self, limit: Duration) -> anyhow::Result<DeviceState> {
-        // What is still waiting then is counted by the caller.
+        // The caller counts any samples still unacknowledged after the timeout.
         tokio::time::timeout(limit, self.state.wait_for(|state| state.waiting == 0)).await.ok();
         self.orders.send(Act::Stop.into()).await.ok();
         let ended = tokio::time::timeout(GOODBYE, self.task).await;
         ended
-            .with_context(|| format!("{} did not end in time", self.name))??
+            .with_context(|| format!("{} did not stop in time", self.name))??
             .with_context(|| self.name.to_string())?;
         Ok(self.state.borrow().clone())
     }

@@ -1,4 +1,4 @@
-//! A network cable that can be pulled: carries connections to the gateway, or none. It knows nothing of what it carries.
+//! A TCP proxy to the gateway that simulates unplugging a network cable. It does not inspect the traffic.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -9,7 +9,7 @@ use tokio::{
     task::JoinSet,
 };
 
-/// A cable between a client and the gateway; gone when dropped.
+/// A TCP proxy between a client and the gateway. It stops when dropped.
 #[derive(Debug)]
 pub struct Cable {
     address: SocketAddr,
@@ -18,10 +18,10 @@ pub struct Cable {
 }
 
 impl Cable {
-    /// A cable to `gateway`, plugged in.
+    /// Starts a proxy that forwards connections to `gateway`.
     ///
     /// # Errors
-    /// No port on loopback.
+    /// Fails if no loopback port can be bound.
     pub async fn to(gateway: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind((gateway.ip(), 0)).await?;
         let address = listener.local_addr()?;
@@ -31,18 +31,18 @@ impl Cable {
         Ok(Self { address, is_in, _carrier: carrier })
     }
 
-    /// What the client dials.
+    /// Returns the proxy address that the client connects to.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Breaks every connection, and every new one, until it is plugged in again. Nobody says goodbye.
+    /// Drops all current and new connections, without a disconnect message, until `plug_in` is called.
     pub fn pull(&self) {
         self.is_in.send_replace(false);
     }
 
-    /// Carries connections again.
+    /// Resumes forwarding connections.
     pub fn plug_in(&self) {
         self.is_in.send_replace(true);
     }
@@ -57,7 +57,7 @@ async fn carry_all(listener: TcpListener, gateway: SocketAddr, is_in: watch::Rec
                     connections.spawn(carry(near, gateway, is_in.clone()));
                 }
                 Ok(_) => {}
-                // Out of descriptors: others may be closed meanwhile.
+                // Probably out of file descriptors; wait for some to be closed.
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -66,7 +66,7 @@ async fn carry_all(listener: TcpListener, gateway: SocketAddr, is_in: watch::Rec
 }
 
 async fn carry(mut near: TcpStream, gateway: SocketAddr, mut is_in: watch::Receiver<bool>) {
-    // Whatever fails here, the client sees its connection end, as with a real cable.
+    // On any error the client just sees its connection close, as with a real network failure.
     let Ok(mut far) = TcpStream::connect(gateway).await else { return };
     if near.set_nodelay(true).and_then(|()| far.set_nodelay(true)).is_err() {
         return;

@@ -1,51 +1,53 @@
-//! The command line.
+//! The demo's command-line arguments.
 
 use std::{path::PathBuf, time::Duration};
 
 use clap::Parser;
 use host::plain::Form;
 
-/// How long it runs where there is no screen, in seconds.
+/// Default run time in seconds when the console is not shown.
 const SECONDS: u64 = 20;
 
-/// What a person typed.
+/// The demo's parsed arguments.
 #[derive(Debug, Clone, Parser)]
 #[command(
     name = "demo",
     version,
     about = "A ward in one process: a gateway, patients and wearables, all SIMULATED",
     long_about = "A ward in one process, all SIMULATED: a gateway, patients, and wearables that replay recorded signals. \
-                  They pair with codes, log in over real TLS on loopback, send vitals, and get encrypted emergencies with \
-                  receipts, one patient only after the cable is back.",
-    after_help = "In a terminal it shows the ward's screen until q; e sends an emergency. Without a terminal, or with \
-                  --seconds, --plain or --json, it prints what happens and a summary, and ends with 0 if everything \
-                  happened that was promised, else with 1. Data lies in a temporary folder that is removed at the end.\n\n\
+                  They pair with codes, log in over real TLS on loopback, send vitals, and confirm encrypted emergency \
+                  alerts. One patient goes offline and receives an alert after reconnecting.",
+    after_help = "In a terminal, the demo shows the console: press e to send an emergency alert, or q to quit. Without a \
+                  terminal, or with --seconds, --plain or --json, it prints events and a summary. The exit status is 0 if \
+                  all checks passed, otherwise 1. Data is stored in a temporary directory that is removed on exit.\n\n\
                   Not a medical device."
 )]
 pub struct Args {
-    /// How many patients, each with a wearable
+    /// Number of patients, each with a wearable
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=300))]
     pub patients: u16,
 
-    /// Print lines for N seconds, 3 to 86400 (without a terminal: 20); from 14 on a patient is absent for a while
+    /// Print events for N seconds, 3 to 86400 (default without a terminal: 20); with 14 or more, a patient briefly goes
+    /// offline
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(3..=86_400))]
     pub seconds: Option<u64>,
 
-    /// Print lines instead of showing a screen, as --seconds 20 does
+    /// Print events instead of showing the console, as --seconds 20 does
     #[arg(long, conflicts_with = "json")]
     pub plain: bool,
 
-    /// Print one JSON object per line: of each program the lines that it prints when it runs alone
+    /// Print each program's events as JSON lines, in the format that it uses when run alone
     #[arg(long)]
     pub json: bool,
 
-    /// Take the demo's alarm on your phone; FILE is a gateway's settings file with a Telegram bot. Needs `--features chat`
+    /// Accept the demo's alarm on your phone; FILE is a gateway configuration file with a Telegram bot. Needs
+    /// `--features chat`
     #[arg(long, value_name = "FILE")]
     pub phone: Option<PathBuf>,
 }
 
 impl Args {
-    /// How it is told; `usual`: where nobody asks for anything.
+    /// Returns the output format. `usual` is the format detected for the terminal, which the flags override.
     #[must_use]
     pub fn form(&self, usual: Form) -> Form {
         match usual {
@@ -55,7 +57,7 @@ impl Args {
         }
     }
 
-    /// How long it runs without a screen.
+    /// Returns the run time when the console is not shown.
     #[must_use]
     pub fn length(&self) -> Duration {
         Duration::from_secs(self.seconds.unwrap_or(SECONDS))
@@ -71,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_screen_is_shown_only_where_there_is_one_and_nobody_wants_lines() {
+    fn console_needs_a_terminal_and_no_output_flags() {
         let form = |line: &str, usual| parse(line).unwrap().form(usual);
         assert_eq!(form("demo", Form::Screen), Form::Screen);
         for usual in [Form::Plain, Form::Json] {
@@ -85,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_refused() {
+    fn invalid_arguments_are_rejected() {
         for line in
             ["demo --patients 0", "demo --patients 1000", "demo --seconds 1", "demo --seconds x", "demo now"]
         {

@@ -1,11 +1,11 @@
-//! What the whole ward in this process takes of the machine.
+//! Measures the demo process's memory and CPU use.
 
 use std::{fs, time::Duration};
 
-/// Clock ticks a second in `/proc`, on every Linux that this runs on.
+/// Clock ticks per second in `/proc` on all supported Linux systems.
 const TICKS: u64 = 100;
 
-/// Memory at its most, and time of processors since the start.
+/// Peak memory and total CPU time since the process started.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cost {
     pub(crate) memory_bytes: u64,
@@ -13,13 +13,13 @@ pub(crate) struct Cost {
 }
 
 impl Cost {
-    /// What the kernel says; nothing where it says nothing.
+    /// Reads the process's resource use from `/proc`, or returns `None` if it is unavailable.
     pub(crate) fn so_far() -> Option<Self> {
         let status = fs::read_to_string("/proc/self/status").ok()?;
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
         let memory: u64 = peak.split_whitespace().next()?.parse().ok()?;
         let stat = fs::read_to_string("/proc/self/stat").ok()?;
-        // The program's name stands before, in brackets; user and system time are the 14th and 15th field.
+        // Skip the parenthesised program name. User and system time are fields 14 and 15.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         let ticks = |at: usize| fields.get(at)?.parse::<u64>().ok();
         let ticks = ticks(11)? + ticks(12)?;

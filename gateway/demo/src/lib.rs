@@ -1,10 +1,10 @@
-//! A ward in one process: the gateway, patients and wearables of the three libraries, talking over real TLS and TCP on
-//! loopback, with their data in a temporary folder. Patients are invented and their signals recorded: all of it is
-//! SIMULATED.
+//! A ward in one process: a gateway, patient clients and wearables, connected by real TLS and TCP on loopback, with
+//! their data in a temporary directory. Everything is SIMULATED: the patients are fictional and their signals are
+//! recordings.
 //!
-//! [`ward::Ward`] is the whole and [`bed::Bed`] a patient with a wearable; everything that any of them says goes through
-//! [`news`]. The program `demo` is [`story`] (what is done, and what must come of it), [`telling`] (in words or JSON) and
-//! [`cli`]; its screen is the gateway's own console.
+//! [`ward::Ward`] runs the ward, [`bed::Bed`] is one patient with a wearable, and [`news`] carries their events. The
+//! `demo` program consists of [`story`] (steps and checks), [`telling`] (text or JSON output) and [`cli`]. In a
+//! terminal it shows the gateway's console.
 
 pub mod bed;
 pub mod cable;

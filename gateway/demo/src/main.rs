@@ -1,5 +1,5 @@
-//! The program `demo`: parses the command line, opens a ward, has the story told on a screen or in lines, and ends with
-//! an exit code.
+//! The `demo` program: parses the command line, starts a ward, and runs the demo script with the console or line
+//! output.
 
 use std::{pin::pin, process::ExitCode, time::Duration};
 
@@ -28,9 +28,9 @@ use host::{
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::level_filters::LevelFilter;
 
-/// How much longer than asked for a slow machine may take to do what was promised.
+/// Extra time beyond the requested length that a slow machine gets to finish the script.
 const OVERTIME: Duration = Duration::from_secs(30);
-/// Alerts that the summary looks back on.
+/// Maximum alerts included in the summary.
 const ALERTS: u32 = 10_000;
 
 fn main() -> ExitCode {
@@ -60,7 +60,7 @@ async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
     let mut ward = Ward::open(board.clone(), &settings).await?;
     let link = link(&ward).await?;
     if form == Form::Plain {
-        voice.print(&format!("The same in a browser of this machine: {link}\nThat works once, within 10 minutes; afterwards sign in there as Nurse A, PIN {PIN}.\n"));
+        voice.print(&format!("Open the ward in a browser on this machine: {link}\nThe link works once, within 10 minutes; afterwards sign in as Nurse A, PIN {PIN}.\n"));
     }
     let story = Story { patients, length: None, phone: args.phone.is_some() };
     if story.phone {
@@ -93,14 +93,14 @@ async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
     Ok(if summary.broken.is_empty() { Exit::Done } else { Exit::Failed })
 }
 
-/// What shows the ward in a browser, once.
+/// Returns a single-use sign-in link for the web interface.
 async fn link(ward: &Ward) -> anyhow::Result<String> {
     let mut gateway = Client::connect(ward.data_dir()).await?;
     let pages: PagesView = gateway.ask(&Request::Web { link: true, network: None }).await?;
-    pages.link.context("there is no link")
+    pages.link.context("the gateway returned no sign-in link")
 }
 
-/// How the story ended.
+/// The outcome of the demo script.
 #[derive(Debug, Default)]
 struct Told {
     broken: Option<anyhow::Error>,
@@ -118,15 +118,15 @@ async fn in_lines(ward: &mut Ward, story: Story, length: Duration) -> anyhow::Re
         _ = interrupt.recv() => return Ok(Told { broken: None, interrupted: true }),
         _ = terminate.recv() => return Ok(Told { broken: None, interrupted: true }),
     };
-    let late = || format!("this machine was too slow to tell the story in {} s", limit.as_secs());
+    let late = || format!("this machine was too slow to finish the demo in {} s", limit.as_secs());
     Ok(Told { broken: told.with_context(late).and_then(|told| told).err(), interrupted: false })
 }
 
-/// The ward's screen, while the story is told behind it.
+/// Shows the console while the demo script runs in the background.
 async fn on_screen(ward: &mut Ward, story: Story, link: &str) -> anyhow::Result<Told> {
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
     let about = vec![
-        format!("A SIMULATED ward: try any key; q ends it. The nurses' PIN is {PIN}."),
+        format!("A SIMULATED ward: try any key; q quits. The nurses' PIN is {PIN}."),
         format!("In a browser, once within 10 minutes (later as Nurse A): {link}"),
     ];
     let mut console = pin!(console::run_with(Form::Screen, &target, None, about));

@@ -1,4 +1,4 @@
-//! What happens in the ward, from all of its programs, in one stream.
+//! Merges the events of the demo's gateway, patient clients and wearables into one stream.
 
 use std::time::Duration;
 
@@ -14,42 +14,42 @@ use protocol::{
 use tokio::sync::broadcast;
 use wearable::agent::DeviceEvent;
 
-/// News that a slow reader may lag behind before it loses some.
+/// Number of events that a subscriber may lag behind before it loses some.
 const KEPT: usize = 16_384;
 
-/// Something happened.
+/// A timestamped demo event.
 #[derive(Debug, Clone)]
 pub struct News {
-    /// When, since the ward was opened.
+    /// Time since the ward started.
     pub at: Duration,
     pub what: What,
 }
 
-/// What happened.
+/// The source and content of a demo event.
 #[derive(Debug, Clone)]
 pub enum What {
-    /// The gateway says.
+    /// An event from the gateway.
     Gateway(WardEvent),
-    /// A patient's client says.
+    /// An event from a patient client.
     Patient(PatientId, AgentEvent),
-    /// A wearable says.
+    /// An event from a wearable.
     Wearable(WearableName, DeviceEvent),
-    /// A code was carried from the gateway to a client.
+    /// The gateway issued a pairing code for a client.
     Invited {
-        /// A patient's client or a wearable.
+        /// Whether the code is for a patient client or a wearable.
         kind: ClientKind,
         patient: PatientId,
         code: PairingCode,
     },
     /// A patient's network cable was pulled.
     Pulled(PatientId),
-    /// It was plugged in again.
+    /// A patient's network cable was plugged in again.
     PluggedIn(PatientId),
     /// The receipts of an alert were counted.
     Counted(AlertReport),
 }
 
-/// Where news is posted; copies share it.
+/// The demo's event bus. Clones share one channel.
 #[derive(Debug, Clone)]
 pub struct Board {
     clock: Clock,
@@ -63,13 +63,13 @@ impl Default for Board {
 }
 
 impl Board {
-    /// News from now on; ends when the last copy of this board is gone.
+    /// Subscribes to future events. The channel closes when the last clone of the bus is dropped.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<News> {
         self.sender.subscribe()
     }
 
-    /// Since the board was put up.
+    /// Returns the time since the event bus was created.
     #[must_use]
     pub fn age(&self) -> Duration {
         self.clock.now().mono.since(Monotonic(0))
@@ -80,7 +80,7 @@ impl Board {
     }
 
     pub(crate) fn post(&self, what: What) {
-        // Nobody reading is no fault.
+        // Having no subscribers is not an error.
         self.sender.send(News { at: self.age(), what }).ok();
     }
 }

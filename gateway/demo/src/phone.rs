@@ -1,4 +1,4 @@
-//! `--phone`: the person who runs the demo is Nurse B, with a chat in Telegram.
+//! `--phone`: the user plays Nurse B and receives the demo's alarm in Telegram.
 
 use std::{path::Path, time::Duration};
 
@@ -23,36 +23,37 @@ use crate::{
     ward::Ward,
 };
 
-/// Longest wait for a person with a phone; as long as a code works.
+/// Timeout for the user to respond on their phone; equal to the lifetime of a sign-in code.
 pub const PERSON: Duration = Duration::from_secs(600);
 
-/// Only the `[telegram]` of a gateway's settings file: nothing SIMULATED shall go to its brokers or webhooks.
+/// Reads only `[telegram]` from a gateway's configuration file, so that no SIMULATED data reaches its brokers or
+/// webhooks.
 ///
 /// # Errors
-/// The file cannot be read, or names no bot.
+/// Fails if the file cannot be read or configures no bot.
 pub fn settings(path: &Path) -> Result<ConfigFile, Stop> {
     let without = || {
-        let said = format!("{} has no [telegram]; docs/phones.md shows it", path.display());
+        let said = format!("{} has no [telegram] section; see docs/phones.md", path.display());
         Stop::new(Exit::Configuration, said)
     };
     let telegram = ConfigFile::read(path)?.telegram.ok_or_else(without)?;
     Ok(ConfigFile { telegram: Some(telegram), ..ConfigFile::default() })
 }
 
-/// Says a code, and waits until a chat has sent it.
+/// Prints a sign-in code and waits until the user sends it to the Telegram bot.
 ///
 /// # Errors
-/// The bot does not answer, or nobody sends the code.
+/// Fails if the bot does not respond or the code is not sent in time.
 pub async fn sign_in(ward: &Ward, voice: &Voice) -> anyhow::Result<()> {
     let [_, nurse] = NURSES;
     let (mut desk, mut news) = (Client::connect(ward.data_dir()).await?, ward.subscribe());
     let kind = ChannelKind::Telegram;
     let tests: Vec<ChannelTest> = desk.request(&Request::TestChannel { name: kind.to_string() }).await?;
-    let ChannelTest { confirmed, answer, .. } = tests.first().context("the bot was not tried")?;
+    let ChannelTest { confirmed, answer, .. } = tests.first().context("the gateway did not test the Telegram bot")?;
     anyhow::ensure!(confirmed, "Telegram: {answer}");
     employ(&mut desk, nurse).await?;
     let add = Request::AddChannel { name: nurse.into(), kind, address: None, names: false };
-    let code = desk.request::<AddedChannel>(&add).await?.code.context("there is no code")?;
+    let code = desk.request::<AddedChannel>(&add).await?.code.context("the gateway returned no sign-in code")?;
     voice.print(&format!("You are {nurse}, and {answer}. Send it: /start {code}"));
     voice.emit(ward.age(), "demo", json!({"event": "chat_invited", "who": nurse, "code": code}));
     let signed_in = heard(&mut news, PERSON, |what| {
@@ -61,7 +62,7 @@ pub async fn sign_in(ward: &Ward, voice: &Voice) -> anyhow::Result<()> {
             What::Gateway(WardEvent::Happened(Happening::Channel { step: ChannelStep::Added { .. }, .. }))
         )
     });
-    signed_in.await.context("no chat has sent the code")?;
-    voice.print("Signed in. Soon a heart stops: press \"I take it\" when the phone rings.\n");
+    signed_in.await.context("the Telegram bot did not receive the sign-in code")?;
+    voice.print("Signed in. A cardiac arrest alarm will follow shortly: press \"Accept\" when your phone rings.\n");
     Ok(())
 }

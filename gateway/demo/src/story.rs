@@ -1,5 +1,5 @@
-//! What is done in the demo, in which order, and what must come of it. Each step waits for what it promises; the first
-//! promise that is not kept ends the story with a sentence that says which.
+//! The demo script. Each step waits for its expected result, and the first failed check ends the script with an error
+//! that names it.
 
 use std::time::Duration;
 
@@ -25,40 +25,40 @@ use crate::{
     ward::Ward,
 };
 
-/// Shorter runs leave the story of the absent patient out.
+/// Minimum run time that includes the offline patient step.
 const ABSENCE_NEEDS: Duration = Duration::from_secs(14);
-/// Shorter ones leave the story of the heart out: a device takes some seconds to be sure.
+/// Minimum run time that includes the cardiac arrest step; a device needs several seconds to confirm asystole.
 const HEART_NEEDS: Duration = Duration::from_secs(20);
-/// Who works in this clinic.
+/// The names of the demo's nurses.
 pub(crate) const NURSES: [&str; 2] = ["Nurse A", "Nurse B"];
-/// Theirs, which the screen tells: whoever tries a key may be asked for it.
+/// The nurses' PIN. The demo displays it because console actions may ask for it.
 pub const PIN: &str = "2580";
-/// Kept free at the end for the goodbyes.
+/// Time reserved for shutdown at the end of the run.
 const GOODBYES: Duration = Duration::from_millis(700);
-/// Patients who are seen coming.
+/// Number of patients admitted one by one so that the user can watch them appear.
 const SEEN: usize = 3;
-/// Longest wait for something that takes milliseconds unless the machine is under load.
+/// Timeout for steps that take milliseconds unless the machine is busy.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// Longest wait for the client of the absent patient: its tries are up to 15 s apart.
+/// Timeout for the offline patient client to reconnect; its attempts are up to 15 s apart.
 const RETURN_LIMIT: Duration = Duration::from_secs(30);
-/// How long a broadcast with an absent patient is watched before the count.
+/// How long to wait before counting a broadcast's receipts while a patient is offline.
 const GLANCE: Duration = Duration::from_millis(600);
 
-/// How it is told.
+/// Options for the demo script.
 #[derive(Debug, Clone, Copy)]
 pub struct Story {
     pub patients: usize,
-    /// How long it lasts altogether; without, it is told at leisure and ends when nothing more is to be shown.
+    /// Total run time. With `None`, the script runs at a slower pace and ends after its last step.
     pub length: Option<Duration>,
-    /// Whether the second nurse is a person who has [signed in](crate::phone::sign_in), and answers there.
+    /// Whether the user has [signed in](crate::phone::sign_in) as the second nurse and accepts the alarm in Telegram.
     pub phone: bool,
 }
 
 impl Story {
-    /// Tells it in a ward that is open and empty.
+    /// Runs the script in a started, empty ward.
     ///
     /// # Errors
-    /// The promise that was not kept.
+    /// Returns the first failed check.
     pub async fn tell(self, ward: &mut Ward) -> anyhow::Result<()> {
         let plans = (1..=self.patients).map(Plan::usual).collect::<anyhow::Result<Vec<_>>>()?;
         if self.length.is_some() {
@@ -80,7 +80,7 @@ impl Story {
             anyhow::Ok(())
         };
         match self.length {
-            // One after the other, for whoever watches.
+            // Run the steps in sequence so that the user can follow them.
             None => {
                 absence.await?;
                 self.pause(4).await;
@@ -101,7 +101,7 @@ impl Story {
         Ok(())
     }
 
-    /// The first patients one by one, so that a person sees them come; and people who take their time to read.
+    /// Admits the first patients one by one and slows their alert acknowledgements, so that the user can follow both.
     async fn let_in_slowly(self, ward: &mut Ward, plans: Vec<Plan>) -> anyhow::Result<()> {
         let mut plans = plans.into_iter().map(|plan| Plan { reading: plan.reading * 5, ..plan });
         for plan in plans.by_ref().take(SEEN) {
@@ -111,13 +111,13 @@ impl Story {
         ward.admit(plans.collect()).await
     }
 
-    /// Time to look at the screen or to read the lines, in thirds of a second; more when told at leisure.
+    /// Pauses so that the user can read the output. The unit is a third of a second in a timed run, otherwise 1.5 s.
     async fn pause(self, thirds: u64) {
         let third = if self.length.is_some() { 333 } else { 1_500 };
         tokio::time::sleep(Duration::from_millis(third * thirds)).await;
     }
 
-    /// Each is on duty as soon as they work here: a screen would warn in between.
+    /// Adds each nurse and puts them on duty immediately, so that the console does not warn that no staff are on duty.
     async fn begin_shift(self, ward: &Ward) -> anyhow::Result<()> {
         let mut desk = Client::connect(ward.data_dir()).await?;
         for (name, works_here) in NURSES.into_iter().zip([false, self.phone]) {
@@ -129,7 +129,7 @@ impl Story {
         Ok(())
     }
 
-    /// A heart stops. Who is asked first passes the alarm on, and the next one takes it.
+    /// Simulates a cardiac arrest. The first nurse escalates the alarm and the second accepts it.
     async fn a_nurse_takes_an_alarm(self, ward: &Ward) -> anyhow::Result<()> {
         let bed = ward.beds().first().context("there is no patient")?;
         let mut desk = Client::connect(ward.data_dir()).await?;
@@ -149,7 +149,7 @@ impl Story {
             heard(&mut news, limit, is_it).await.map(|()| found)
         };
         let asks = |nurse| move |now: &Standing| matches!(now, Standing::Asked { who } if who == nurse);
-        let not_asked = |nurse| format!("{nurse} was not asked to take the alarm");
+        let not_asked = |nurse| format!("{nurse} was not asked to accept the alarm");
         let alarm = stands(&asks(first), PATIENCE).await.context(not_asked(first))?;
         self.pause(3).await;
         desk.request::<AlarmView>(&Request::PassAlarm { alarm, name: Some(first.into()) }).await?;
@@ -161,10 +161,10 @@ impl Story {
         let limit = if self.phone { PERSON } else { PATIENCE };
         stands(&|now| matches!(now, Standing::Taken { .. }), limit)
             .await
-            .context("nobody has taken the alarm")?;
+            .context("the alarm was not accepted")?;
         bed.wearable.orders.send(Act::Body(Body::Heart(true)).into()).await?;
         if self.phone {
-            // However long the person took, they see what becomes of it.
+            // Let the user see the alarm's outcome, however long they took to accept it.
             self.pause(15).await;
         }
         Ok(())
@@ -180,7 +180,7 @@ impl Story {
             matches!(what, What::Gateway(WardEvent::Happened(Happening::Disconnected { client, .. })) if client.id == computer)
         })
         .await
-        .with_context(|| format!("the gateway did not notice that {id} is gone"))?;
+        .with_context(|| format!("the gateway did not notice that {id} is offline"))?;
         self.pause(2).await;
 
         let text = "Stay in your room: smoke on floor 2.";
@@ -189,7 +189,7 @@ impl Story {
         let missing: Vec<&str> = sent.missing.iter().map(|missing| missing.patient.as_str()).collect();
         ensure!(
             missing == [id.as_str()],
-            "only {id} is away, but the emergency did not reach: {}",
+            "only {id} is offline, but the alert did not reach: {}",
             missing.join(", ")
         );
         self.pause(2).await;
@@ -199,7 +199,7 @@ impl Story {
             matches!(what, What::Gateway(WardEvent::Happened(Happening::Session { client, .. })) if client.id == computer)
         })
         .await
-        .with_context(|| format!("{id} did not come back by itself"))?;
+        .with_context(|| format!("{id} did not reconnect automatically"))?;
         let caught_up = ward.count(&sent.alert, PATIENCE).await?;
         is_complete(&caught_up)?;
         self.pause(2).await;
@@ -220,7 +220,7 @@ pub(crate) async fn employ(desk: &mut Client, nurse: &str) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Every wearable has had at least two samples acknowledged.
+/// Waits until every wearable has had at least two samples acknowledged.
 async fn vitals_are_stored(ward: &Ward) -> anyhow::Result<()> {
     for Bed { wearable, .. } in ward.beds() {
         let mut state = wearable.state.clone();
@@ -252,7 +252,7 @@ fn is_complete(report: &AlertReport) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits for news.
+/// Waits up to `limit` for an event that matches `is_it`.
 pub(crate) async fn heard(
     news: &mut Receiver<News>,
     limit: Duration,
@@ -263,9 +263,9 @@ pub(crate) async fn heard(
             match news.recv().await {
                 Ok(News { what, .. }) if is_it(&what) => return Ok(()),
                 Ok(_) | Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => bail!("the ward is closed"),
+                Err(RecvError::Closed) => bail!("the ward has shut down"),
             }
         }
     };
-    tokio::time::timeout(limit, wait).await.with_context(|| format!("waited for {} s", limit.as_secs()))?
+    tokio::time::timeout(limit, wait).await.with_context(|| format!("timed out after {} s", limit.as_secs()))?
 }

@@ -1,5 +1,5 @@
-//! Says what happens: sentences with a time for a person, or JSON lines for a script, in which every program's line is
-//! the one that it writes itself when it runs alone, with `from` and `at_ms` added.
+//! Prints the demo's events as timestamped text or as JSON lines. A JSON line is what its program prints when run
+//! alone, plus `from` and `at_ms`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,12 +39,12 @@ use crate::{
     ward::Stock,
 };
 
-/// Patients whose vitals have room in a line.
+/// Number of patients whose vitals fit on one line.
 const IN_A_LINE: usize = 3;
-/// Most patients whose logins are told one by one; of more, every tenth.
+/// Logins are reported individually for up to this many patients; with more, only every tenth is reported.
 const FEW: usize = 6;
 
-/// Where it is told.
+/// Writes the demo's output in the selected format.
 #[derive(Debug, Clone)]
 pub struct Voice {
     form: Form,
@@ -52,29 +52,29 @@ pub struct Voice {
 }
 
 impl Voice {
-    /// On standard output.
+    /// Creates a writer for standard output.
     #[must_use]
     pub fn new(form: Form) -> Self {
         let json = if form == Form::Json { EventLines::to_stdout() } else { EventLines::silent() };
         Self { form, json }
     }
 
-    /// A sentence, for people only.
+    /// Prints a timestamped message in plain-text mode only.
     pub fn say(&self, at: Duration, sentence: &str) {
         if self.form == Form::Plain {
             self.print(&format!("{:>5.1} s  {sentence}", at.as_secs_f32()));
         }
     }
 
-    /// A line as it is, for people only.
+    /// Prints a line verbatim, except in JSON mode.
     pub fn print(&self, line: &str) {
         if self.form != Form::Json {
-            // A reader that went away ends the lines, not the demo.
+            // A closed output pipe must not stop the demo.
             plain::print(line).ok();
         }
     }
 
-    /// An event of one of the programs, for scripts only.
+    /// Prints a program's event in JSON mode only.
     pub(crate) fn emit(&self, at: Duration, from: &str, mut event: Value) {
         if let Some(fields) = event.as_object_mut() {
             fields.insert("from".into(), from.into());
@@ -85,42 +85,42 @@ impl Voice {
     }
 }
 
-/// What the teller knows to say more than one piece of news at a time.
+/// Turns events into output, with the state needed to relate them to earlier events.
 #[derive(Debug)]
 pub struct Teller {
     voice: Voice,
     patients: usize,
-    /// When a client began what it is at.
+    /// When each client began its current pairing or connection attempt.
     began: BTreeMap<String, Duration>,
     codes: BTreeMap<String, String>,
     newest: BTreeMap<String, SampleView>,
     stored: usize,
-    /// Wearables that logged in.
+    /// Number of wearables that have logged in.
     arrived: usize,
     absent: BTreeSet<String>,
-    /// Alerts that somebody was absent for.
+    /// The (alert, patient) pairs for which the patient was offline when the alert was sent.
     missed: BTreeSet<(String, String)>,
     counted: BTreeSet<String>,
-    /// Milliseconds until the receipt of a patient who was there.
+    /// Receipt latencies of online patients, in milliseconds.
     latencies: Vec<u64>,
-    /// The gateway says goodbye: whoever comes now is refused, and that is as it should be.
+    /// Whether the gateway is shutting down, in which case refused connections are expected.
     is_over: bool,
     troubles: Vec<String>,
 }
 
-/// What is left to say at the end.
+/// Statistics and errors collected for the final summary.
 #[derive(Debug, Default)]
 pub struct Heard {
-    /// Median of milliseconds from an alert to the receipt of a patient who was there.
+    /// Median milliseconds from sending an alert to its receipt, for online patients.
     pub median_ms: Option<u64>,
-    /// How many receipts that is the median of.
+    /// Number of receipts behind the median latency.
     pub receipts: usize,
-    /// What should not have happened.
+    /// Unexpected errors during the run.
     pub troubles: Vec<String>,
 }
 
 impl Teller {
-    /// A teller for so many patients.
+    /// Creates a narrator for a ward with `patients` patients.
     #[must_use]
     pub const fn new(voice: Voice, patients: usize) -> Self {
         Self {
@@ -140,7 +140,7 @@ impl Teller {
         }
     }
 
-    /// Tells the news until there is no more, and vitals every so often.
+    /// Prints events until the channel closes, and the latest vitals at the interval `vitals_every`.
     pub async fn listen(mut self, mut news: Receiver<News>, vitals_every: Duration) -> Heard {
         let mut tick = tokio::time::interval(vitals_every);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -154,7 +154,7 @@ impl Teller {
                         self.hear(at, &what);
                     }
                     Err(RecvError::Lagged(missed)) => {
-                        self.voice.say(last, &format!("({missed} pieces of news went by too fast to tell)"));
+                        self.voice.say(last, &format!("({missed} events were skipped because the output could not keep up)"));
                     }
                     Err(RecvError::Closed) => return self.heard(),
                 },
@@ -203,7 +203,7 @@ impl Teller {
             What::Pulled(patient) => {
                 self.voice.emit(at, "demo", json!({"event": "cable_pulled", "patient": patient.as_str()}));
                 self.absent.insert(patient.to_string());
-                self.voice.say(at, &format!("Somebody pulls the network cable of {patient}'s computer"));
+                self.voice.say(at, &format!("The network cable of {patient}'s computer is unplugged"));
             }
             What::PluggedIn(patient) => {
                 self.voice.emit(
@@ -230,7 +230,7 @@ impl Teller {
                 return;
             }
             WardEvent::LinesLost { count } => {
-                format!("({count} events of the gateway went by too fast to tell)")
+                format!("({count} gateway events were skipped because the output could not keep up)")
             }
             WardEvent::Waveform { .. }
             | WardEvent::Picture(_)
@@ -244,19 +244,20 @@ impl Teller {
         self.voice.say(at, &sentence);
     }
 
-    /// What this story says of it itself; what should not happen in it is said as everywhere.
+    /// Returns the demo's own message for a journal event, if any. Unexpected events are reported as errors in the
+    /// journal's wording.
     fn hear_happening(&mut self, at: Duration, happening: &Happening) -> Option<String> {
         match happening {
             Happening::Alert { alert, text, recipients, sent, cancels, .. } => {
                 self.missed.extend(self.absent.iter().map(|absent| (alert.to_string(), absent.clone())));
-                let what = if cancels.is_some() { "calls it off" } else { "sends an emergency" };
+                let what = if cancels.is_some() { "cancels the alert" } else { "sends an emergency alert" };
                 let sent = sent.unwrap_or_default();
                 Some(format!("The doctor {what}: {text:?} (encrypted once, sent to {sent} of {recipients})"))
             }
             Happening::Receipt { alert, patient, stage: Stage::Decrypted, after_ms } => {
                 if self.missed.contains(&(alert.to_string(), patient.to_string())) {
                     return Some(format!(
-                        "{patient} got the emergency it had missed, {:.1} s after it was sent, and returned the receipt",
+                        "{patient} received the missed alert {:.1} s after it was sent, and returned the receipt",
                         Duration::from_millis(*after_ms).as_secs_f32()
                     ));
                 }
@@ -265,7 +266,7 @@ impl Teller {
             }
             Happening::Disconnected { client, reason, on_purpose: false } if !self.is_over => {
                 let is_told = self.absent.contains(client.patient.as_str());
-                is_told.then(|| format!("The gateway notices: {} is gone ({reason})", client.id))
+                is_told.then(|| format!("The gateway detects that {} is offline ({reason})", client.id))
             }
             Happening::Alarm { priority: Priority::High, .. } if !self.is_over => {
                 Some(happening.sentence(ToString::to_string).1)
@@ -273,7 +274,7 @@ impl Teller {
             Happening::Stopping { .. } => {
                 self.tell_vitals(at);
                 self.is_over = true;
-                Some("Everybody says goodbye; clients would reconnect by themselves".into())
+                Some("The gateway is shutting down; after a restart, clients would reconnect automatically".into())
             }
             Happening::Refused { .. }
             | Happening::Gap { .. }
@@ -315,7 +316,7 @@ impl Teller {
                 self.voice.say(
                     at,
                     &format!(
-                        "{patient} is back by itself: its single-use ticket opened the session, {took} ms"
+                        "{patient} reconnected automatically with its single-use ticket, {took} ms"
                     ),
                 );
             }
@@ -324,7 +325,7 @@ impl Teller {
             | AgentEvent::Storage { fault: Some(reason) } => {
                 self.trouble(at, format!("{patient}: {reason}"));
             }
-            AgentEvent::Stopped { message } => self.trouble(at, format!("{patient} gave up: {message}")),
+            AgentEvent::Stopped { message } => self.trouble(at, format!("{patient} stopped: {message}")),
             _ => {}
         }
     }
@@ -349,12 +350,12 @@ impl Teller {
                 let is_told = self.arrived.is_multiple_of(10) || self.arrived == self.patients;
                 if self.patients > FEW && is_told {
                     let sentence =
-                        format!("{} of {} patients and their wearables are in", self.arrived, self.patients);
+                        format!("{} of {} patients and their wearables are connected", self.arrived, self.patients);
                     self.voice.say(at, &sentence);
                 }
             }
-            Event::Session { resumed: true, .. } => self.voice.say(at, &format!("{name} is back")),
-            Event::Lost(gap) => self.trouble(at, format!("{name} gave up {} samples", gap.samples)),
+            Event::Session { resumed: true, .. } => self.voice.say(at, &format!("{name} reconnected")),
+            Event::Lost(gap) => self.trouble(at, format!("{name} dropped {} samples", gap.samples)),
             Event::Storage(reason) | Event::Refused(reason) => {
                 self.trouble(at, format!("{name}: {reason}"));
             }
@@ -390,7 +391,7 @@ impl Teller {
         }
         let AlertReport { alert, recipients, decrypted, acknowledged, missing, p50_ms, last_ms, .. } = report;
         let mut said =
-            format!("{decrypted} of {recipients} have it on the screen, {acknowledged} have read it");
+            format!("{decrypted} of {recipients} received the alert, {acknowledged} read it");
         let is_first = self.counted.insert(alert.clone());
         if let (true, true, Some(p50), Some(last)) = (is_first, missing.is_empty(), p50_ms, last_ms) {
             // Writing to a string cannot fail.
@@ -398,7 +399,7 @@ impl Teller {
         }
         if !missing.is_empty() {
             let names: Vec<&str> = missing.iter().map(|missing| missing.patient.as_str()).collect();
-            write!(said, "; missing: {} (kept for it until it is back)", names.join(", ")).ok();
+            write!(said, "; missing: {} (queued until they reconnect)", names.join(", ")).ok();
         }
         self.voice.say(at, &said);
     }
@@ -418,7 +419,8 @@ impl Teller {
     }
 }
 
-/// `P001 HR  98 SpO2 97 %`; two dashes and the reason for what was not measured, `!` behind what is beyond its limit.
+/// Formats vitals as `P001 HR  98 SpO2 97 %`. A missing value shows `--` and its reason; `!` marks a value outside its
+/// alarm limits.
 fn cell(patient: &str, sample: &SampleView) -> String {
     let shown = |known: KnownQuantity, sign: Sign, unit: &str| {
         let range = Limits::default().rule(sign).map(|rule| rule.range).unwrap_or_default();
@@ -443,23 +445,23 @@ fn cell(patient: &str, sample: &SampleView) -> String {
     )
 }
 
-/// How it went.
+/// The results of a demo run.
 #[derive(Debug)]
 pub struct Summary {
-    /// What became of the samples.
+    /// Sample counts for each wearable.
     pub stocks: Vec<Stock>,
     /// The alerts, newest first.
     pub alerts: Vec<AlertReport>,
-    /// What the teller has left to say.
+    /// Receipt latency and errors collected during the run.
     pub heard: Heard,
-    /// Promises that were not kept.
+    /// Descriptions of the failed checks.
     pub broken: Vec<String>,
-    /// Whether somebody ended it early.
+    /// Whether the user stopped the demo early.
     pub interrupted: bool,
 }
 
 impl Summary {
-    /// Adds what the numbers say about promises.
+    /// Adds lost samples, duplicate samples and unexpected errors to the failed checks.
     pub fn judge(&mut self) {
         for Stock { wearable, lost, twice, .. } in self.stocks.iter().filter(|s| s.lost + s.twice > 0) {
             self.broken.push(format!("{wearable}: {lost} samples are lost, {twice} are stored twice"));
@@ -502,7 +504,7 @@ impl Summary {
         let (lost, twice) = (none(lost), none(twice));
         voice.print("\nSummary (SIMULATED patients and signals)");
         voice.print(&format!(
-            "  samples     {taken} taken, {stored} stored, {lost} lost, {twice} twice{kept}"
+            "  samples     {taken} taken, {stored} stored, {lost} lost, {twice} duplicated{kept}"
         ));
         voice.print(&format!(
             "  emergencies {} to {} patients: {decrypted} of {recipients} arrived, {acknowledged} were read",
@@ -511,23 +513,23 @@ impl Summary {
         ));
         if let Some(median) = self.heard.median_ms {
             voice.print(&format!(
-                "  latency     {median} ms from the doctor's word to a stored receipt (median of {} that were there)",
+                "  latency     {median} ms from sending an alert to storing its receipt (median of {} from online patients)",
                 self.heard.receipts
             ));
         }
         if let Some(cost) = cost {
             let share = cost.cpu.as_secs_f64() * 100.0 / at.as_secs_f64().max(1.0);
             let memory = cost.memory_bytes / 1_000_000;
-            voice.print(&format!("  machine     {memory} MB of memory at most, {share:.0} % of a core"));
+            voice.print(&format!("  machine     {memory} MB peak memory, {share:.0} % of a core"));
         }
-        voice.print("  data        the temporary folder is removed");
+        voice.print("  data        the temporary directory was removed");
         for broken in &self.broken {
-            voice.print(&format!("  BROKEN      {broken}"));
+            voice.print(&format!("  FAILED      {broken}"));
         }
         voice.print(match (self.broken.is_empty(), self.interrupted) {
-            (true, true) => "  Ended early, as asked; until then everything that was promised happened.",
-            (true, false) => "  Everything that was promised happened.",
-            (false, _) => "  NOT everything that was promised happened.",
+            (true, true) => "  Stopped early on request; all checks up to that point passed.",
+            (true, false) => "  All checks passed.",
+            (false, _) => "  Some checks FAILED.",
         });
     }
 }

@@ -1,4 +1,4 @@
-//! The whole ward: opens the gateway, lets beds in, raises alerts, and counts at the end what has been stored.
+//! The demo ward: starts the gateway, admits patients, sends alerts, and counts the stored samples at shutdown.
 
 use std::{
     collections::BTreeSet, fs::Permissions, os::unix::fs::PermissionsExt, path::Path, sync::Arc,
@@ -33,14 +33,15 @@ use crate::{
     news::{Board, News, What},
 };
 
-/// The doctor.
+/// The doctor id of the demo's gateway.
 const DOCTOR: &str = "D001";
-/// Beds that are let in one after the other, so that the time that each takes is its own. Of more, as many at once.
+/// Up to this many beds are admitted sequentially, so that their timings are independent. Larger groups are admitted
+/// this many at a time.
 const ONE_BY_ONE: usize = 6;
 /// Longest wait for the last samples to be acknowledged.
 const LAST_SAMPLES: Duration = Duration::from_secs(3);
 
-/// A gateway with patients and wearables. Dropping it ends everything without a goodbye.
+/// A gateway with patient clients and wearables. Dropping it stops them all without a graceful shutdown.
 #[derive(Debug)]
 pub struct Ward {
     gateway: Gateway,
@@ -50,7 +51,7 @@ pub struct Ward {
     folder: TempDir,
 }
 
-/// What became of a wearable's samples.
+/// Counts of one wearable's stored, pending, lost and duplicated samples.
 #[derive(Debug, Clone, Serialize)]
 pub struct Stock {
     pub wearable: String,
@@ -59,23 +60,24 @@ pub struct Stock {
     pub stored: u64,
     /// Samples that the wearable keeps because the gateway has not acknowledged them.
     pub waiting: u64,
-    /// Samples that are neither stored nor kept.
+    /// Samples that neither the gateway nor the wearable has.
     pub lost: u64,
     /// Samples that are stored more than once.
     pub twice: u64,
 }
 
 impl Ward {
-    /// Opens the gateway of D001 on free ports of loopback, with its data in a new temporary folder. News begins at once.
+    /// Starts gateway D001 on free loopback ports, with its data in a new temporary directory. Events are posted to
+    /// `board` immediately.
     ///
     /// # Errors
-    /// The gateway's, or no temporary folder.
+    /// Fails if the directory cannot be created or the gateway does not start.
     pub async fn open(board: Board, settings: &ConfigFile) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new()
             .prefix("vitalward-demo-")
             .permissions(Permissions::from_mode(0o700))
             .tempdir()
-            .context("no temporary folder; set TMPDIR to a place where this user may write")?;
+            .context("cannot create a temporary directory; set TMPDIR to a writable directory")?;
         let doctor: DoctorId = DOCTOR.parse()?;
         let mut config = Config::new(doctor, folder.path().join(format!("gateway-{DOCTOR}")));
         settings.apply(&mut config)?;
@@ -95,7 +97,7 @@ impl Ward {
         Ok(Self { gateway, beds: Vec::new(), board, _relay: relay, folder })
     }
 
-    /// A ward with so many of the usual patients, all logged in.
+    /// Starts a ward with `patients` default patients, all logged in.
     ///
     /// # Errors
     /// See [`Self::open`] and [`Self::admit`].
@@ -106,10 +108,10 @@ impl Ward {
         Ok(ward)
     }
 
-    /// Pairs and logs in patients and their wearables, a few at a time. Beds stand in the order of their ids.
+    /// Pairs and logs in patients and their wearables, a few at a time. Beds are sorted by patient id.
     ///
     /// # Errors
-    /// Who could not be let in, and why; some others of `plans` may be in.
+    /// Names the client that failed and the cause. Others in `plans` may already be admitted.
     pub async fn admit(&mut self, plans: Vec<Plan>) -> anyhow::Result<()> {
         let door = Door {
             ward: Arc::clone(self.gateway.ward()),
@@ -137,7 +139,7 @@ impl Ward {
         Ok(())
     }
 
-    /// As a nurse does before anything is paired.
+    /// Admits the patient to the ward, as a nurse does before pairing any device.
     async fn enter(&self, patient: PatientId) -> anyhow::Result<()> {
         let number = patient.as_str().trim_start_matches(['P', '0']).to_owned();
         let person =
@@ -146,58 +148,58 @@ impl Ward {
         Ok(())
     }
 
-    /// The gateway's ward, for everything that a doctor can do.
+    /// Returns the gateway's ward, which provides all clinical operations.
     #[must_use]
     pub const fn gateway(&self) -> &Arc<GatewayWard> {
         self.gateway.ward()
     }
 
-    /// Waits until a part of the gateway has died; see [`Gateway::failed`].
+    /// Waits until a gateway task stops unexpectedly; see [`Gateway::failed`].
     pub fn failed(&self) -> impl Future<Output = Stop> + Send + use<> {
         self.gateway.failed()
     }
 
-    /// Waits until somebody has asked the gateway to stop.
+    /// Waits until the gateway receives a stop request.
     pub fn asked_to_stop(&self) -> impl Future<Output = ()> + Send + use<> {
         self.gateway.asked_to_stop()
     }
 
-    /// The gateway's data folder; a console finds the control socket by it.
+    /// Returns the gateway's data directory, from which a console locates the control socket.
     #[must_use]
     pub fn data_dir(&self) -> &Path {
         &self.gateway.facts().data_dir
     }
 
-    /// Who is in.
+    /// Returns the admitted patients with their wearables.
     #[must_use]
     pub fn beds(&self) -> &[Bed] {
         &self.beds
     }
 
-    /// Since it was opened.
+    /// Returns the time since the ward started.
     #[must_use]
     pub fn age(&self) -> Duration {
         self.board.age()
     }
 
-    /// What happens from now on.
+    /// Subscribes to the ward's future events.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<News> {
         self.board.subscribe()
     }
 
-    /// Sends everybody an alert and waits until all have decrypted it, at most `wait`.
+    /// Sends an alert to all patients and waits up to `wait` for all of them to decrypt it.
     ///
     /// # Errors
-    /// It was not sent.
+    /// Fails if the alert cannot be sent.
     pub async fn broadcast(&self, text: &str, wait: Duration) -> anyhow::Result<AlertReport> {
         self.raise(text, None, wait).await
     }
 
-    /// Calls an alert off.
+    /// Cancels an alert.
     ///
     /// # Errors
-    /// It was not sent.
+    /// Fails if the cancellation cannot be sent.
     pub async fn call_off(&self, alert: &str, text: &str, wait: Duration) -> anyhow::Result<AlertReport> {
         self.raise(text, Some(parsed(alert)?), wait).await
     }
@@ -215,10 +217,11 @@ impl Ward {
         Ok(self.gateway().broadcasts().await_receipts(id, wait).await?)
     }
 
-    /// Waits until all recipients have decrypted and acknowledged an alert, at most `wait`, and tells the count.
+    /// Waits up to `wait` for all recipients to decrypt and acknowledge an alert, then publishes and returns its
+    /// report.
     ///
     /// # Errors
-    /// The gateway's.
+    /// Fails if the gateway cannot produce the report.
     pub async fn count(&self, alert: &str, wait: Duration) -> anyhow::Result<AlertReport> {
         let id = parsed(alert)?;
         let mut events = self.gateway().subscribe();
@@ -243,10 +246,11 @@ impl Ward {
         Ok(report)
     }
 
-    /// Ends wearables, patients and gateway, each with a goodbye, removes the folder, and tells what became of the samples.
+    /// Shuts down the wearables, patient clients and gateway, removes the temporary directory, and returns the sample
+    /// counts.
     ///
     /// # Errors
-    /// The first of them that did not end well, or a folder that cannot be removed.
+    /// Fails if a client does not stop cleanly or the directory cannot be removed.
     pub async fn stop(self) -> anyhow::Result<Vec<Stock>> {
         let Self { gateway, beds, board: _board, _relay, folder } = self;
         let mut leaving = JoinSet::new();
@@ -276,7 +280,7 @@ impl Ward {
     }
 }
 
-/// The numbers of all samples of a patient.
+/// Returns the sequence numbers of all a patient's stored samples.
 async fn stored_numbers(ward: &GatewayWard, patient: &PatientId) -> anyhow::Result<Vec<u64>> {
     let (mut numbers, mut before) = (Vec::new(), None);
     loop {
@@ -287,7 +291,7 @@ async fn stored_numbers(ward: &GatewayWard, patient: &PatientId) -> anyhow::Resu
     }
 }
 
-/// A new wearable numbers its samples from 1.
+/// Counts a wearable's lost and duplicated samples. Sequence numbers start at 1 on a new wearable.
 fn stock(wearable: &WearableName, taken: u64, waiting: u64, stored: &[u64]) -> Stock {
     let numbers: BTreeSet<u64> = stored.iter().copied().collect();
     let distinct = numbers.len() as u64;
@@ -302,14 +306,14 @@ fn stock(wearable: &WearableName, taken: u64, waiting: u64, stored: &[u64]) -> S
 }
 
 fn parsed(alert: &str) -> anyhow::Result<AlertId> {
-    alert.parse().ok().with_context(|| format!("{alert} is no alert"))
+    alert.parse().ok().with_context(|| format!("{alert} is not a valid alert id"))
 }
 
 async fn pass_on(mut events: broadcast::Receiver<WardEvent>, board: Board) {
     loop {
         match events.recv().await {
             Ok(event) => board.post(What::Gateway(event)),
-            Err(RecvError::Lagged(missed)) => tracing::warn!(missed, "events of the gateway went by unseen"),
+            Err(RecvError::Lagged(missed)) => tracing::warn!(missed, "gateway events were skipped"),
             Err(RecvError::Closed) => return,
         }
     }
@@ -320,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sample_is_stored_once_or_kept_or_lost() {
+    fn counts_stored_pending_lost_and_duplicate_samples() {
         let name: WearableName = "W001".parse().unwrap();
         let told = stock(&name, 6, 1, &[5, 3, 2, 2, 1]);
         assert_eq!((told.stored, told.waiting, told.lost, told.twice), (4, 1, 1, 1));

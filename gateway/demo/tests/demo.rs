@@ -1,6 +1,5 @@
-//! The program `demo` as a newcomer or a script runs it: every promise of its story is kept, and it says so. And its
-//! library, as other tests may use it.
-#![allow(clippy::unwrap_used, reason = "clippy.toml allows it in tests; these are the tests' helpers")]
+//! Tests the `demo` program as a user or script runs it, and its library as other tests use it.
+#![allow(clippy::unwrap_used, reason = "clippy.toml allows unwrap in tests, but not in their helpers")]
 
 use std::{
     process::{Command, Output},
@@ -24,7 +23,7 @@ fn count(events: &[Value], of: impl Fn(&Value) -> bool) -> usize {
 }
 
 #[test]
-fn three_patients_pair_log_in_send_vitals_and_receive_a_broadcast() {
+fn patients_pair_send_vitals_and_receive_a_broadcast() {
     let output = demo(&["--seconds", "6", "--json"]);
     let events = events(&output);
     let is = |event: &Value, from: &str, name: &str| event["from"] == from && event["event"] == name;
@@ -65,19 +64,19 @@ fn three_patients_pair_log_in_send_vitals_and_receive_a_broadcast() {
 }
 
 #[test]
-fn an_absent_patient_gets_the_broadcast_when_its_cable_is_back() {
+fn offline_patient_receives_the_alert_after_reconnecting() {
     let output = demo(&["--seconds", "14", "--patients", "2"]);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{:?}\n{said}", output.status);
     for sentence in [
         "SIMULATED",
         "P001 logged in: ElGamal signatures verified both ways, TLS with post-quantum key exchange",
-        "2 of 2 have it on the screen, 2 have read it",
-        "1 of 2 have it on the screen, 1 have read it; missing: P002",
-        "P002 is back by itself",
-        "P002 got the emergency it had missed",
-        "none lost, none twice",
-        "Everything that was promised happened.",
+        "2 of 2 received the alert, 2 read it",
+        "1 of 2 received the alert, 1 read it; missing: P002",
+        "P002 reconnected automatically",
+        "P002 received the missed alert",
+        "none lost, none duplicated",
+        "All checks passed.",
     ] {
         assert!(said.contains(sentence), "{sentence:?} in\n{said}");
     }
@@ -85,7 +84,7 @@ fn an_absent_patient_gets_the_broadcast_when_its_cable_is_back() {
 }
 
 #[test]
-fn a_heart_stops_and_a_nurse_takes_the_alarm_that_another_passed_on() {
+fn second_nurse_accepts_the_escalated_asystole_alarm() {
     let output = demo(&["--seconds", "20", "--patients", "2"]);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{:?}\n{said}", output.status);
@@ -105,7 +104,7 @@ fn a_heart_stops_and_a_nurse_takes_the_alarm_that_another_passed_on() {
 }
 
 #[test]
-fn a_mistake_on_the_command_line_is_exit_64_and_help_is_0() {
+fn usage_error_exits_with_64_and_help_with_0() {
     assert_eq!(demo(&["--patients", "0"]).status.code(), Some(64));
     let help = demo(&["--help"]);
     assert_eq!(help.status.code(), Some(0));
@@ -113,7 +112,7 @@ fn a_mistake_on_the_command_line_is_exit_64_and_help_is_0() {
 }
 
 #[test]
-fn without_a_place_for_data_it_says_what_to_do() {
+fn missing_temporary_directory_suggests_tmpdir() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_demo"));
     let output = command.args(["--seconds", "3"]).env("TMPDIR", "/nonexistent").output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
@@ -121,14 +120,14 @@ fn without_a_place_for_data_it_says_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_ward_reaches_its_patients_and_is_gone_after_its_end() {
+async fn ward_delivers_alerts_and_removes_its_data_on_stop() {
     let ward = Ward::start(2).await.unwrap();
     let folder = ward.data_dir().to_owned();
     let report = ward.broadcast("Please come to the desk.", Duration::from_secs(30)).await.unwrap();
     assert_eq!((report.recipients, report.decrypted, report.missing.len()), (2, 2, 0));
     let report = ward.count(&report.alert, Duration::from_secs(30)).await.unwrap();
     assert_eq!(report.acknowledged, 2);
-    // Before they were paired they kept nothing.
+    // Wearables store no samples before pairing, so wait for the first one.
     for bed in ward.beds() {
         bed.wearable.state.clone().wait_for(|state| state.taken.0 > 0).await.unwrap();
     }
