@@ -1,4 +1,4 @@
-//! What all connections of a gateway share.
+//! State shared by all of a gateway's connections.
 
 use std::{
     sync::{Arc, Mutex},
@@ -12,23 +12,24 @@ use protocol::{
     replay::ReplayCache,
 };
 
-/// What all connections share.
+/// The ward, limits and login policy shared by all connections.
 #[derive(Debug)]
 pub struct Context {
-    /// Where everything is decided.
+    /// The ward, which handles all client requests.
     pub ward: Arc<Ward>,
-    /// How much strangers may ask for.
+    /// Rate and connection limits for unauthenticated clients.
     pub limits: Limits,
-    /// Hellos that were used.
+    /// Recently used HELLO messages, for detecting replays.
     pub replays: Mutex<ReplayCache>,
-    /// How far a client's clock may be off.
+    /// Maximum allowed offset of a client's clock.
     pub clock_tolerance: Duration,
-    /// Whether wearables without suite 4 are refused. For patients the TLS configuration sees to it.
+    /// Whether wearables must use the post-quantum suite 4. For patient clients, the TLS configuration enforces
+    /// post-quantum key exchange.
     pub require_post_quantum: bool,
 }
 
 impl Context {
-    /// Whether a wearable may have a session of this suite.
+    /// Returns whether the post-quantum policy allows a session with `suite`.
     pub(crate) const fn takes(&self, suite: Suite) -> bool {
         !self.require_post_quantum || matches!(suite.kind(), ClientKind::Patient) || suite.is_post_quantum()
     }

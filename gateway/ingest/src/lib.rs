@@ -1,7 +1,8 @@
-//! Sockets: two listeners (patients on TLS, wearables on plain TCP with the handshake's own encryption), one task per
-//! connection. It carries bytes between a socket and `protocol::endpoint::gateway`, and carries out the endpoint's work
-//! by asking the ward; it decides nothing itself. The other way round, `station` calls a device that is being provisioned.
-//! Old devices have a port of their own, if somebody switches it on: [`legacy`].
+//! The gateway's client ports: TLS for patient clients, and TCP with the protocol's own encryption for wearables.
+//!
+//! Each connection has a task that moves bytes between its socket and `protocol::endpoint::gateway` and leaves all
+//! decisions to the ward. `station` connects out to devices being provisioned. [`legacy`] is the optional port for
+//! legacy devices.
 
 pub mod connection;
 pub mod context;

@@ -1,4 +1,4 @@
-//! Accepts connections and gives each a task. A port takes one kind of client.
+//! Accepts connections and spawns a task for each. Each port serves one kind of client.
 
 use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
@@ -18,18 +18,18 @@ use tracing::Instrument;
 
 use crate::{connection, context::Context, tls};
 
-/// A bound port and how it speaks.
+/// A bound listener with its client kind and TLS configuration.
 #[derive(Debug)]
 pub struct Port {
     pub listener: TcpListener,
     pub kind: ClientKind,
-    /// Patients speak TLS.
+    /// The TLS configuration, set only for the patient port.
     pub tls: Option<Arc<rustls::ServerConfig>>,
 }
 
 impl Port {
-    /// Takes connections until `closing` says true, then serves those that it has. When this future is dropped, the
-    /// connections' tasks end too.
+    /// Accepts connections until `closing` becomes true, then continues to serve the open ones. Dropping the future
+    /// aborts their tasks.
     pub async fn serve(self, context: Arc<Context>, mut closing: watch::Receiver<bool>) {
         let Self { listener, kind, tls } = self;
         let mut listener = Some(listener);
@@ -42,7 +42,7 @@ impl Port {
                 accepted = accept(listener.as_ref(), kind, &context) => match accepted {
                     Ok((stream, source, place)) => {
                         let span = tracing::info_span!("connection", %source, %kind);
-                        // In a box of its own, so that a session does not keep the room of its handshake.
+                        // Box the handshake separately, so that its memory is freed once the session starts.
                         let opening = Box::pin(open(stream, source, place, kind, acceptor.clone(), Arc::clone(&context)));
                         let serving = async move {
                             let Some(serving) = opening.await else { return };
@@ -51,7 +51,7 @@ impl Port {
                         connections.spawn(serving.instrument(span));
                     }
                     Err(error) => {
-                        // Out of descriptors, mostly: wait until some are given back.
+                        // Accepting usually fails for lack of file descriptors, so wait for some to be closed.
                         tracing::warn!(%error, "cannot accept a connection");
                         tokio::time::sleep(Duration::from_millis(100)).await;
                     }
@@ -81,10 +81,11 @@ async fn accept(
     Ok((stream, source, place))
 }
 
-/// A connection that is served until this ends.
+/// A future that serves one connection until it closes.
 type Serving = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// What comes before the first frame: the source's limits, and TLS. `None`: it came to nothing.
+/// Applies the per-address limits and performs any TLS handshake. Returns `None` if the connection is rejected or
+/// fails.
 async fn open(
     stream: TcpStream,
     source: SocketAddr,
@@ -94,7 +95,7 @@ async fn open(
     context: Arc<Context>,
 ) -> Option<Serving> {
     if !context.limits.take_share(&mut place, source.ip()) {
-        tracing::debug!("this source has too many connections that are not in session");
+        tracing::debug!("too many unauthenticated connections from this address");
         return None;
     }
     context.limits.attempt(&mut place, source.ip()).await;
@@ -120,7 +121,7 @@ async fn open(
     }
 }
 
-/// What whoever writes a client reads of a TLS handshake that came to nothing. Who only hung up has made no mistake.
+/// Explains a failed TLS handshake for the client's developer. Returns `None` if the peer merely disconnected.
 fn fault_of(error: &io::Error) -> Option<Fault> {
     use rustls::{CertificateError, Error, InvalidMessage::InvalidContentType};
     if error.kind() == io::ErrorKind::TimedOut {
@@ -128,8 +129,8 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
     }
     let said = match error.get_ref()?.downcast_ref()? {
         Error::InvalidMessage(InvalidContentType) => "no TLS on the patients' port: is this a wearable?",
-        Error::PeerIncompatible(_) => "client has no TLS 1.3, or no cipher or group of this port",
-        Error::AlertReceived(_) => "client gave up the TLS handshake, perhaps because of the certificate",
+        Error::PeerIncompatible(_) => "client lacks TLS 1.3 or a supported cipher or group",
+        Error::AlertReceived(_) => "client aborted the TLS handshake, perhaps because of the certificate",
         Error::InvalidCertificate(CertificateError::Revoked) => "client's certificate is revoked",
         Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
             "client's certificate expired too long ago; provision it again"
@@ -140,8 +141,8 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
     Some(Fault::Mistake(Mistake::Channel(said)))
 }
 
-/// Serves the wearables' port, but closes it while the second machine is the gateway. A device that is refused stays away for a minute,
-/// in which nobody watches over its patient; one that finds nobody looks elsewhere at once.
+/// Serves the wearable port, but closes it while the replica has taken over. A device whose login is refused backs off
+/// for a minute, leaving its patient unmonitored; one that finds the port closed tries another address immediately.
 pub async fn serve_wearables(mut port: Port, context: Arc<Context>, closing: watch::Receiver<bool>) {
     let (address, kind, mut standing) =
         (port.listener.local_addr(), port.kind, context.ward.store().mirror().watch());
@@ -155,7 +156,7 @@ pub async fn serve_wearables(mut port: Port, context: Arc<Context>, closing: wat
         standing.wait_for(|now| now.step != Step::Refused).await.map(drop).ok();
         port = match TcpListener::bind(address).await {
             Ok(listener) => Port { listener, kind, tls: None },
-            Err(error) => return tracing::error!(%error, %address, "wearables cannot come here again"),
+            Err(error) => return tracing::error!(%error, %address, "cannot reopen the wearable port"),
         };
     }
 }
@@ -175,13 +176,13 @@ mod tests {
     use super::*;
     use crate::tests::context;
 
-    /// Has no certificate for anybody, and a bug.
+    /// A certificate resolver that returns no certificate and panics for one server name.
     #[derive(Debug)]
     struct Buggy;
 
     impl ResolvesServerCert for Buggy {
         fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-            assert_ne!(hello.server_name(), Some("bug.invalid"), "as the test wants it");
+            assert_ne!(hello.server_name(), Some("bug.invalid"), "deliberate panic for the test");
             None
         }
     }
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_in_one_connection_costs_no_other() {
+    async fn panic_in_one_connection_does_not_affect_others() {
         let folder = tempfile::tempdir().unwrap();
         let (port, address) = buggy_port().await;
         let (_closing, closed) = watch::channel(false);
@@ -207,14 +208,14 @@ mod tests {
             connector.connect(name.try_into().unwrap(), stream).await.unwrap_err().to_string()
         };
         let other = TcpStream::connect(address).await.unwrap();
-        assert!(refusal("bug.invalid").await.contains("eof"), "it hung up");
-        assert!(refusal("next.invalid").await.contains("alert"), "the next one is answered");
-        assert_eq!(other.try_read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock, "still served");
+        assert!(refusal("bug.invalid").await.contains("eof"), "the panicking connection is closed");
+        assert!(refusal("next.invalid").await.contains("alert"), "the next connection gets a response");
+        assert_eq!(other.try_read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock, "the earlier connection stays open");
         assert!(!serving.is_finished());
     }
 
     #[tokio::test]
-    async fn a_wearable_at_the_patients_port_is_told_of_at_the_gateway() {
+    async fn wearable_on_the_patient_port_is_recorded_as_refused() {
         let folder = tempfile::tempdir().unwrap();
         let (port, address) = buggy_port().await;
         let (_closing, closed) = watch::channel(false);

@@ -1,5 +1,5 @@
-//! The steps of a login, a resumption and a pairing: what the endpoint hands out, carried out with the ward. Each step consumes
-//! the last; nothing here speaks to the socket.
+//! Executes the endpoint's login, resumption and pairing steps against the ward. Each step consumes the previous state,
+//! and none touches the socket.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -19,7 +19,7 @@ use protocol::{
 
 use crate::{connection::Done, context::Context};
 
-/// Why something was refused, and who the client is as far as that came out.
+/// The reason for a refusal, with the client's identity if known.
 #[derive(Debug)]
 pub(crate) struct Refused {
     pub(crate) fault: Fault,
@@ -32,18 +32,18 @@ impl From<Fault> for Refused {
     }
 }
 
-/// A client that is in, and what it is told first.
+/// A newly authenticated client and the first messages to send to it.
 pub(crate) struct Entry {
     pub(crate) admitted: Admitted,
     pub(crate) welcome: Welcome,
-    /// The answer to its login.
+    /// The response frame for the client's login.
     pub(crate) frame: Vec<u8>,
     pub(crate) instruction: Option<Instruction>,
-    /// What it does not get, and why.
+    /// A notice to the client that its session is restricted, with the reason.
     pub(crate) notice: Option<Refusal>,
 }
 
-/// Carries out one step; `offer` is the one whose code the client is proving.
+/// Executes one handshake step. `offer` is the pairing offer whose code the client is proving.
 pub(crate) async fn step(
     work: Work,
     context: Arc<Context>,
@@ -78,7 +78,8 @@ pub(crate) async fn step(
                 let pinned = match enrolled.map(|enrolled| enrolled.pinned()) {
                     Some(pinned) => Some(pinned.map_err(|_| Fault::LocalStorage)?),
                     None => {
-                        // Somebody who is not enrolled costs the same: reading an Ed25519 key, which either kind of client has one of.
+                        // Parse an Ed25519 key, as for an enrolled client of either kind, so that an unknown client
+                        // takes the same time.
                         VerifyingKey::from_bytes(&keys.identity().alerts.verifying_key().to_bytes())
                             .map_err(|_| Fault::DeniedKey)?;
                         None
@@ -102,7 +103,7 @@ pub(crate) async fn step(
             let verified = resumption.verify(record)?;
             let client = Some(verified.client().clone());
             let resumed = async {
-                // Its full login will be told why.
+                // Reject only the token. The client falls back to a full login, which reports the real reason.
                 if !context.takes(verified.suite()) {
                     return Err(Fault::DeniedToken);
                 }
@@ -129,11 +130,12 @@ pub(crate) async fn step(
     }
 }
 
-/// This gateway is an old copy. Who would not understand that is told to come back later, and so finds the right one.
+/// Chooses the refusal that a superseded primary sends. Older clients that would not understand it get "busy", so they
+/// retry and find the current primary.
 fn refusal_by_old_copy(work: &Work, since: UnixMillis) -> Fault {
     match work {
         Work::Login(login) if login.abilities().takes(Opcode::Life) => Fault::DeniedOldCopy { since },
-        // The full login that follows says what the client understands.
+        // Force a full login, which reveals which messages the client supports.
         Work::Resume(_) => Fault::DeniedToken,
         _ => Fault::DeniedBusy,
     }
@@ -151,11 +153,11 @@ async fn admit(
         context.ward.provisioning().require_certificate(&client, established.key, shown.as_ref()).await?;
     let (admitted, welcome) = context.ward.sessions().admit(established, arrival).await?;
     if is_provisioned {
-        // The login does not wait for the disk because of this.
+        // Check the certificate in the background so that the login does not wait for the disk.
         let ward = Arc::clone(&context.ward);
         tokio::spawn(async move {
             if let Err(error) = ward.provisioning().check_certificate(&client, shown).await {
-                tracing::warn!(%client, %error, "its certificate is not renewed");
+                tracing::warn!(%client, %error, "cannot renew the client's certificate");
             }
         });
     }

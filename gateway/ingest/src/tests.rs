@@ -1,4 +1,4 @@
-//! Which suites a connection gets, seen from the wearable at its other end.
+//! Tests of login, cipher suite selection and pairing, from the client's end of a connection.
 
 use std::{
     io,
@@ -55,7 +55,7 @@ pub(crate) fn context(ward: &Arc<Ward>, require_post_quantum: bool) -> Arc<Conte
     })
 }
 
-/// What a wearable's login came to: the suite, whether a token opened the session, and the next ticket.
+/// A wearable's login result: the suite, whether the session was resumed, and the next ticket.
 type Outcome = Result<(Suite, bool, Ticket), Fault>;
 
 /// A wearable's end of a connection.
@@ -111,12 +111,12 @@ impl<'a> Device<'a> {
             }
             let mut bytes = [0; 4096];
             let count = self.wire.read(&mut bytes).await.unwrap();
-            assert!(count > 0, "the gateway says why before it closes");
+            assert!(count > 0, "the gateway must send a reason before closing");
             self.endpoint.handle_bytes(&bytes[..count], self.context.ward.now(), &mut system_rng());
         }
     }
 
-    /// Waits until there is a ticket or an end.
+    /// Waits until a ticket arrives or the connection closes.
     async fn log_in(&mut self) -> Outcome {
         let mut session = None;
         loop {
@@ -133,7 +133,7 @@ impl<'a> Device<'a> {
     }
 }
 
-/// Connects until there is a ticket or an end; the connection is over then.
+/// Connects, waits for a ticket or a refusal, and disconnects.
 async fn log_in(
     context: &Arc<Context>,
     identity: &Arc<ClientIdentity>,
@@ -148,7 +148,7 @@ async fn log_in(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_wearable_sends_while_the_disk_is_busy_waits_and_is_acknowledged() {
+async fn samples_sent_while_the_disk_is_busy_are_acknowledged() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let context = context(&ward, false);
@@ -157,7 +157,7 @@ async fn what_a_wearable_sends_while_the_disk_is_busy_waits_and_is_acknowledged(
     device.log_in().await.unwrap();
     let disk = hold_disk(&ward).await;
     let mut previous = [0; 32];
-    // More than wait for the ward at once.
+    // Send more batches than the connection's event queue holds.
     for n in 1..=100 {
         let taken = SampleTime { since_boot_ms: n, wall: None };
         let sample = Sample { seq: Seq(n), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
@@ -165,10 +165,10 @@ async fn what_a_wearable_sends_while_the_disk_is_busy_waits_and_is_acknowledged(
         previous = batch.hash();
         device.endpoint.say(&FromClient::Vitals(&batch), ward.now()).unwrap();
     }
-    // Meanwhile it is told things.
+    // Instructions still reach the wearable while the disk is busy.
     let minute = Interval::try_from(60_000).unwrap();
     let slow = Instruction::Settings(Settings::new(minute, minute).unwrap());
-    let ClientId::Wearable(id) = identity.id else { panic!("a wearable") };
+    let ClientId::Wearable(id) = identity.id else { panic!("expected a wearable id") };
     assert!(ward.devices().instruct(id, slow.clone()));
     while !matches!(device.next_event().await, Event::Instruction(told) if told == slow) {}
     drop(disk);
@@ -181,7 +181,7 @@ async fn shown(ward: &Ward) -> (Option<u8>, Option<bool>) {
 }
 
 #[tokio::test]
-async fn the_suite_of_the_last_session_is_shown_also_while_a_wearable_rests() {
+async fn last_suite_is_shown_while_a_wearable_is_offline() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let context = context(&ward, false);
@@ -198,7 +198,7 @@ async fn the_suite_of_the_last_session_is_shown_also_while_a_wearable_rests() {
 }
 
 #[tokio::test]
-async fn a_gateway_that_requires_it_takes_only_wearables_with_suite_4() {
+async fn require_post_quantum_accepts_only_suite_4() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let (open, strict) = (context(&ward, false), context(&ward, true));
@@ -209,7 +209,7 @@ async fn a_gateway_that_requires_it_takes_only_wearables_with_suite_4() {
     };
     let small = [Suite::Wearable, Suite::Ascon];
     assert_eq!(refused(log_in(&strict, &identity, &small, None).await), Refusal::NotPostQuantum);
-    // A session from before the setting is not resumed either.
+    // A classical session from before post-quantum was required cannot be resumed either.
     let (_, _, ticket) = log_in(&open, &identity, &small, None).await.unwrap();
     assert_eq!(refused(log_in(&strict, &identity, &small, Some(ticket)).await), Refusal::NotPostQuantum);
     let refusals: Vec<_> = ward.sessions().refusals(9).into_iter().map(|refusal| refusal.reason).collect();
@@ -217,11 +217,11 @@ async fn a_gateway_that_requires_it_takes_only_wearables_with_suite_4() {
     let all = [Suite::Wearable, Suite::Ascon, Suite::Hybrid];
     let (suite, _, ticket) = log_in(&strict, &identity, &all, None).await.unwrap();
     assert_eq!(suite, Suite::Hybrid);
-    assert!(log_in(&strict, &identity, &all, Some(ticket)).await.unwrap().1, "and resumes it");
+    assert!(log_in(&strict, &identity, &all, Some(ticket)).await.unwrap().1, "a post-quantum session can be resumed");
 }
 
 #[tokio::test]
-async fn an_old_copy_that_is_shown_a_later_life_refuses_each_client_in_words_that_it_knows() {
+async fn superseded_primary_sends_a_refusal_the_client_supports() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let context = context(&ward, false);
@@ -253,12 +253,12 @@ async fn an_old_copy_that_is_shown_a_later_life_refuses_each_client_in_words_tha
     assert!(reasons.into_iter().all(|reason| reason.contains("this gateway is an old copy")));
 }
 
-/// Tries a code from a new device, up to the grant and no further.
+/// Pairs a new device with `code`, stopping before its first login.
 async fn try_code(context: &Arc<Context>, code: &str, wanted: ClientId) -> Paired {
     try_code_slowly(context, code, wanted, async {}).await
 }
 
-/// The same; `meanwhile` happens after the gateway's first answer.
+/// Like `try_code`, but runs `meanwhile` after the gateway's first response.
 async fn try_code_slowly(
     context: &Arc<Context>,
     code: &str,
@@ -305,7 +305,7 @@ async fn try_code_slowly(
 }
 
 #[tokio::test]
-async fn a_device_that_is_slower_with_the_same_code_is_refused_while_it_pairs() {
+async fn slower_device_with_the_same_code_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let context = context(&ward, false);
@@ -321,7 +321,7 @@ async fn a_device_that_is_slower_with_the_same_code_is_refused_while_it_pairs() 
 }
 
 #[tokio::test]
-async fn one_code_typed_into_two_devices_at_once_is_granted_to_the_first_only() {
+async fn code_used_by_two_devices_pairs_only_the_first() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let context = context(&ward, false);
@@ -329,7 +329,7 @@ async fn one_code_typed_into_two_devices_at_once_is_granted_to_the_first_only() 
     let [first, second] = [1, 2].map(|n| ClientId::Wearable(DeviceId::from_random([n; 16])));
     for (code, [first, second], refusal) in [
         ("ABC-DEF-GH2", [first, second], Refusal::CodeUnknown),
-        // It may be the same computer, whose link broke: it tries again by itself, as often as it takes.
+        // This may be the same patient client after a dropped connection, so it gets "busy" and keeps retrying.
         ("BCD-EFG-HJ3", [patient.clone(), patient], Refusal::Busy),
     ] {
         open_offer(&ward, code, first.kind()).await;
@@ -345,7 +345,7 @@ async fn one_code_typed_into_two_devices_at_once_is_granted_to_the_first_only() 
     }
 }
 
-/// Hands on each write by itself.
+/// A writer that sends each write as a separate channel message.
 struct Writes(mpsc::Sender<Vec<u8>>);
 
 impl AsyncWrite for Writes {
@@ -363,7 +363,7 @@ impl AsyncWrite for Writes {
 }
 
 #[tokio::test]
-async fn the_answer_to_a_login_and_its_token_leave_in_one_write() {
+async fn login_response_and_token_are_sent_in_one_write() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let (context, kind) = (context(&ward, false), ClientKind::Wearable);

@@ -1,6 +1,7 @@
-//! The patients' port speaks TLS 1.3 only, with the hybrid post-quantum group preferred, a self-signed certificate that
-//! patients pin, and neither tickets nor early data: a session must not outlive a revocation. Each client is asked for its certificate, and
-//! one that is shown must be good; whether a client may come without one is known only after its login.
+//! TLS for the patient port: TLS 1.3 only, preferring the hybrid post-quantum group, with a self-signed certificate
+//! that clients pin. Tickets and early data are off so that no session outlives a revocation.
+//!
+//! A client certificate is requested and must be valid if presented. Whether one is required is known only after login.
 
 use std::sync::Arc;
 
@@ -22,10 +23,10 @@ use rustls::{
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::server::TlsStream;
 
-/// The server's configuration. With `require_post_quantum`, clients without X25519MLKEM768 are refused.
+/// Builds the TLS server configuration. With `require_post_quantum`, clients without X25519MLKEM768 are refused.
 ///
 /// # Errors
-/// If the provider has no TLS 1.3, which ours has.
+/// Fails if the crypto provider lacks TLS 1.3; the built-in provider supports it.
 pub fn server_config(ward: Arc<Ward>, require_post_quantum: bool) -> anyhow::Result<Arc<ServerConfig>> {
     let mut provider = aws_lc_rs::default_provider();
     if require_post_quantum {
@@ -42,18 +43,18 @@ pub fn server_config(ward: Arc<Ward>, require_post_quantum: bool) -> anyhow::Res
     Ok(Arc::new(config))
 }
 
-/// What a TLS handshake says of its client; by default, that there was none.
+/// The results of a TLS handshake. The default value represents a connection without TLS.
 #[derive(Debug, Default)]
 pub struct Agreed {
-    /// Whether its recorded traffic stays closed to a later quantum computer.
+    /// Whether the key exchange protects recorded traffic against a future quantum computer.
     pub post_quantum: bool,
-    /// The good certificate whose key it holds.
+    /// The client's verified certificate, if it presented one.
     pub certificate: Option<Box<Certificate>>,
-    /// The name by which it asked for the gateway's (SNI).
+    /// The server name that the client requested (SNI).
     pub name: Option<String>,
 }
 
-/// The channel of a TLS session, and what was agreed.
+/// Returns a TLS session's channel binding and handshake results.
 ///
 /// # Errors
 /// If the session has no keys to export.
@@ -67,7 +68,8 @@ pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Chan
     Ok((Channel::Tls { exporter }, Agreed { post_quantum, certificate, name }))
 }
 
-/// Asks the ward, so that its clock, its keys and its revocation list count from one handshake to the next.
+/// Selects and verifies certificates through the ward, so that each handshake uses its current clock, keys and
+/// revocation list.
 #[derive(Debug)]
 struct WardVerifier {
     ward: Arc<Ward>,

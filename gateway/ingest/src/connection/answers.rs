@@ -1,4 +1,4 @@
-//! What a client is told: what the ward has queued for it, and what came of its own requests.
+//! Sends a client the messages that the ward has queued for it and the responses to its requests.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use rand_core::Rng;
 use super::{Connection, Done};
 use crate::login::{Entry, Refused};
 
-/// Least time between two tries to store what the disk did not take. Up to as much is added, so that one whose samples the disk never
-/// takes does not meet the same others in one transaction again and again.
+/// Minimum delay before retrying a failed sample write. Up to a second of jitter is added, so that a device whose
+/// writes always fail does not keep sharing a transaction with the same devices.
 const DISK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Connection {
@@ -35,7 +35,8 @@ impl Connection {
                 self.instruct(&instruction)
             }
             Outbound::Names(names) => self.endpoint.say(&FromGateway::Names(&names), now),
-            // A heartbeat is left out where something else was said, and the client needs the time beside it.
+            // Other traffic suppresses regular heartbeats, so send one: the client needs the gateway's time with its
+            // vitals.
             Outbound::OwnVitals(vitals) => self
                 .endpoint
                 .say(&FromGateway::Heartbeat(now.wall), now)
@@ -49,7 +50,7 @@ impl Connection {
                 })
             }
             Outbound::Broadcast(frame) | Outbound::Probe(frame) => {
-                // Records before it must leave before it.
+                // Queue the endpoint's earlier records first to preserve the order.
                 self.collect();
                 self.outgoing.extend_from_slice(&frame);
                 Ok(())
@@ -106,7 +107,8 @@ impl Connection {
             }
         };
         if let Err(fault) = said {
-            // The client may go on with a full login, so no end of the connection tells of it.
+            // Record a rejected token now: the client may continue with a full login, so no disconnect would record
+            // it.
             if fault.refusal() == Some(Refusal::Token) {
                 self.note_refusal(&fault);
             }
@@ -127,7 +129,7 @@ impl Connection {
         instruction.map_or(Ok(()), |instruction| self.instruct(&instruction))
     }
 
-    /// Firmware is offered once in a session, however often the device tells about itself.
+    /// Sends an instruction. A firmware image is offered once per session, however often the device reports its status.
     fn instruct(&mut self, instruction: &Instruction) -> Result<(), Fault> {
         if let Instruction::Offer(offer) = instruction
             && self.offered.replace(offer.image) == Some(offer.image)

@@ -1,5 +1,5 @@
-//! One connection: bytes and timeouts go to the endpoint, its work to the ward, the ward's queue to the socket. What the client
-//! sends is taken up in `requests`, what it is told is in `answers`.
+//! Drives one connection: feeds bytes and timeouts to the protocol endpoint, passes its work to the ward, and writes
+//! the ward's queue to the socket. `requests` handles incoming messages and `answers` outgoing ones.
 
 mod answers;
 mod requests;
@@ -39,16 +39,17 @@ use crate::{
     tls::Agreed,
 };
 
-/// Longest wait for the last bytes to leave.
+/// Timeout for sending the remaining bytes when a connection closes.
 const FLUSH_LIMIT: Duration = Duration::from_secs(2);
-/// Longest time in which not one waiting byte leaves: the peer does not read.
+/// If no queued byte can be sent for this long, the peer is treated as not reading and disconnected.
 const STALL_LIMIT: Duration = Duration::from_secs(10);
-/// Messages of a client that may wait for the ward before nothing more is read.
+/// Maximum client messages queued for the ward. At this limit, reading from the socket pauses.
 const EVENTS: usize = 16;
-/// Bytes that may wait for the socket before the queue is left alone and nothing more is read.
+/// Maximum unsent bytes. At this limit, reading from the socket and from the ward's queue pauses.
 const HIGH_WATER: usize = 256 * 1024;
 
-/// Serves one connection to its end. Not an `async fn`, whose future would keep room for its arguments as long as the session lasts.
+/// Serves one connection until it closes. This is not an `async fn`, whose future would hold space for the arguments
+/// for the whole session.
 pub fn serve<S: AsyncRead + AsyncWrite>(
     stream: S,
     source: SocketAddr,
@@ -92,25 +93,26 @@ pub fn serve<S: AsyncRead + AsyncWrite>(
     async move { connection.run(reader, writer).await }
 }
 
-/// What the ward does for a connection, which goes on meanwhile: a slow disk holds up neither heartbeats nor alerts.
+/// A ward operation that runs concurrently with the connection, so that a slow disk delays neither heartbeats nor
+/// alerts.
 type Task = Pin<Box<dyn Future<Output = Result<Done, Refused>> + Send>>;
 
-/// What came of it for the connection.
+/// The result of a ward operation for a connection.
 pub(crate) enum Done {
-    /// Nothing that the client is told.
+    /// The client needs no response.
     Noted,
-    /// Samples are stored up to this number.
+    /// Samples are stored up to this sequence number.
     Stored(Seq),
-    /// The disk does not take them now.
+    /// Writing these samples failed and must be retried.
     NotStored(DeviceId, Arc<Vec<VitalsBatch>>),
     Instruct(Instruction),
     Consult(Reply),
     Audit(Option<Private>),
-    /// A step of a login: the frame that answers it, and what is waited for then.
+    /// A completed login step: the next state and the response frame.
     Step(Next, Vec<u8>),
-    /// The same, by the login key of this number.
+    /// A completed login step, with the number of the gateway login key that was used.
     Answered(u64, Next, Vec<u8>),
-    /// The same, for a guess at the code of an offer.
+    /// A completed pairing step, with the offer whose code the client is trying.
     Offered(Offer, Next, Vec<u8>),
     Admitted(Box<Entry>),
 }
@@ -121,21 +123,21 @@ struct Connection {
     arrival: Arrival,
     source: IpAddr,
     place: Place,
-    /// All that waits leaves in one write, which costs the same for one record and for five.
+    /// Unsent bytes. They are sent in one write, which costs the same for one record as for five.
     outgoing: Vec<u8>,
-    /// What the client has sent and nobody has taken care of yet.
+    /// Client messages that have not been handled yet.
     events: VecDeque<Event>,
     task: Option<Task>,
-    /// Whether that is a step of a login.
+    /// Whether the running task is a login step.
     logs_in: bool,
-    /// The offer whose code the client is proving.
+    /// The pairing offer whose code the client is proving.
     offer: Option<Offer>,
-    /// Who the client says it is, for the refusal.
+    /// The client's claimed, unverified identity, used when recording a refusal.
     claimed: Option<ClientId>,
     admitted: Option<Admitted>,
-    /// The image that was offered last in this session.
+    /// The firmware image most recently offered in this session.
     offered: Option<u32>,
-    /// Whether samples of a signal that nobody asked for were dropped in this session.
+    /// Whether unrequested waveform data has been dropped in this session.
     dropped: bool,
     end: Option<SessionEnd>,
 }
@@ -144,7 +146,7 @@ impl Connection {
     async fn run(&mut self, mut reader: impl AsyncRead + Unpin, mut writer: impl AsyncWrite + Unpin) {
         let mut unflushed = false;
         let mut last_progress = self.context.ward.now().mono;
-        // Set anew only when something else is due: most that happens changes nothing about that.
+        // Reset the timer only when the deadline changes; most events leave it unchanged.
         let (mut alarm, mut set_for) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
         while !self.endpoint.is_closed() {
             let now = self.context.ward.now();
@@ -185,7 +187,7 @@ impl Connection {
                     Ok(count) => {
                         unflushed = waiting > 0;
                         last_progress = self.context.ward.now().mono;
-                        // No room is kept for what has left.
+                        // Free the memory of the bytes that were sent.
                         self.outgoing = self.outgoing.split_off(count);
                     }
                     Err(error) => self.lost(&error),
@@ -213,14 +215,14 @@ impl Connection {
             self.collect();
         }
         let outgoing = std::mem::take(&mut self.outgoing);
-        // It owns both halves: the socket closes when all is said, whatever the disk still does.
+        // This future owns both socket halves, so the socket closes after the flush even if disk writes are pending.
         let farewell = async move {
             let _reader = reader;
             writer.write_all(&outgoing).await?;
             writer.flush().await?;
             writer.shutdown().await
         };
-        // A peer that is gone cannot be told.
+        // Flush errors are ignored because the peer may already have disconnected.
         let farewell = Box::pin(tokio::time::timeout(FLUSH_LIMIT, farewell));
         tokio::join!(Box::pin(self.finish()), farewell).1.ok();
     }
@@ -231,13 +233,13 @@ impl Connection {
         }
     }
 
-    /// The link is gone: nothing more is said.
+    /// Records that the connection was lost and discards unsent data.
     fn lost(&mut self, error: &io::Error) {
         use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
         let why = match error.kind() {
-            // TLS, TCP and this file each have other words for it.
+            // TLS, TCP and this module each report an abrupt close differently; use one message for all.
             BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => {
-                "closed without a goodbye".into()
+                "closed unexpectedly".into()
             }
             _ => error.to_string(),
         };
@@ -253,8 +255,8 @@ impl Connection {
         self.context.ward.sessions().refused(&self.arrival.source, client, fault);
     }
 
-    /// Everybody is told at once that the session is over; what the client has sent is still taken care of. A login that was
-    /// under way is not carried on: nobody waits for it.
+    /// Reports the end of the session immediately and finishes handling the messages already received. A login in
+    /// progress is abandoned.
     async fn finish(&mut self) {
         if std::mem::take(&mut self.logs_in) {
             self.task = None;
@@ -274,7 +276,8 @@ impl Connection {
         };
         let rest = async {
             while let Some(task) = self.task.take() {
-                // There is nobody to answer any more. What follows samples that the disk refused comes again behind them.
+                // The client is gone, so send no response. After a failed write, drop later samples too: the device
+                // resends them all in order.
                 if let Ok(Done::NotStored(..)) = task.await {
                     self.events.retain(|event| !matches!(event, Event::Vitals(_)));
                 }
@@ -285,7 +288,7 @@ impl Connection {
     }
 }
 
-/// What has come; nothing: the end of the stream. No room is kept for it while nothing comes.
+/// Reads the available bytes; an empty result means end of stream. An idle connection holds no buffer.
 async fn read(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     poll_fn(|context| {
         let mut room = [MaybeUninit::uninit(); 16 * 1024];
@@ -295,7 +298,7 @@ async fn read(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     .await
 }
 
-/// What a task came to; never, while there is none.
+/// Waits for the task's result, or forever if there is no task.
 async fn finished(task: &mut Option<Task>) -> Result<Done, Refused> {
     match task {
         Some(task) => task.await,
@@ -303,14 +306,14 @@ async fn finished(task: &mut Option<Task>) -> Result<Done, Refused> {
     }
 }
 
-/// What the ward wants of a session.
+/// A command from the ward to a session: send a message or close.
 enum Word {
     Say(Outbound),
     End(End),
 }
 
-/// The ward's next word for this session; never, before there is a session. While its socket is full, only an end
-/// is heard: the queue fills, and the ward notices.
+/// Waits for the ward's next command to this session, or forever if there is no session yet. While the socket is backed
+/// up, only a close command is received, so the queue fills and the ward detects the slow client.
 async fn next_word(admitted: &mut Option<Admitted>, takes_more: bool) -> Word {
     let Some(Admitted { queue, end, .. }) = admitted else {
         return std::future::pending().await;

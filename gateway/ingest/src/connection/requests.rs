@@ -1,4 +1,4 @@
-//! What a client has sent: shown at once where no disk is needed, else given to the ward, one after the other.
+//! Handles client messages: immediately if they need no disk access, otherwise one at a time through the ward.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ use super::{Connection, Done};
 use crate::{login, login::Refused};
 
 impl Connection {
-    /// Begins what comes next, unless the ward is still at something.
+    /// Queues the endpoint's new events and starts the next one unless a task is still running.
     pub(super) fn go_on(&mut self) {
         while let Some(event) = self.endpoint.poll_event() {
             if self.context.ward.is_production() && gateway_model::settings::is_simulated(&event) {
@@ -32,7 +32,7 @@ impl Connection {
                 _ if self.handle_at_once(&event) => continue,
                 _ => {}
             }
-            // What a wearable says again, while the disk holds up its samples, is answered once.
+            // If a wearable repeats a request while its samples wait for the disk, answer only the latest.
             self.events.retain(|waiting| !is_said_again(waiting, &event));
             self.events.push_back(event);
         }
@@ -42,7 +42,7 @@ impl Connection {
             self.begin(event);
         }
         if self.events.is_empty() {
-            // Room for four events is 3 KiB, and most sessions have none most of the time.
+            // Free the empty queue: capacity for four events takes 3 KiB, and most sessions are usually idle.
             self.events.shrink_to_fit();
         }
     }
@@ -71,7 +71,8 @@ impl Connection {
                 ward.broadcasts().take_no_receipt(*alert, id, *why);
             }
             (Event::Help(help), Patient(id)) => ward.monitoring().take_help(id, *help),
-            // A signal that was asked for waits for no disk; any other is refused in its turn.
+            // A requested waveform is published without waiting for the disk. An unrequested one is queued and
+            // rejected later.
             (Event::Waveform(wave), Wearable(id)) => return ward.devices().take_waveform(*id, wave).is_ok(),
             _ => {}
         }
@@ -86,7 +87,7 @@ impl Connection {
             (Event::Work(work), ..) if !self.endpoint.is_closed() => self.log_in(work),
             (Event::Vitals(batch), Some(ClientId::Wearable(device)), _) => {
                 let mut batches = vec![batch];
-                // All that waits shares one commit and one acknowledgement.
+                // Consecutive queued batches share one commit and one acknowledgement.
                 while let Some(Event::Vitals(_)) = self.events.front()
                     && let Some(Event::Vitals(batch)) = self.events.pop_front()
                 {
@@ -99,7 +100,7 @@ impl Connection {
                 Ok(offer.map_or(Done::Noted, |offer| Done::Instruct(Instruction::Offer(offer))))
             }),
             (Event::Waveform(waveform), Some(ClientId::Wearable(device)), _) => {
-                // What nobody asked for is dropped, and told of once in a session.
+                // Drop unrequested waveforms, and record the refusal only once per session.
                 if let Err(fault) = ward.devices().take_waveform(device, &waveform)
                     && !std::mem::replace(&mut self.dropped, true)
                 {
@@ -136,7 +137,7 @@ impl Connection {
             }
             (Event::Provision(body), Some(client), _) => self.start(async move {
                 if let Err(error) = ward.provisioning().take_answer(&client, &body).await {
-                    tracing::warn!(%client, %error, "its certificate is not renewed");
+                    tracing::warn!(%client, %error, "cannot renew the client's certificate");
                 }
                 Ok(Done::Noted)
             }),
@@ -145,18 +146,19 @@ impl Connection {
                 Ok(Done::Noted)
             }),
             (Event::Closed(fault), ..) if !matches!(fault, Fault::PeerSilent(_)) => self.note_refusal(&fault),
-            // The endpoint passes on only what such a client may say.
+            // The endpoint has already rejected any message that this kind of client may not send.
             _ => {}
         }
     }
 
-    /// The receipt key of the patient's computer, and the keys by which that knows the gateway.
+    /// Returns the patient client's receipt key and the gateway identity that the client has pinned.
     fn keys(&self) -> Result<(VerifyingKey, Arc<GatewayIdentity>), Fault> {
         let keys = |admitted: &Admitted| Some((admitted.receipt_key.clone()?, Arc::clone(&admitted.gateway)));
         self.admitted.as_ref().and_then(keys).ok_or(Fault::DeniedProof("no receipt key"))
     }
 
-    /// What the disk does not take is tried again until it does, while the session lasts: nothing of it is acknowledged before.
+    /// Stores samples after the delay `after`. Failed writes are retried while the session lasts, and only stored
+    /// samples are acknowledged.
     pub(super) fn store_vitals(&mut self, device: DeviceId, batches: Arc<Vec<VitalsBatch>>, after: Duration) {
         let ward = Arc::clone(&self.context.ward);
         self.start(async move {

@@ -1,5 +1,5 @@
-//! The task of one old device: reads its connection, one at a time, shows what comes, and hands it on to be stored. A connection lasts
-//! whatever becomes of its records and its patient, since the old simulator does not dial again.
+//! The task of one legacy device: reads one connection at a time, displays its records and queues them for storage. Bad
+//! records or a change of patient never close the connection, because the legacy simulator does not reconnect.
 
 use std::{future::pending, net::SocketAddr, num::NonZeroU32, sync::Arc, time::Duration};
 
@@ -30,20 +30,22 @@ use super::{
     wave::Wave,
 };
 
-/// For so long records are gathered for the waveform and the counters.
+/// How long records are collected before the waveform and counters are updated.
 const TURN: Duration = Duration::from_millis(200);
-/// And for so long before they are stored: each batch costs the disk a row.
+/// How long records are collected before they are stored; each batch costs one database row.
 const BATCH_MS: u64 = 1_000;
-/// Bytes that are read in a turn: a hundred times what a box sends, and four times while the disk is behind.
+/// Maximum bytes read per interval: 100 times a device's normal rate. The limit drops to 4 times while storage lags.
 const MOST: usize = 100 << 10;
 const LEAST: usize = 4 << 10;
-/// A connection without a good record for so long gives way to a new one: the box has started again.
+/// After this long without a valid record, a new connection replaces the current one: the device has probably
+/// restarted.
 const GIVES_WAY: Duration = Duration::from_secs(2);
-/// A new connection is refused if the old one goes on for so long beside it.
+/// A second connection is refused if the first keeps sending for this long after it arrives.
 const BESIDE: Duration = Duration::from_secs(5);
-/// A connection without a good record for so long is over.
+/// A connection is closed after this long without a valid record.
 const SILENCE: Duration = Duration::from_secs(600);
-/// Connections of one device: each stays in the journal for good, and one recorded block is enough to make them.
+/// Connection rate limit per device. Every connection is journalled permanently, and one captured block is enough to
+/// open one.
 const CONNECTIONS: Quota = Quota::per_minute(NonZeroU32::new(6).expect("6 is not zero"))
     .allow_burst(NonZeroU32::new(300).expect("300 is not zero"));
 
@@ -53,9 +55,9 @@ struct Device {
     name: WearableName,
     known: watch::Receiver<Known>,
     connections: mpsc::Receiver<Identified>,
-    /// A connection that waits for the present one to end, and since when.
+    /// A connection waiting for the current one to close, with its arrival time.
     second: Option<(Identified, Monotonic)>,
-    /// When the last good record came.
+    /// When the last valid record arrived.
     heard: Monotonic,
     replays: Replays,
     counts: Counts,
@@ -68,11 +70,11 @@ struct Session {
     connection: LegacyConnection,
     wave: Wave,
     unsaved: Vec<Received>,
-    /// How many of these the waveform has.
+    /// Number of unsaved records already added to the waveform.
     shown: usize,
 }
 
-/// Serves the connections of a device as they come; each takes one of the `free` places.
+/// Serves a device's connections in turn. Each holds a permit from `free`.
 pub(super) async fn serve(
     ward: Arc<Ward>,
     id: DeviceId,
@@ -118,7 +120,7 @@ impl Device {
         }
     }
 
-    /// Reads a connection to its end, turn by turn.
+    /// Reads a connection in fixed intervals until it closes.
     async fn read(&mut self, Identified { mut stream, ends, key, first }: Identified) -> SessionEnd {
         let (mut decoder, mut buffer) = (Decoder::new(key.clone()), vec![0; LEAST]);
         self.replays.connect();
@@ -131,7 +133,7 @@ impl Device {
                 if self.known.borrow_and_update().get(&self.id).and_then(|known| known.key.as_ref())
                     != Some(&key)
                 {
-                    return SessionEnd::Lost("its key was changed".into());
+                    return SessionEnd::Lost("the device's key was changed".into());
                 }
                 self.begin_session(ends).await;
             }
@@ -194,7 +196,8 @@ impl Device {
         self.counts.last_refusal = Some(why);
     }
 
-    /// Why the connection from `source` is over though it looks open, if it is. While it sends, no other takes its place.
+    /// Returns the reason to close the idle connection from `source`, if any. A connection that is still sending is
+    /// never replaced.
     fn gives_way(&mut self, source: SocketAddr) -> Option<&'static str> {
         let now = self.ward.now().mono;
         if self.second.is_none() {
@@ -205,8 +208,8 @@ impl Device {
             self.ward.legacy().refuse_legacy(second.ends.0, Some(self.id), refusal);
         }
         match now.since(self.heard) {
-            silent if silent >= GIVES_WAY && self.second.is_some() => Some("the device connected anew"),
-            silent => (silent >= SILENCE).then_some("the device fell silent"),
+            silent if silent >= GIVES_WAY && self.second.is_some() => Some("the device reconnected"),
+            silent => (silent >= SILENCE).then_some("the device stopped sending"),
         }
     }
 
@@ -223,12 +226,12 @@ impl Device {
                     Some(Session { feed, connection, wave: Wave::new(boot), unsaved: Vec::new(), shown: 0 });
             }
             Ok(None) => {}
-            // Again in the next turn.
+            // Retry opening the session in the next read interval.
             Err(_) => self.known.mark_changed(),
         }
     }
 
-    /// Publishes the waveform, and hands on what is due; why the ward has ended the session, if it has.
+    /// Publishes the waveform and queues due records for storage. Returns the reason if the ward has ended the session.
     fn tend_session(&mut self) -> Option<SessionEnd> {
         let (session, now) = (self.session.as_mut()?, self.ward.now().mono);
         if let Some(end) = session.feed.ended() {
@@ -266,7 +269,7 @@ impl Device {
 impl Session {
     fn save(&mut self, saving: &mpsc::Sender<Unsaved>) {
         if !self.unsaved.is_empty() {
-            // Without room they are lost, and the store tells the gap in their numbers.
+            // If the queue is full, the records are lost and the store reports the gap in their sequence numbers.
             saving.try_send((self.feed.clone(), self.connection, std::mem::take(&mut self.unsaved))).ok();
         }
     }

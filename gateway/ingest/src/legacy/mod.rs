@@ -1,5 +1,5 @@
-//! The port for old devices. The first block of a connection says whose it is; then it goes to that device's task (`device`), which
-//! outlives it: what a device has sent before and what waits for the disk (`saving`) do not end with a connection.
+//! The port for legacy devices. A connection's first block identifies the device, whose task (`device`) then takes
+//! over. The task outlives the connection, so that replay history and pending writes (`saving`) survive a reconnection.
 
 mod device;
 mod saving;
@@ -31,12 +31,12 @@ use tokio::{
 
 use self::settings::LegacySettings;
 
-/// Longest wait for the first block.
+/// Timeout for a new connection to send its first block.
 const FIRST_BLOCK: Duration = Duration::from_secs(30);
-/// So many may wait to say who they are, however few devices are allowed.
+/// At least this many unidentified connections are allowed, however low the device limit is.
 const STRANGERS: usize = 16;
 
-/// The bound port.
+/// The bound listener for legacy devices.
 #[derive(Debug)]
 pub struct LegacyPort {
     listener: TcpListener,
@@ -51,12 +51,12 @@ struct Identified {
     /// The device's address, and the gateway's.
     ends: (SocketAddr, SocketAddr),
     key: Key,
-    /// What was read of it.
+    /// The first block, already read from the stream to identify the device.
     first: [u8; DIGITS],
 }
 
 impl LegacyPort {
-    /// Binds it for so many devices at once, if the settings have one.
+    /// Binds the legacy port, if configured, for up to `places` concurrent devices.
     ///
     /// # Errors
     /// If the keys cannot be imported or the port cannot be bound.
@@ -67,7 +67,7 @@ impl LegacyPort {
     ) -> Result<Option<Self>, Stop> {
         let Some(wanted) = settings.listen else {
             if settings.keys.is_some() {
-                tracing::warn!("[legacy] has no listen, so no old device gets in");
+                tracing::warn!("[legacy] has no listen address, so legacy devices cannot connect");
             }
             return Ok(None);
         };
@@ -83,13 +83,13 @@ impl LegacyPort {
         settings.import(ward).await?;
         if settings.allow_sample_keys {
             tracing::warn!(
-                "allow_sample_keys: whoever reaches {address} can read and invent the values of devices with such keys"
+                "allow_sample_keys: anyone who can reach {address} can read and forge the values of devices with sample keys"
             );
         }
         Ok(Some(Self { listener, address, places, ward: Arc::clone(ward) }))
     }
 
-    /// Serves until it is dropped.
+    /// Accepts legacy devices until the future is dropped.
     pub async fn serve(self) {
         let Self { listener, places, ward, .. } = self;
         let free = Arc::new(Semaphore::new(places));
@@ -100,7 +100,8 @@ impl LegacyPort {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((stream, source)) => {
-                        // A device speaks at once. Who holds connections open in silence does not keep it out.
+                        // A real device sends immediately. Evict the oldest unidentified connection so that idle ones
+                        // cannot lock devices out.
                         oldest_first.retain(|stranger| !stranger.is_finished());
                         if oldest_first.len() >= places.max(STRANGERS) {
                             oldest_first.pop_front().inspect(AbortHandle::abort);
@@ -108,7 +109,7 @@ impl LegacyPort {
                         oldest_first.push_back(strangers.spawn(identify(stream, source, Arc::clone(&ward))));
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "cannot accept an old device");
+                        tracing::warn!(%error, "cannot accept a connection from a legacy device");
                         sleep(Duration::from_millis(100)).await;
                     }
                 },
@@ -119,11 +120,12 @@ impl LegacyPort {
                         tasks.spawn(device::serve(Arc::clone(&ward), id, name, Arc::clone(&free), connections));
                         device
                     });
-                    // Of a flood with one key, most are hung up on here.
+                    // Drop the connection if one is already queued for this device, which limits floods that use one
+                    // key.
                     device.try_send(connection).ok();
                 }
                 Some(ended) = tasks.join_next() => {
-                    tracing::error!(?ended, "the task of an old device failed; its next connection has a new one");
+                    tracing::error!(?ended, "a legacy device's task failed; it restarts on the next connection");
                     devices.retain(|_, device| !device.is_closed());
                 }
             }
@@ -137,7 +139,7 @@ async fn identify(
     ward: Arc<Ward>,
 ) -> Option<(DeviceId, WearableName, Identified)> {
     let mut first = [0; DIGITS];
-    // Who only looks whether the port is open has made no mistake.
+    // A port check that sends no block is not recorded as a refusal.
     timeout(FIRST_BLOCK, stream.read_exact(&mut first)).await.ok()?.ok()?;
     let plain = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
     let ends = (plain(source), plain(stream.local_addr().ok()?));

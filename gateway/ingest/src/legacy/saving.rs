@@ -1,4 +1,4 @@
-//! Records on their way to the disk. An old device keeps nothing and sends nothing again, so what the disk does not take waits here.
+//! Queues legacy records for storage. Legacy devices neither buffer nor resend, so records wait here while writes fail.
 
 use std::time::Duration;
 
@@ -11,14 +11,15 @@ use protocol::{
 };
 use tokio::sync::mpsc;
 
-/// Seconds of a device's records that may wait: some 2 KiB each. What comes beyond them is shown and judged, and told as a gap.
+/// Queue capacity per device, in one-second batches of about 2 KiB. Further records are still displayed and checked for
+/// alarms, but are not stored and are reported as a gap.
 pub(super) const WAITING: usize = 300;
-/// So many of them go into one commit.
+/// Maximum queued batches per commit.
 pub(super) const AT_ONCE: usize = 8;
 /// How long records may wait to share a commit with other devices.
 const DELAY: Duration = Duration::from_millis(250);
 
-/// A record as it came: a tenth of the memory of its sample.
+/// A record as received, which takes a tenth of the memory of the decoded sample.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Received {
     pub(super) seq: Seq,
@@ -36,10 +37,10 @@ impl Received {
     }
 }
 
-/// What came in a session in about a second.
+/// About one second of a session's records, waiting to be stored.
 pub(super) type Unsaved = (Feed, LegacyConnection, Vec<Received>);
 
-/// Stores what comes of one device, in order.
+/// Stores one device's queued records in order.
 pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
     let (mut unsaved, mut kept) = (Vec::new(), None);
     while queue.recv_many(&mut unsaved, AT_ONCE).await > 0 {
@@ -55,7 +56,7 @@ pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
                 }
                 Ok(())
             };
-            // It fails if the device was unassigned meanwhile, or for a reason that the store has logged.
+            // Storing fails if the device was unassigned meanwhile, or for a reason that the store has already logged.
             if feed.store(&samples, DELAY, save_connection).await.is_ok() {
                 kept = Some(connection);
             }

@@ -1,4 +1,4 @@
-//! `[legacy]` of the settings file, and what the first start takes from it into the database.
+//! The `[legacy]` configuration section, and the import of its keys and patients on first start.
 
 use std::{collections::BTreeMap, net::SocketAddr, num::NonZeroU16, path::PathBuf};
 
@@ -11,42 +11,43 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 const MAX_CONNECTIONS: usize = 1_000;
-/// Sockets for each device: its connection, two more with its key that wait, and one of somebody who has not said yet who they are.
+/// Sockets reserved per device: its active connection, two queued connections and one unidentified connection.
 pub const SOCKETS_EACH: usize = 4;
 
-/// `[legacy]`.
+/// The `[legacy]` section, which configures the port for legacy devices.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LegacySettings {
-    /// `listen = "192.168.1.20:9998"`; without it there is no such port.
+    /// Listen address for legacy devices, such as `"192.168.1.20:9998"`. The port is off if unset.
     #[serde(deserialize_with = "gateway_model::settings::address::<_, { pico::PORT }>")]
     pub listen: Option<SocketAddr>,
-    /// `keys = "DEVICES_KEYS.txt"`, beside the settings file.
+    /// Device key file to import on first start, such as `"DEVICES_KEYS.txt"`, relative to the configuration file.
     pub keys: Option<PathBuf>,
-    /// `allow_sample_keys = false`.
+    /// Accept devices that use the publicly known sample keys. Default: `false`.
     pub allow_sample_keys: bool,
-    /// `max_connections = 1000`.
+    /// Maximum number of connected legacy devices. Default: 1000.
     pub max_connections: Option<NonZeroU16>,
-    /// `patients = { iot_med_dev_01 = "P001" }`.
+    /// The patient to assign to each device on first start, such as `{ iot_med_dev_01 = "P001" }`.
     pub patients: BTreeMap<WearableName, PatientId>,
 }
 
 impl LegacySettings {
-    /// Devices that may be connected at once, if the process may have so many sockets: half of them stay for everybody else.
+    /// Returns how many legacy devices may connect at once, leaving half of the `descriptors` file descriptors for
+    /// other uses.
     pub fn places(&self, descriptors: usize) -> usize {
         let wanted =
             self.listen.map_or(0, |_| self.max_connections.map_or(MAX_CONNECTIONS, |most| most.get().into()));
         let possible = descriptors / 2 / SOCKETS_EACH;
         if possible < wanted {
             tracing::warn!(
-                "only {possible} old devices can be connected at once; raise `ulimit -n` for more"
+                "only {possible} legacy devices can be connected at once; raise `ulimit -n` for more"
             );
         }
         wanted.min(possible)
     }
 
-    /// Takes keys and patients if the database never had any. Later it only tells where they differ: who was discharged since, or
-    /// whose key was removed, must not come back with a restart.
+    /// Imports keys and patient assignments if the database has never had any. Later starts only warn of differences,
+    /// so that a restart cannot bring back a discharged patient or a removed key.
     pub(super) async fn import(&self, ward: &Ward) -> Result<(), Stop> {
         if !ward.legacy().watch_legacy().borrow().is_empty() {
             self.tell_differences(ward).await;
@@ -57,10 +58,10 @@ impl LegacySettings {
         for (name, patient) in &self.patients {
             if !keys.contains_key(name) {
                 return Err(wrong(format_args!(
-                    "patients names {name}, but the file of `keys` has no such id"
+                    "patients lists {name}, but the `keys` file has no such id"
                 )));
             }
-            // Ids do not differ by capitals alone.
+            // Patient ids are case-insensitive.
             let alike = patients
                 .values()
                 .find(|known: &&PatientId| known.as_str().eq_ignore_ascii_case(patient.as_str()));
@@ -72,7 +73,7 @@ impl LegacySettings {
         if !imported.sample_keys.is_empty() {
             let names = imported.sample_keys.join(", ");
             tracing::warn!(
-                "sample keys, which everybody knows, are refused without allow_sample_keys = true: {names}"
+                "these devices use publicly known sample keys and are refused without allow_sample_keys = true: {names}"
             );
         }
         Ok(())
@@ -86,7 +87,7 @@ impl LegacySettings {
     }
 
     async fn tell_differences(&self, ward: &Ward) {
-        // The file may be gone, and is best so.
+        // The key file may have been deleted after the import, as recommended.
         let mut keys = self.read_keys().unwrap_or_default();
         for known in ward.legacy().watch_legacy().borrow().values() {
             if known.key.is_none() || keys.get(&known.name) == known.key.as_ref() {
@@ -96,7 +97,7 @@ impl LegacySettings {
         if let Some((name, path)) = keys.keys().next().zip(self.keys.as_ref()) {
             let path = path.display();
             tracing::warn!(
-                "[legacy] keys counts at the first start only, and differs now ({name}); to take it: gateway legacy import {path}"
+                "[legacy] keys is imported at the first start only, and has changed ({name}); to import it: gateway legacy import {path}"
             );
         }
         for LegacyDeviceView { name, patient, .. } in
@@ -107,7 +108,7 @@ impl LegacySettings {
                 .filter(|wanted| patient.is_none_or(|patient| !patient.eq_ignore_ascii_case(wanted.as_str())))
             {
                 tracing::warn!(
-                    "[legacy] patients counts at the first start only, and {name} is not {wanted}'s; see: gateway legacy list"
+                    "[legacy] patients is applied at the first start only, and {name} is not assigned to {wanted}; see: gateway legacy list"
                 );
             }
         }

@@ -1,4 +1,5 @@
-//! The pulse signal of an old device as a wave. The device cannot be asked for it, so the gateway answers in its place. A value.
+//! Builds a pulse waveform from a legacy device's records, without I/O. The device cannot receive waveform requests, so
+//! the gateway answers them.
 
 use std::time::Duration;
 
@@ -12,20 +13,20 @@ use protocol::{
 
 use super::saving::Received;
 
-/// Over so long it is measured how fast a device sends: none says it.
+/// The window over which a device's sample rate is measured; legacy devices do not report it.
 const MEASURED_MS: u64 = 5_000;
-/// A longer pause is the network's, not the device's pace.
+/// A longer gap between records counts as a network delay and restarts the rate measurement.
 const PAUSE_MS: u64 = 1_500;
 
-/// The wave of one session.
+/// The pulse waveform state of one legacy session.
 #[derive(Debug)]
 pub(super) struct Wave {
     boot: BootId,
     wanted_until: Monotonic,
     rate_millihertz: u32,
-    /// Time and number of the record since which the rate is being measured.
+    /// Time and sequence number of the record at which the current rate measurement began.
     since: Option<(u64, u64)>,
-    /// When the last record came.
+    /// When the last record arrived, in milliseconds.
     last: u64,
 }
 
@@ -40,7 +41,7 @@ impl Wave {
         }
     }
 
-    /// Somebody asks for a signal; the answer, if there is no such signal.
+    /// Registers a waveform request. Returns an empty waveform if the device lacks the requested signal.
     pub(super) fn ask(&mut self, request: WaveformRequest, now: Monotonic) -> Option<Waveform> {
         let WaveformRequest { signal, seconds } = request;
         if signal == Signal::PULSE {
@@ -49,7 +50,7 @@ impl Wave {
         (signal != Signal::PULSE && seconds > 0).then(|| self.waveform(signal, &[]))
     }
 
-    /// Takes the next records; their piece of the wave, if somebody waits for it.
+    /// Updates the measured rate and returns the records as a waveform segment if a request is active.
     pub(super) fn hear(&mut self, records: &[Received], now: Monotonic) -> Option<Waveform> {
         let (at, seq) = records.last().map(|last| (last.at.since_boot_ms, last.seq.0))?;
         if at - std::mem::replace(&mut self.last, at) > PAUSE_MS {
@@ -58,7 +59,7 @@ impl Wave {
         let (since, first) = *self.since.get_or_insert((at, seq));
         if at - since >= MEASURED_MS {
             let measured = u32::try_from((seq - first) * 1_000_000 / (at - since)).unwrap_or(u32::MAX).max(1);
-            // Screens begin a wave anew when its rate changes.
+            // Ignore rate changes of up to 10 %, because displays restart a waveform when its rate changes.
             if measured.abs_diff(self.rate_millihertz) > self.rate_millihertz / 10 {
                 self.rate_millihertz = measured;
             }
@@ -68,7 +69,7 @@ impl Wave {
     }
 
     fn waveform(&self, signal: Signal, records: &[Received]) -> Waveform {
-        #[expect(clippy::cast_possible_truncation, reason = "it saturates, far beyond any sensor")]
+        #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, far beyond any sensor's range")]
         let millivolts = |received: &Received| (received.record.pulse().to_f64() * 1_000.0).round() as i32;
         let first = records.first();
         Waveform {
@@ -92,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wave_comes_while_it_is_wanted_at_the_rate_that_the_device_really_has() {
+    fn waveform_is_sent_on_request_at_the_measured_rate() {
         let mut wave = Wave::new(BootId(1));
         let ask = |signal| WaveformRequest { signal, seconds: 10 };
         assert!(wave.ask(ask(Signal::ECG), Monotonic(0)).unwrap().samples.is_empty());

@@ -1,4 +1,5 @@
-//! A job from its code to the device's login: find the device, call it, have the ward decide, push, and wait. Up to three attempts.
+//! Runs a provisioning job in up to three attempts: find the device, connect, get the ward's approval, send the
+//! configuration and wait for the login.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -23,11 +24,12 @@ use provision::{
 
 use super::{Result, SharedJob, Station, Target};
 
-/// Between the beginnings of two attempts.
+/// Interval between the starts of two provisioning attempts.
 const PACE: Duration = Duration::from_millis(500);
 
 impl Station {
-    /// Leaves the job provisioned, failed or cancelled. `is_new`: its start is not in the journal yet.
+    /// Runs the job until it succeeds, fails or is cancelled. `is_new` means that its start has not been journalled
+    /// yet.
     pub(super) async fn carry_out(&self, job: &SharedJob, target: Target, is_new: bool) -> Result<JobView> {
         let began = self.ward.now().mono;
         let error = match self.use_code(job, &target, is_new).await {
@@ -42,11 +44,12 @@ impl Station {
             Err(error) => error,
         };
         let has_failed = job.read(|job| job.machine.state().is_under_way());
-        // A device that was told to apply its configuration may still come with it, after a power cut.
+        // Withdraw the grant unless the device was already instructed to apply it: it may still log in after a power
+        // cut.
         if job.read(|job| job.machine.state() != State::Validating)
             && let Err(error) = self.withdraw(job).await
         {
-            tracing::warn!(%error, "a pending binding stays until its offer ends");
+            tracing::warn!(%error, "cannot withdraw the pending pairing; it remains until its offer expires");
         }
         if matches!(error, ProvisionError::Failed(Failure::CodeInvalid)) {
             let person = job.read(|job| job.by.to_string());
@@ -58,11 +61,12 @@ impl Station {
         job.change(|job| {
             job.last.error = Some((error.kind(), error.to_string()));
             match (&error, &mut job.last.target) {
-                // Another try would cost the device another guess.
+                // Do not offer a retry: it would use up another of the code attempts that the device allows.
                 (ProvisionError::Failed(Failure::CodeExpired | Failure::CodeInvalid), target) => {
                     *target = None;
                 }
-                // By the time that the cause is mended it shows another QR code; its key stays pinned.
+                // The device will show a new QR code by the time of a retry, so the scan is stale. Its key stays
+                // pinned.
                 (_, Some(target)) => target.shown.is_fresh = false,
                 (_, None) => {}
             }
@@ -71,7 +75,8 @@ impl Station {
         Err(error)
     }
 
-    /// A code is in one hand at a time, and in none after it has worked.
+    /// Reserves the pairing code and runs the attempts. Only one job can use a code at a time, and a successful code
+    /// cannot be reused.
     async fn use_code(&self, job: &SharedJob, target: &Target, is_new: bool) -> Result<()> {
         if is_new {
             self.note(job, Done::ProvisioningModeEntered, None).await?;
@@ -105,15 +110,16 @@ impl Station {
                 Err(ProvisionError::Failed(failure)) => failure,
                 outcome => return outcome,
             };
-            // The connection test has its three attempts at the device.
+            // A failed connection test is not retried here, because the device itself makes three attempts.
             let is_last = job.read(|job| job.last.attempts == ATTEMPTS || !job.machine.allows(Input::Miss));
             let is_over =
                 target.shown.claims.as_ref().is_some_and(|claims| claims.expires <= self.ward.now().wall);
             match failure {
-                // A device stops listening when its code ends. Its clock may be wrong, so it was called all the same.
+                // A device stops listening when its code expires. The connection was still attempted because its clock
+                // may be wrong.
                 Failure::Network if is_last && is_over => return Err(Failure::CodeExpired.into()),
                 Failure::Network | Failure::Configuration | Failure::Certificate if !is_last => {}
-                // Two devices' codes may begin alike.
+                // Two devices' codes can share a prefix, so look for another device.
                 Failure::CodeInvalid if !is_last && target.address.is_none() => {
                     wrong.push(address);
                     address = self.find(target, &wrong).await.ok_or(failure)?;
@@ -185,7 +191,8 @@ impl Station {
         Err(failure.into())
     }
 
-    /// Where a device is to log in, if it is the one that was meant and its code is young enough for this gateway.
+    /// Returns the gateway URL for the device to log in to. Fails if its serial number is not the expected one or its
+    /// code has expired.
     fn server_url_for(&self, applicant: &Applicant, target: &Target, at: SocketAddr) -> Result<String> {
         if applicant.age >= self.facts.code_lifetime {
             return Err(Failure::CodeExpired.into());

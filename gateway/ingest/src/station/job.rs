@@ -1,4 +1,4 @@
-//! One person's provisioning of one device: how far it is, what it allows, and what the journal is told of it. A value.
+//! The state of one technician's job to provision one device: progress, allowed actions and journal events. No I/O.
 
 use std::net::SocketAddr;
 
@@ -23,13 +23,13 @@ use rand_core::CryptoRng;
 
 use super::Result;
 
-/// The device that is to be called.
+/// The device to provision.
 #[derive(Debug, Clone)]
 pub struct Target {
     pub shown: Shown,
-    /// `None`: the network is asked.
+    /// The device's address, or `None` to discover it on the network.
     pub address: Option<SocketAddr>,
-    /// The only serial that is taken.
+    /// If set, only a device with this serial number is accepted.
     pub serial: Option<String>,
 }
 
@@ -38,13 +38,14 @@ pub(super) struct Job {
     pub(super) machine: Machine,
     pub(super) plan: Plan,
     pub(super) by: Actor,
-    /// The first moment at which no code is taken.
+    /// The time from which the job no longer accepts pairing codes.
     pub(super) until: Monotonic,
-    /// It was begun together with one code, and takes no other: that may be the next bed's.
+    /// Whether the job was started with a code. It then rejects other codes, which could belong to the next bed's
+    /// device.
     pub(super) is_single: bool,
-    /// What is known of the last code and its device.
+    /// Details of the most recent pairing code and its device.
     pub(super) last: Last,
-    /// Codes are hashed under it for the journal.
+    /// The MAC key used to hash pairing codes for the journal.
     key: Secret<MacKey>,
 }
 
@@ -56,14 +57,14 @@ pub(super) struct Last {
     pub(super) name: Option<String>,
     pub(super) patient: Option<PatientId>,
     pub(super) configuration: Option<SignedConfiguration>,
-    /// The pending binding.
+    /// The client id and login key granted to the device, pending its first login.
     pub(super) granted: Option<(ClientId, KeyId)>,
     pub(super) error: Option<(ErrorCode, String)>,
     pub(super) took_ms: Option<u64>,
 }
 
 impl Job {
-    /// At rest.
+    /// Creates an idle job.
     pub(super) fn new(plan: Plan, by: Actor, until: Monotonic, rng: &mut impl CryptoRng) -> Self {
         let machine = Machine::at_rest(plan.replaces.is_some());
         Self { machine, plan, by, until, is_single: false, last: Last::default(), key: Secret::generate(rng) }
@@ -77,18 +78,18 @@ impl Job {
         self.takes_code(now) && !self.is_single
     }
 
-    /// Whether it names a patient who has not got the device.
+    /// Returns whether the job names a patient whose device has not been provisioned yet.
     pub(super) const fn owes_patient(&self) -> bool {
         self.plan.patient.is_some() && self.machine.allows(Input::Call)
     }
 
-    /// Its device has logged in, after the job had given up on it.
+    /// Marks a failed job as successful because its device logged in late.
     pub(super) fn pass(&mut self) {
         self.machine = Machine::at_rest(true);
         self.last.target = None;
     }
 
-    /// A code was scanned or typed.
+    /// Begins the first attempt for a scanned or typed pairing code.
     pub(super) fn call(&mut self, target: Target, now: Monotonic) -> Result<()> {
         let is_other = self.last.attempts > 0
             && self.last.target.as_ref().is_none_or(|last| last.shown.code != target.shown.code);
@@ -107,7 +108,7 @@ impl Job {
         Ok(())
     }
 
-    /// The next step of a call. Only a person who has cancelled it can be in its way.
+    /// Advances the job's state machine. This fails only if the technician has cancelled the job.
     pub(super) fn go_on(&mut self, input: Input) -> Result<()> {
         self.machine.take(input).map_err(|_| ProvisionError::Cancelled)
     }

@@ -1,5 +1,5 @@
-//! The gateway as a provisioning station: each technician has one `job` at a time, and `call` carries it out. Jobs live in
-//! memory; what must outlast a power cut is the ward's pending binding.
+//! The gateway's provisioning station. Each technician has one `job` at a time, which `call` executes. Jobs are held in
+//! memory; only the ward's pending pairing survives a power cut.
 
 mod call;
 mod job;
@@ -35,13 +35,13 @@ use tokio::sync::watch;
 use self::job::Job;
 pub use self::job::Target;
 
-/// After so many wrong codes within a minute, a person's next one is not tried.
+/// Wrong pairing codes allowed per technician per minute before further codes are rejected.
 pub const WRONG_CODES: usize = 10;
 pub const MINUTE: Duration = Duration::from_secs(60);
 
 type Result<T> = std::result::Result<T, ProvisionError>;
 
-/// A job, for its person and for the task that carries it out.
+/// A job shared between the technician's requests and the task that executes it.
 #[derive(Debug, Clone)]
 struct SharedJob(watch::Sender<Job>);
 
@@ -66,13 +66,14 @@ pub struct Station {
 
 #[derive(Debug, Default)]
 struct Desk {
-    /// By person.
+    /// The current job of each technician.
     jobs: BTreeMap<String, SharedJob>,
-    /// Who named a patient and let the time run out: their next device must not get a new bed unasked.
+    /// Technicians whose job for a named patient expired. Their next device must not be assigned to a new bed by
+    /// default.
     lapsed: BTreeSet<String>,
-    /// Codes that are being used or were, and since when.
+    /// Pairing codes in use or already used, with the time of first use.
     used: Vec<(PairingCode, Monotonic)>,
-    /// Who gave a wrong code, and when.
+    /// The technician and time of each recent wrong code.
     wrong: Vec<(String, Monotonic)>,
 }
 
@@ -88,7 +89,7 @@ impl Station {
         Arc::new(Self { ward, facts, desk: Mutex::default() })
     }
 
-    /// Without what is over.
+    /// Locks the station's state and removes expired jobs and codes.
     fn desk(&self) -> MutexGuard<'_, Desk> {
         let now = self.ward.now().mono;
         let mut desk = lock(&self.desk);
@@ -109,7 +110,7 @@ impl Station {
         job.view(self.ward.now().mono, self.facts.profile == Some(Profile::Development))
     }
 
-    /// How this person's provisioning stands.
+    /// Returns the state of the technician's provisioning job.
     pub fn view(&self, by: &Actor) -> JobView {
         match self.job(by) {
             Ok(job) => job.read(|job| self.view_of(job)),
@@ -117,7 +118,7 @@ impl Station {
         }
     }
 
-    /// From now on this person's next code is taken.
+    /// Starts a provisioning job that waits for the technician's next pairing code.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
@@ -128,7 +129,8 @@ impl Station {
         Ok(self.view(by))
     }
 
-    /// In the place of this person's last job. `has_code`: its code comes in the same step.
+    /// Creates a job that replaces the technician's previous one. `has_code` means that the same request supplies the
+    /// code.
     fn begin(&self, plan: Plan, has_code: bool, by: &Actor) -> Result<SharedJob> {
         let (now, person) = (self.ward.now().mono, by.to_string());
         let mut desk = self.desk();
@@ -139,12 +141,13 @@ impl Station {
             || desk.jobs.get(&person).is_some_and(|job| job.read(Job::owes_patient));
         let (plan, is_single) = match before {
             Some((state, _)) if state.is_under_way() => return Err(NotNow(state).into()),
-            // Who names the patient again, or adds a network, takes back nothing else that they began with.
+            // Repeating the patient or adding a network preserves the rest of the open job's plan.
             Some((_, Some(open))) if has_code && (plan.patient.is_none() || plan.patient == open.patient) => {
                 let is_single = plan.patient.is_some() && open.replaces.is_none();
                 (Plan { network: plan.network.or(open.network), ..open }, is_single)
             }
-            // Another window of theirs may be about to scan for that one.
+            // Do not replace the open job: the technician may be about to scan a code for its patient in another
+            // window.
             Some((_, Some(open))) if !has_code && plan.replaces.is_none() && plan.patient != open.patient => {
                 return Err(ProvisionError::Started(open.patient));
             }
@@ -162,7 +165,8 @@ impl Station {
         Ok(job)
     }
 
-    /// A person goes on after a failure, so what was granted then is void. True: its device has come with it meanwhile, and stays.
+    /// Withdraws the grant of the technician's failed job before their next action. Returns true if the device has
+    /// logged in meanwhile, in which case it stays paired.
     async fn conclude(&self, by: &Actor) -> Result<bool> {
         let Ok(job) = self.job(by) else { return Ok(false) };
         let failed = |job: &Job| job.last.granted.clone().filter(|_| job.machine.state() == State::Error);
@@ -175,7 +179,8 @@ impl Station {
         Ok(has_come)
     }
 
-    /// [`Self::start`] for a device that is paired, which is asked to show a code. It stays its patient's, unless the plan names another.
+    /// Like [`Self::start`], for an already paired device, which is asked to show a code. It stays assigned to its
+    /// patient unless the plan names another.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
@@ -196,7 +201,7 @@ impl Station {
             let pause = if is_computer {
                 ""
             } else {
-                " While it tests them, for up to half a minute, its vitals and alarms wait."
+                " While the device tests them, its vitals and alarms are delayed by up to half a minute."
             };
 
             let moves = if *patient == device.patient {
@@ -205,14 +210,14 @@ impl Station {
                 let (from, wears) =
                     (&device.patient, |patient| self.ward.provisioning().devices_worn(patient));
                 let left = (wears(from) < 2)
-                    .then(|| format!(" {from} is left WITHOUT A DEVICE, and is not watched."));
+                    .then(|| format!(" {from} is left WITHOUT A DEVICE and is not monitored."));
                 let has = (wears(patient) > 0).then(|| {
-                    format!(" {patient} wears another one already. {}.", gateway_model::text::SAME_BODY)
+                    format!(" {patient} already wears another device. {}.", gateway_model::text::SAME_BODY)
                 });
-                format!(" and makes it {patient}'s.{}{}", left.unwrap_or_default(), has.unwrap_or_default())
+                format!(" and assigns it to {patient}.{}{}", left.unwrap_or_default(), has.unwrap_or_default())
             };
             return Err(ProvisionError::Unconfirmed(format!(
-                "This gives {} new keys{moves} What was recorded stays in {}'s record. Until the new keys work, nothing changes.{pause}",
+                "This gives {} new keys{moves} Existing data stays in {}'s record. Until the new keys work, nothing changes.{pause}",
                 described(&device),
                 device.patient
             )));
@@ -223,13 +228,14 @@ impl Station {
             (job.last.device_id, job.last.name) = (device.id.to_string(), Some(name_of(&device)));
         });
         self.note(&job, ProvisioningStep::ReprovisioningStarted, None).await?;
-        // One that cannot be told is started by hand.
+        // If the device is unreachable, the technician puts it into provisioning mode by hand.
         self.ward.provisioning().order(&device.id, &Order::Show).ok();
         Ok(self.view(by))
     }
 
-    /// Calls a device, and returns when it has logged in or that has failed; it goes on if whoever asked goes away. With a `plan` it is
-    /// started in the same step, so that two windows of one person cannot swap their patients.
+    /// Provisions a device and returns when it has logged in or the job has failed. The job continues if the caller
+    /// disconnects. A `plan` starts the job in the same step, so that a technician's two windows cannot mix up their
+    /// patients.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
@@ -249,7 +255,7 @@ impl Station {
         called.await.map_err(|_| ProvisionError::Cancelled)?
     }
 
-    /// Tries the last code again.
+    /// Retries provisioning with the last pairing code.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
@@ -261,7 +267,7 @@ impl Station {
         self.provision(target.ok_or(ProvisionError::NothingToRetry)?, None, by).await
     }
 
-    /// Gives up; a device keeps what it had.
+    /// Cancels the technician's job. The device keeps its previous configuration.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
@@ -273,7 +279,7 @@ impl Station {
         job.change(|job| Ok(job.machine.take(Input::Cancel)?))?;
         self.desk().jobs.remove(&by.to_string());
         if let Some(device) = job.read(|job| job.plan.replaces.clone()) {
-            // Untold, its code ends by itself.
+            // If the device misses the cancellation, its code simply expires.
             self.ward.provisioning().order(&device, &Order::Cancel).ok();
         }
         self.withdraw(&job).await?;
@@ -281,7 +287,7 @@ impl Station {
         Ok(self.view(by))
     }
 
-    /// What this job has granted is void.
+    /// Withdraws the pending pairing that this job granted.
     async fn withdraw(&self, job: &SharedJob) -> Result<()> {
         let granted = job.read(|job| {
             job.last.granted.as_ref().and(job.last.target.as_ref()).map(|target| target.shown.code)
@@ -292,7 +298,7 @@ impl Station {
         Ok(())
     }
 
-    /// Somebody gave a token that its device did not sign: what they are told.
+    /// Counts a token with an invalid device signature as a wrong code, and returns the error to show.
     pub fn forged(&self, by: &Actor) -> ProvisionError {
         if let Err(locked) = self.refuse_guessing(by) {
             return locked;
@@ -302,7 +308,7 @@ impl Station {
         Failure::CodeInvalid.into()
     }
 
-    /// Something was refused before it came to a job.
+    /// Journals a provisioning request that was refused before a job was created.
     pub fn note_refusal(&self, why: &impl ToString, by: &Actor) {
         let failed = Provisioning::new(ProvisioningStep::ProvisioningFailed, Some(by.clone()));
         self.ward
