@@ -1,4 +1,5 @@
-//! `[central]` of the settings file. It is known also to a gateway that was built without the bridge, which then says so.
+//! The `[central]` configuration section. Builds without the `central` feature also parse it, to report that it is
+//! unsupported.
 
 use std::path::PathBuf;
 
@@ -6,7 +7,7 @@ use gateway_model::{exit, settings::Unfit};
 use host::exit::Stop;
 use serde::{Deserialize, Serialize};
 
-/// `[central]`. Files lie beside the settings file.
+/// The `[central]` section: the connection to a central server. Paths are relative to the configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CentralSettings {
@@ -20,12 +21,12 @@ pub struct CentralSettings {
 }
 
 impl CentralSettings {
-    /// The files that it names.
+    /// Returns the file paths in this section.
     pub fn files(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         [&mut self.ca, &mut self.certificate, &mut self.certificate_key].into_iter().flatten()
     }
 
-    /// What the profile `production` refuses of it.
+    /// Returns the setting, if any, that the `production` profile rejects.
     pub fn unfit(&self) -> Option<Unfit> {
         self.allow_plain.then_some(("allow_plain", "NATS without TLS; write tls://, and delete this line"))
     }

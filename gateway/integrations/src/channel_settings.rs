@@ -1,12 +1,12 @@
-//! `[telegram]`, `[ntfy]`, `[mail]` and `[[webhook]]` of the settings file. Their files lie beside it. A build without the feature `chat`
-//! reads them, too, to say that it cannot follow them.
+//! The `[telegram]`, `[ntfy]`, `[mail]` and `[[webhook]]` configuration sections. Paths are relative to the
+//! configuration file. Builds without the `chat` feature also parse them, to report that they are unsupported.
 
 use std::path::PathBuf;
 
 use gateway_model::settings::Unfit;
 use serde::{Deserialize, Serialize};
 
-/// `[telegram]`.
+/// The `[telegram]` section: alarm notifications through a Telegram bot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TelegramSettings {
@@ -19,7 +19,7 @@ pub struct TelegramSettings {
     pub(crate) allow_plain: bool,
 }
 
-/// `[ntfy]`.
+/// The `[ntfy]` section: alarm notifications through an ntfy server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NtfySettings {
@@ -32,7 +32,7 @@ pub struct NtfySettings {
     pub(crate) allow_plain: bool,
 }
 
-/// `[mail]`.
+/// The `[mail]` section: alarm notifications by email.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MailSettings {
@@ -45,7 +45,7 @@ pub struct MailSettings {
     pub(crate) allow_plain: bool,
 }
 
-/// `[[webhook]]`.
+/// A `[[webhook]]` section: journal events posted to a URL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WebhookSettings {
@@ -60,19 +60,19 @@ pub struct WebhookSettings {
     pub(crate) allow_plain: bool,
 }
 
-/// As it was typed.
+/// An unvalidated URL from the configuration file.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Url(pub(crate) String);
 
-// By hand: its path may be a secret.
+// Implemented by hand to hide the URL, whose path may be a secret.
 impl std::fmt::Debug for Url {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Url(..)")
     }
 }
 
-/// All of them.
+/// The configuration of all notification channels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChannelSettings {
     pub telegram: Option<TelegramSettings>,
@@ -90,16 +90,16 @@ impl ChannelSettings {
     /// If a channel is configured, because this build has none.
     #[cfg(not(feature = "chat"))]
     pub fn refuse(&self) -> Result<(), host::exit::Stop> {
-        let said = "this program was built without Telegram, ntfy, mail and webhooks; take them out of the settings file, or build it with --features chat";
+        let said = "this program was built without Telegram, ntfy, mail and webhooks; remove them from the configuration file, or build it with --features chat";
         if self.is_empty() { Ok(()) } else { Err(gateway_model::exit::configuration(said)) }
     }
 
-    /// What is not fit for patients: in which table, and in which of several.
+    /// Returns the settings that the `production` profile rejects, each with its section name and index.
     pub fn unfit(&self) -> Vec<(&'static str, usize, Unfit)> {
-        let plain = ("allow_plain", "the network can read alarms and secrets; use TLS, and delete this line");
+        let plain = ("allow_plain", "alarms and secrets would be sent unencrypted; use TLS, and delete this line");
         let open = (
             "server",
-            "without token_file, who learns a topic reads its alarms; use a server that asks for a token",
+            "without token_file, anyone who knows a topic can read its alarms; use a server that requires a token",
         );
         let ntfy = self.ntfy.as_ref();
         let all = [

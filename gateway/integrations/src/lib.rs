@@ -1,5 +1,5 @@
-//! What carries the ward to other systems. Each bridge follows the store's numbered streams by a cursor of its own, so nothing in
-//! the ward ever waits for one.
+//! Integrations with other systems. Each follows the store's streams with its own cursor, so the ward never waits for
+//! one.
 
 pub mod broker;
 #[cfg(feature = "central")]

@@ -1,4 +1,4 @@
-//! The authority of a broker, and what it signs. Keys are P-256, which small devices with TLS 1.2 know too.
+//! The MQTT broker's certificate authority (CA). Keys are P-256, which small TLS 1.2 devices also support.
 
 use std::time::Duration;
 
@@ -22,41 +22,42 @@ use super::folder::{Folder, Reader};
 const CERTIFICATE: &str = "certs/ca.crt";
 const KEY: &str = "certs/ca.key";
 const DAY: u64 = 86_400;
-/// Within the 825 days that some systems take of a server.
+/// Certificate lifetime, below the 825-day limit that some systems impose on server certificates.
 const LIFETIME: Duration = Duration::from_secs(730 * DAY);
-/// So long before its end a certificate is renewed unasked.
+/// A certificate this close to expiry is renewed by the next broker command.
 const SPARE: Duration = Duration::from_secs(60 * DAY);
-/// Other clocks may be behind by so much.
+/// Certificates are backdated by this much to allow for slow clocks.
 const BEHIND: Duration = Duration::from_secs(2 * DAY);
-/// The years of an authority and of its revocations: the end of either would shut all devices out at once.
+/// Validity years of the CA and its revocation list. The span is long because the expiry of either would lock out all
+/// devices.
 const YEARS: [i32; 2] = [2020, 2120];
 
-/// The number of a certificate.
+/// A certificate's serial number.
 pub(super) type Serial = u64;
 
-/// Whom a certificate is for.
+/// The identity that a certificate is issued to.
 pub(super) struct Subject {
-    /// Of a client: its user at the broker.
+    /// The common name. For a client, this is its user name on the broker.
     pub(super) name: String,
-    /// Only a server has any.
+    /// The server's host names and addresses; empty for a client.
     pub(super) hosts: Vec<String>,
 }
 
 pub(super) struct Authority {
     name: String,
     issuer: Issuer<'static, KeyPair>,
-    /// Since 1970.
+    /// The current time since the Unix epoch.
     now: Duration,
 }
 
-/// The key in this file, made if there is none.
+/// Loads the private key in `file`, or generates one if the file is missing.
 pub(super) fn key(folder: &Folder, file: &str, reader: Reader) -> anyhow::Result<KeyPair> {
     let pem = match folder.read(file)? {
         Some(pem) => pem,
         None => Zeroizing::new(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?.serialize_pem()),
     };
     folder.write(file, &pem, reader)?;
-    KeyPair::from_pem(&pem).ok().with_context(|| format!("{file} is no key; put it back, or delete it"))
+    KeyPair::from_pem(&pem).ok().with_context(|| format!("{file} is not a valid key; restore or delete it"))
 }
 
 fn named(name: &str, hosts: &[String]) -> anyhow::Result<CertificateParams> {
@@ -68,10 +69,10 @@ fn named(name: &str, hosts: &[String]) -> anyhow::Result<CertificateParams> {
 }
 
 impl Authority {
-    /// That of a folder, made if it has none. One that devices may trust is never replaced.
+    /// Loads the directory's CA, or creates one. An existing CA is never replaced, because devices may trust it.
     pub(super) fn of(folder: &Folder, now: UnixMillis) -> anyhow::Result<Self> {
         let kept = folder.read(CERTIFICATE)?;
-        let mend = "put it back, or delete certs/ and give every device its new files";
+        let mend = "restore it, or delete certs/ and give every device its new files";
         ensure!(kept.is_none() || folder.path.join(KEY).exists(), "{KEY} is missing; {mend}");
         let key = key(folder, KEY, Reader::Owner)?;
         let id = hex::encode(crypto::sha256("broker authority", &[key.public_key_raw()]));
@@ -87,12 +88,12 @@ impl Authority {
         let authority = Self { name, issuer: Issuer::new(params, key), now: Duration::from_millis(now.0) };
         ensure!(
             kept.is_none_or(|pem| authority.good_until(&pem, &itself, authority.issuer.key()).is_some()),
-            "{CERTIFICATE} is not the one of {KEY}, or this machine's clock is wrong; {mend}"
+            "{CERTIFICATE} does not match {KEY}, or this machine's clock is wrong; {mend}"
         );
         Ok(authority)
     }
 
-    /// The end of a certificate in seconds since 1970, unless another one is needed.
+    /// Returns a certificate's expiry in Unix seconds, or `None` if it must be reissued.
     pub(super) fn good_until(&self, pem: &str, subject: &Subject, key: &KeyPair) -> Option<i64> {
         let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
         let (_, read) = x509_parser::parse_x509_certificate(&der).ok()?;
@@ -108,7 +109,7 @@ impl Authority {
         is_good.then_some(valid.end)
     }
 
-    /// A certificate in PEM, its number, and its end.
+    /// Issues a certificate and returns its PEM, serial number and expiry in Unix seconds.
     pub(super) fn issue(&self, subject: &Subject, key: &KeyPair) -> anyhow::Result<(String, Serial, i64)> {
         use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
         let (serial, now) = (Serial::from_be_bytes(random_bytes()), date_time_ymd(1970, 1, 1) + self.now);
@@ -121,7 +122,7 @@ impl Authority {
         Ok((params.signed_by(key, &self.issuer)?.pem(), serial, params.not_after.unix_timestamp()))
     }
 
-    /// The list of revoked certificates in PEM.
+    /// Returns the signed certificate revocation list in PEM.
     pub(super) fn revocations(&self, serials: &[Serial]) -> anyhow::Result<String> {
         let [this_update, next_update] = YEARS.map(|year| date_time_ymd(year, 1, 1));
         let revoked = |serial: &Serial| RevokedCertParams {

@@ -1,4 +1,4 @@
-//! The files of a broker, and who may read each. Started by root, mosquitto becomes another user before it reads its key.
+//! The broker's files and their permissions. When started as root, mosquitto switches user before reading its key.
 
 use std::{
     fs,
@@ -14,10 +14,10 @@ use anyhow::{Context, ensure};
 use host::file;
 use zeroize::Zeroizing;
 
-/// Longest file, in bytes: the plan of some 100 000 devices.
+/// Maximum file size in bytes, enough for a `broker.json` with about 100 000 devices.
 const MAX_FILE: usize = 32 << 20;
 
-/// Whom a file is for.
+/// The users allowed to read a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reader {
     Anybody,
@@ -25,18 +25,18 @@ pub(super) enum Reader {
     Broker,
 }
 
-/// A folder that no other command changes meanwhile.
+/// A broker directory, locked against concurrent commands.
 #[derive(Debug)]
 pub(super) struct Folder {
-    /// Absolute, since mosquitto looks for files from where it was started.
+    /// The absolute path, because mosquitto resolves relative paths against its working directory.
     pub(super) path: PathBuf,
-    /// Whom the broker is to run as, if that user has a name.
+    /// The name of the user that the broker runs as, if that user has one.
     pub(super) user: Option<String>,
     uid: u32,
     _lock: File,
 }
 
-/// `id` also knows users that are not in /etc/passwd.
+/// Runs `id`, which also finds users that are not in /etc/passwd.
 fn id(arguments: &[&str]) -> Option<String> {
     let said = Command::new("id").args(arguments).output().ok().filter(|said| said.status.success())?;
     Some(str::from_utf8(&said.stdout).ok()?.trim().to_owned())
@@ -51,12 +51,12 @@ fn if_there<T>(done: io::Result<T>) -> io::Result<Option<T>> {
 
 impl Folder {
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
-        fs::create_dir_all(path).context("no folder can be made there")?;
+        fs::create_dir_all(path).context("cannot create the directory")?;
         let path = path.canonicalize()?;
         let is_a_line = path.to_str().is_some_and(|path| !path.contains(char::is_control));
-        ensure!(is_a_line, "mosquitto cannot read such a path; name another folder");
+        ensure!(is_a_line, "mosquitto cannot read a path with these characters; choose another directory");
         let (lock, own) = (File::open(&path)?, rustix::process::geteuid().as_raw());
-        ensure!(lock.metadata()?.uid() == own, "it belongs to another user; run this as that one");
+        ensure!(lock.metadata()?.uid() == own, "the directory belongs to another user; run this command as that user");
         lock.lock()?;
         let lets_pass = |folder: &Path| folder.metadata().is_ok_and(|folder| folder.mode() & 1 == 1);
         let can_hand_over = own == 0 && path.ancestors().all(lets_pass);
@@ -65,7 +65,7 @@ impl Folder {
         Ok(Self { path, user, uid: service.unwrap_or(own), _lock: lock })
     }
 
-    /// Makes room for secrets.
+    /// Creates the subdirectories with their permissions, and a `.gitignore` that excludes the secrets.
     pub(super) fn prepare(&self) -> anyhow::Result<()> {
         self.write(".gitignore", "# Secrets, and paths of this machine.\n*\n", Reader::Anybody)?;
         for (name, reader) in
@@ -74,7 +74,7 @@ impl Folder {
             let path = self.path.join(name);
             fs::create_dir_all(&path).and_then(|()| self.give(&path, reader, 0o755)).context(name)?;
         }
-        // The broker may have run as another user before the folder was moved.
+        // Fix the database's owner: the broker may have run as another user before the directory was moved.
         if_there(lchown(self.path.join("data/mosquitto.db"), Some(self.uid), None))?;
         Ok(())
     }
@@ -97,7 +97,7 @@ impl Folder {
         Ok(())
     }
 
-    /// `open`: its mode if it is for anybody.
+    /// Sets a path's mode and owner for `reader`. `open` is the mode to use if it is public.
     fn give(&self, path: &Path, reader: Reader, open: u32) -> io::Result<()> {
         let mode = if reader == Reader::Anybody { open } else { open & 0o700 };
         fs::set_permissions(path, Permissions::from_mode(mode))?;

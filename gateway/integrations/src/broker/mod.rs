@@ -1,5 +1,5 @@
-//! A folder from which mosquitto serves a hospital's devices. What was asked for is kept as a [`Plan`]; every verb changes that, and then
-//! makes the files agree with it. It needs no gateway, and starts or signals no broker.
+//! Generates a mosquitto configuration directory for MQTT monitors. Each command updates the stored [`Plan`] and
+//! regenerates the files from it. No gateway needs to be running, and the broker is never started or signalled.
 
 mod authority;
 mod folder;
@@ -28,39 +28,40 @@ const PLAN: &str = "broker.json";
 pub const CONFIGURATION: &str = "mosquitto.conf";
 pub const SETTINGS: &str = "gateway.toml";
 pub const PID: &str = "data/mosquitto.pid";
-/// The certificates of the broker, and of a gateway on another machine. No device is called so: their ids have an underscore.
+/// The name of the broker's certificate; `CLIENT` names that of a remote gateway. Neither can clash with a device id,
+/// which contains an underscore.
 pub const SERVER: &str = "server";
 pub const CLIENT: &str = "client";
 
-/// What was asked for so far.
+/// The broker's desired configuration, stored in `broker.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Plan {
-    /// On loopback.
+    /// The port of the loopback listener.
     pub port: u16,
     pub network: Option<SocketAddr>,
-    /// Further names of this machine.
+    /// Additional host names for the broker's certificate.
     pub names: Vec<String>,
-    /// With the topic that each may write.
+    /// The allowed devices, each with the topic that it may publish to.
     pub devices: BTreeMap<WearableName, String>,
-    /// All that each was ever given: a renewal leaves the one before good.
+    /// All serial numbers issued to each holder. Renewal leaves earlier certificates valid.
     issued: BTreeMap<String, Vec<Serial>>,
     revoked: Vec<Serial>,
 }
 
-/// How a folder stands after a verb.
+/// The state of the broker directory after a command.
 #[derive(Debug, Serialize)]
 pub struct Outcome {
     pub(crate) folder: PathBuf,
     pub broker: String,
     pub network: Option<SocketAddr>,
-    /// Whom mosquitto becomes when root starts it.
+    /// The user that mosquitto switches to when started as root.
     pub user: Option<String>,
-    /// Whether a broker that runs has other settings.
+    /// Whether the configuration changed, so that a running broker must be restarted.
     pub needs_restart: bool,
     pub certificates: Vec<Held>,
 }
 
-/// A certificate in the folder.
+/// Details of a certificate in the broker directory.
 #[derive(Debug, Serialize)]
 pub struct Held {
     pub name: String,
@@ -69,7 +70,7 @@ pub struct Held {
     pub is_new: bool,
 }
 
-/// A folder that is being changed. Its files stay as they are until [`Self::write`].
+/// Pending changes to a broker directory. No file changes until [`Self::write`].
 #[derive(Debug)]
 pub struct Setup {
     pub plan: Plan,
@@ -105,30 +106,30 @@ impl Plan {
     fn check(&self) -> anyhow::Result<()> {
         for (device, topic) in &self.devices {
             let is_its = Bed::of(topic.as_bytes()).is_some_and(|bed| bed.device == *device);
-            ensure!(is_its, "{PLAN} has a wrong topic for {device}; give it one: gateway broker allow");
+            ensure!(is_its, "{PLAN} has a wrong topic for {device}; set the correct one: gateway broker allow");
         }
         let Some(network) = self.network else { return Ok(()) };
         let is_all = network.ip().is_unspecified();
         ensure!(
             network != ([127, 0, 0, 1], self.port).into() && !(is_all && network.port() == self.port),
-            "--network {network} would take the port of loopback; name this machine's address in the network, or another port"
+            "--network {network} conflicts with the loopback listener; use this machine's network address, or another port"
         );
         ensure!(
             !is_all || !self.names.is_empty(),
-            "--network {network} does not say what devices call this machine; add --name HOST"
+            "--network {network} gives no host name for the broker's certificate; add --name HOST"
         );
         Ok(())
     }
 }
 
-/// The certificate and the key of a holder.
+/// Returns the paths of a holder's certificate and key.
 fn files_of(holder: &str) -> [String; 2] {
     let folder = if [SERVER, CLIENT].contains(&holder) { "certs" } else { "devices" };
     ["crt", "key"].map(|kind| format!("{folder}/{holder}.{kind}"))
 }
 
 impl Setup {
-    /// Of a folder that is set up already.
+    /// Opens an existing broker directory.
     ///
     /// # Errors
     /// If its files cannot be read, created or written.
@@ -137,7 +138,7 @@ impl Setup {
         Self::begin(path)
     }
 
-    /// Of one that may be new.
+    /// Opens a broker directory, creating it if necessary.
     ///
     /// # Errors
     /// If its files cannot be read, created or written.
@@ -145,11 +146,11 @@ impl Setup {
         let folder = Folder::open(path)?;
         let plan = if let Some(text) = folder.read(PLAN)? {
             serde_json::from_str(&text)
-                .with_context(|| format!("{PLAN} is damaged; mend it, or set up another folder"))?
+                .with_context(|| format!("{PLAN} is damaged; repair it, or set up another directory"))?
         } else {
             let own = [CONFIGURATION, SETTINGS, "acl", "passwords", "certs", "data", "devices", ".gitignore"];
             if let Some(name) = own.iter().find(|name| folder.path.join(name).exists()) {
-                bail!("its {name} was not made by this command, and is left alone; name a new folder");
+                bail!("the existing {name} was not created by this command and will not be overwritten; choose a new directory");
             }
             let (names, devices, issued, revoked) = Default::default();
             Plan { port: 8883, network: None, names, devices, issued, revoked }
@@ -157,24 +158,24 @@ impl Setup {
         Ok(Self { url_before: plan.url(), plan, folder, renewed: Vec::new(), withdrawn: Vec::new() })
     }
 
-    /// Gives a further certificate for the same key.
+    /// Schedules a new certificate for the holder's existing key.
     ///
     /// # Errors
-    /// If its files cannot be read, created or written.
+    /// Fails if the holder is unknown.
     pub fn renew(&mut self, holder: String) -> anyhow::Result<()> {
         self.knows(&holder)?;
         self.renewed.push(holder);
         Ok(())
     }
 
-    /// Ends all certificates that a holder ever had, and its key.
+    /// Schedules the revocation of all the holder's certificates and the deletion of its key.
     ///
     /// # Errors
-    /// If its files cannot be read, created or written.
+    /// Fails if the holder is unknown or is the broker itself.
     pub fn revoke(&mut self, holder: String) -> anyhow::Result<()> {
         ensure!(
             holder != SERVER,
-            "devices read no list of revocations; for a stolen key set up a new folder"
+            "cannot revoke the broker's certificate: devices do not check revocation lists; if its key was stolen, set up a new directory"
         );
         self.knows(&holder)?;
         self.plan.devices.retain(|device, _| device.as_str() != holder);
@@ -185,11 +186,11 @@ impl Setup {
 
     fn knows(&self, holder: &String) -> anyhow::Result<()> {
         let is_known = self.plan.holders().contains(holder);
-        ensure!(is_known, "{holder:?} has no certificate here; `gateway broker setup DIR` lists who has");
+        ensure!(is_known, "{holder:?} has no certificate here; `gateway broker setup DIR` lists the certificates");
         Ok(())
     }
 
-    /// Makes the files agree with the plan. What is cut short is finished by the next time.
+    /// Updates the files to match the plan. The next run completes an interrupted update.
     ///
     /// # Errors
     /// If its files cannot be read, created or written.
@@ -244,7 +245,7 @@ impl Setup {
             let expires = Timestamp::from_second(until)?.to_string();
             all.push(Held { name, file, expires, is_new: kept.is_none() });
         }
-        // First, so that there is no certificate that cannot be revoked.
+        // Save the serial numbers first, so that every certificate on disk can be revoked.
         self.keep_plan()?;
         unwritten.push(("certs/revoked.crl".into(), authority.revocations(&self.plan.revoked)?));
         for (file, pem) in unwritten {
@@ -253,7 +254,7 @@ impl Setup {
         Ok(all)
     }
 
-    /// Users that somebody added with `mosquitto_passwd` stay.
+    /// Writes the password file, preserving users added with `mosquitto_passwd`.
     fn write_passwords(&self) -> anyhow::Result<()> {
         let kept = self.folder.read("passwords")?.unwrap_or_default();
         let mut lines: Vec<String> = kept.lines().map(Into::into).collect();

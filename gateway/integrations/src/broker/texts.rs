@@ -1,4 +1,4 @@
-//! What the files of mosquitto 2 say, and the settings of a gateway that reads from it.
+//! Templates for mosquitto 2's files and for the configuration of a gateway that subscribes to it.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use hospital::envelope::{ALL_TOPICS, MAX_MESSAGE};
@@ -7,10 +7,10 @@ use sha2::{Digest, Sha512};
 use super::{PID, Plan, folder::Folder};
 
 const OWN_LINES: &str = "# Your own lines stay if they are below this one.\n";
-/// With room for the topic.
+/// Maximum MQTT packet size: the largest message plus room for its topic.
 const MAX_PACKET: usize = MAX_MESSAGE + 512;
 
-/// A new text, and what somebody added to the one before.
+/// Combines newly generated text with the user's custom lines from the previous file.
 pub(super) fn with_own_lines(text: &str, before: Option<&str>) -> String {
     let own = before.and_then(|before| before.split_once(OWN_LINES)).map_or("", |(_, own)| own);
     format!(
@@ -69,8 +69,8 @@ listener {port} 127.0.0.1
 }
 
 pub(super) fn access_list(plan: &Plan) -> String {
-    // At a reload mosquitto forgets the rights of sessions that it has read from its disk and that are not back yet, and queues nothing for
-    // them. A pattern holds for those too, but it would also hold for devices in the network.
+    // On reload, mosquitto forgets the permissions of persisted sessions that have not reconnected, and queues nothing
+    // for them. A `pattern` rule still covers those sessions, but would also cover network devices.
     let anybody = if plan.network.is_some() { "topic" } else { "pattern" };
     let logins = format!(
         "# Anybody on this machine.
@@ -88,7 +88,7 @@ topic write {ALL_TOPICS}
     std::iter::once(logins).chain(devices).collect()
 }
 
-/// As `mosquitto_passwd -H sha512` writes it. A random password needs no slow hash.
+/// Formats a password entry as `mosquitto_passwd -H sha512` does. A random password needs no slow hash.
 pub(super) fn password_line(user: &str, password: &str, salt: [u8; 12]) -> String {
     let hash = Sha512::new().chain_update(password).chain_update(salt).finalize();
     format!("{user}:$6${}${}", BASE64_STANDARD.encode(salt), BASE64_STANDARD.encode(hash))

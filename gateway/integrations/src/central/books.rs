@@ -1,4 +1,4 @@
-//! What the bridge knows of stream and centre, and what follows from it. Values only.
+//! Tracks the upload to the central server: what NATS has acknowledged, what is stored, and what to resend. No I/O.
 
 use std::time::Duration;
 
@@ -8,32 +8,33 @@ use region::{Answer, Both};
 
 use super::place::Place;
 
-/// For so long the centre may be silent. Nor does the bridge go back to the same place more often.
+/// Timeout for a reply from the central server; also the minimum interval between rewinds to the same cursor.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
-/// For so long the centre may answer, and store nothing of what it was sent.
+/// The upload counts as stalled if the central server replies but stores nothing for this long.
 const STUCK: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Books {
-    /// `None` until the store has said.
+    /// The upload position, or `None` until it has been loaded from the store.
     pub(super) place: Option<Place>,
-    /// Since when the stream takes batches, or why it does not; `None`: the first call is under way.
+    /// The time since which the stream has accepted batches, or the current error. `None` during the first connection
+    /// attempt.
     pub(super) stream: Option<Result<Monotonic, String>>,
     pub(super) unsent: Both,
     pub(super) behind: Both,
     pub(super) gone: Both,
-    /// Where this life began, or this start.
+    /// The upload position at start-up, or when the current incarnation began.
     found: Option<Place>,
     heard: Option<Heard>,
-    /// Where it last went back to, and when.
+    /// The target cursors and time of the last rewind.
     went_back: Option<(Both, Monotonic)>,
 }
 
-/// The centre's last answer.
+/// The central server's latest reply.
 struct Heard {
     answer: Answer,
     at: Monotonic,
-    /// When it last had more than before, or all.
+    /// When the central server last made progress or was fully caught up.
     moved: Monotonic,
 }
 
@@ -43,8 +44,9 @@ impl Books {
         self.place = Some(place);
     }
 
-    /// What the store shall have: no more than the centre's database has, since rows of the journal may leave the disk behind that. The
-    /// parent's cursors stay until the centre knows this life, or a restart would forget that it has one.
+    /// Returns the position to persist. It never exceeds what the central database has, because retention may delete
+    /// journal rows before it. The parent incarnation's cursors remain until the central server knows this one;
+    /// otherwise a restart would forget the parent.
     pub(super) fn to_keep(&self) -> Option<Place> {
         let place = self.place?;
         match self
@@ -57,7 +59,7 @@ impl Books {
         }
     }
 
-    /// Whether all that is sent now is thrown away.
+    /// Returns whether the central server is currently rejecting this gateway's batches.
     pub(super) fn is_refused(&self, now: Monotonic) -> bool {
         self.heard
             .as_ref()
@@ -65,45 +67,47 @@ impl Books {
     }
 
     pub(super) fn hear(&mut self, answer: Answer, now: Monotonic) {
-        // An old copy of this gateway gets answers under the same name.
+        // Ignore replies to other incarnations: a superseded primary uses the same clinic name.
         let Some(place) = self.place.filter(|place| place.life == answer.life) else { return };
         let lacks = place.sent.passes(answer.has.unwrap_or_default());
         let stuck = self.heard.as_ref().filter(|last| lacks && last.answer.has == answer.has);
         self.heard = Some(Heard { moved: stuck.map_or(now, |last| last.moved), answer, at: now });
     }
 
-    /// Up to where the centre's database has all; before its first answer, the stream.
+    /// Returns the cursors up to which the central database has every record. Before its first reply, the stream's
+    /// acknowledged cursors are used.
     pub(super) fn stored(&self, place: Place) -> Both {
         let heard = self.heard.as_ref().filter(|heard| heard.answer.life == place.life);
         heard.map_or(place.sent, |heard| heard.answer.has.unwrap_or_default().each(place.sent, u64::min))
     }
 
-    /// Goes back if the centre has found a hole before what is being sent. Gives where to go on.
+    /// Rewinds if the central server has reported missing records, and returns the position to send from.
     pub(super) fn go_back(&mut self, now: Monotonic) -> Option<Place> {
         let place = self.place.as_mut()?;
         if let Some(Heard { answer: Answer { has: Some(has), hole: Some(round), .. }, .. }) = self.heard
             && round == place.round
             && self.went_back.is_none_or(|(to, at)| to != has || now.since(at) >= PATIENCE)
         {
-            tracing::warn!("the centre lacks records that its stream had acknowledged; they are sent again");
+            tracing::warn!("the central server is missing records that its stream had acknowledged; resending them");
             place.go_back(has);
             self.went_back = Some((has, now));
         }
         Some(*place)
     }
 
-    /// Whether records pass, or why not; `Ok(false)`: that is not known yet.
+    /// Returns `Ok(true)` if records reach the central database, `Ok(false)` if that is not known yet, or the reason
+    /// why they do not.
     pub(super) fn passes(&self, now: Monotonic) -> Result<bool, String> {
         let Some(since) = self.stream.clone().transpose()? else { return Ok(false) };
         match self.heard.as_ref().filter(|heard| now.since(heard.at) < PATIENCE) {
             Some(Heard { answer: Answer { refusal: Some(why), .. }, .. }) => {
-                Err(format!("it refuses the records: {:.300}", harmless(why)))
+                Err(format!("the central server refuses the records: {:.300}", harmless(why)))
             }
             Some(heard) if now.since(heard.moved) >= STUCK => {
-                Err("NATS takes the records, but they wait there: behind other clinics', or for a database that does not commit".into())
+                Err("the records are still queued in NATS: other clinics have a backlog, or the central database is not committing".into())
             }
             None if now.since(since) >= PATIENCE => {
-                Err("NATS takes the records, but the program central or its database does not answer".into())
+                Err("NATS accepts the records, but the central server or its database does not answer".into())
             }
             heard => Ok(heard.is_some()),
         }
@@ -130,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn it_goes_back_once_for_a_hole_of_its_own_life_and_not_at_once_to_the_same_place_again() {
+    fn rewinds_once_per_hole_with_a_rate_limit() {
         let mut books = books();
         let mut goes_to = |answer, ms| {
             books.place.as_mut().unwrap().sent = at(100);
@@ -145,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_store_keeps_no_more_than_the_centre_has_and_a_parent_until_the_centre_knows_its_child() {
+    fn saved_position_never_passes_the_central_server() {
         let (mut books, first) = (Books::default(), books().place.unwrap());
         books.stands_at(Place { life: 6, sent: at(10), ..first });
         books.stands_at(Place { life: 6, ..first });
@@ -158,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_centre_that_is_silent_or_stores_nothing_is_not_called_connected() {
+    fn silent_or_stalled_server_is_not_reported_as_connected() {
         let mut books = books();
         assert_eq!(books.passes(Monotonic(0)), Ok(false));
         assert!(books.passes(Monotonic(10_000)).unwrap_err().contains("does not answer"));
@@ -167,7 +171,7 @@ mod tests {
             books.passes(Monotonic(ms))
         };
         assert_eq!(passes(40, 10_000), Ok(true));
-        assert!(passes(40, 70_000).unwrap_err().contains("they wait there"));
+        assert!(passes(40, 70_000).unwrap_err().contains("still queued in NATS"));
         assert_eq!([passes(100, 71_000), passes(100, 200_000)], [Ok(true), Ok(true)]);
     }
 }

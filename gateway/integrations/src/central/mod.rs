@@ -1,5 +1,5 @@
-//! The bridge to a region's centre. The store is its only queue: a cursor moves over what NATS JetStream has acknowledged, and goes
-//! back when the centre says that something of that never came.
+//! Uploads records to the central server. The store is the only queue: a cursor advances as NATS JetStream acknowledges
+//! batches, and rewinds when the central server reports missing records.
 
 mod books;
 mod page;
@@ -30,14 +30,15 @@ use self::{
 };
 use crate::central_settings::CentralSettings;
 
-/// How often the store is asked for more, the picture goes out, and NATS is called again.
+/// Interval for polling the store, publishing the ward snapshot and reconnecting to NATS.
 const TICK: Duration = Duration::from_secs(1);
-/// How often a batch goes out at least: only the next one shows the centre that the last one was lost.
+/// Maximum interval between batches, even empty ones. The central server detects a lost batch only when the next
+/// arrives.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
-/// How often the cursor is written. What the centre got since goes again after a restart, and is not stored twice.
+/// How often the cursor is saved. Later records are resent after a restart, and the central server deduplicates them.
 const KEPT_EVERY: Duration = Duration::from_secs(10);
 
-/// `[central]`, checked.
+/// The validated `[central]` configuration.
 #[derive(Debug)]
 pub struct CentralServer {
     name: Name,
@@ -45,6 +46,8 @@ pub struct CentralServer {
 }
 
 impl CentralServer {
+    /// Validates the `[central]` section.
+    ///
     /// # Errors
     /// If a setting is invalid or names an unreadable file.
     pub fn of(settings: &CentralSettings) -> Result<Self, Stop> {
@@ -55,7 +58,7 @@ impl CentralServer {
         Ok(Self { name: clinic.parse().map_err(CentralSettings::refusal)?, login })
     }
 
-    /// Never returns.
+    /// Returns a future that uploads the ward's records and never completes.
     pub fn bridge(self, ward: &Arc<Ward>) -> impl Future<Output = ()> + Send + use<> {
         let bridge = Bridge { centre: self, ward: Arc::clone(ward), books: Mutex::default() };
         bridge.tell();
@@ -91,12 +94,12 @@ impl Bridge {
             client.subscribe(self.centre.name.answers()).await.map_err(|error| error.to_string())?;
         tokio::select! {
             trouble = self.keep_sending(&client) => Err(trouble),
-            () = self.hear(answers) => Err("the connection to NATS broke; it is called again".into()),
+            () = self.hear(answers) => Err("the connection to NATS broke; reconnecting".into()),
             never = self.show(&client) => match never {},
         }
     }
 
-    /// Where it stands. A gateway that takes over begins a life while it runs.
+    /// Returns the upload position, reloading it if a failover has started a new incarnation.
     async fn place(&self) -> Result<Place, StoreError> {
         let (name, known) = (self.centre.name.clone(), self.books().place);
         let found = self.ward.store().read(move |view| match known {
@@ -108,7 +111,7 @@ impl Bridge {
         Ok(place)
     }
 
-    /// Until the connection breaks. Pictures pass also while the stream takes nothing.
+    /// Sends batches until the connection breaks. Stream errors leave it open so that snapshots are still published.
     async fn keep_sending(&self, client: &Client) -> String {
         loop {
             let Err(trouble) = self.send_all(client).await;
@@ -121,7 +124,7 @@ impl Bridge {
     }
 
     async fn send_all(&self, client: &Client) -> Result<Infallible, String> {
-        // No page is read before the stream has taken an empty one: an outage costs the ward nothing.
+        // Read no records until the stream has accepted an empty batch, so that an outage puts no load on the store.
         let mut last_sent: Option<Monotonic> = None;
         loop {
             self.place().await.map_err(unreadable)?;
@@ -141,7 +144,7 @@ impl Bridge {
                 self.send(client, &mut place, &mut page).await?;
                 last_sent = Some(self.ward.now().mono);
                 if self.books().is_refused(self.ward.now().mono) {
-                    // One batch finds out whether that is over, and floods nobody.
+                    // While batches are rejected, send only one per timeout to check for recovery.
                     sleep(PATIENCE).await;
                     break;
                 }
@@ -149,7 +152,8 @@ impl Bridge {
             if is_first {
                 continue;
             }
-            // Only now: a page that fails again and again would come and go in the journal.
+            // Report recovery only after a whole page is sent; otherwise a page that keeps failing would flood the
+            // journal with state changes.
             let now = self.ward.now().mono;
             self.books().stream.take_if(|stream| stream.is_err());
             self.books().stream.get_or_insert(Ok(now));
@@ -182,15 +186,16 @@ impl Bridge {
         Ok(())
     }
 
-    /// Without a message id: the stream's memory of those is short, and shared by all clinics.
+    /// Publishes a batch and waits for its acknowledgement. No message id is set, because the stream's deduplication
+    /// window is short and shared by all clinics.
     async fn publish(&self, client: &Client, batch: &Batch) -> Result<(), String> {
         let name = &self.centre.name;
         let answer = client.request(name.records(), batch.encode()?.into()).await.map_err(|error| match error.kind() {
             RequestErrorKind::NoResponders => format!(
-                "no stream takes the records of \"{name}\": the centre is cut off or not set up, or knows this clinic by another name"
+                "no stream accepts the records of \"{name}\": the central server is unreachable or not set up, or knows this clinic by another name"
             ),
             RequestErrorKind::TimedOut => {
-                "the stream does not acknowledge: the network is cut, or too few of the centre's nodes run".into()
+                "the stream does not acknowledge records: the network is down, or too few central NATS nodes are running".into()
             }
             _ => format!("the connection to NATS broke ({error})"),
         })?;
@@ -199,8 +204,8 @@ impl Bridge {
         if error.is_none() && matches!(answer.get("seq").and_then(Value::as_u64), Some(1..)) {
             return Ok(());
         }
-        let why = harmless(error.unwrap_or("its answer is no acknowledgement"));
-        Err(format!("the stream refuses records ({why:.200}); tell who runs the centre"))
+        let why = harmless(error.unwrap_or("the reply is not an acknowledgement"));
+        Err(format!("the stream refuses records ({why:.200}); contact the central server's administrator"))
     }
 
     async fn hear(&self, mut answers: Subscriber) {
@@ -223,14 +228,14 @@ impl Bridge {
             if let Some(place) = place
                 && let Ok(message) = picture::of(&self.ward, place.life, behind, trouble).await.encode()
             {
-                // What is wrong with the connection, the batches tell.
+                // Ignore the error: the batch sender reports connection failures.
                 client.publish(self.centre.name.pictures(), message.into()).await.ok();
             }
             sleep(TICK).await;
         }
     }
 
-    /// Beside the sending, which so never waits for a commit.
+    /// Saves the cursor and reports the status, concurrently with sending so that sending never waits for a commit.
     async fn keep_books(&self) {
         let mut kept: Option<(Place, Monotonic)> = None;
         loop {
@@ -244,7 +249,7 @@ impl Bridge {
                 && kept.is_none_or(|(old, at)| old != place && now.since(at) >= KEPT_EVERY)
             {
                 let name = self.centre.name.clone();
-                // The store tells people of its disk.
+                // The store reports write failures itself.
                 if self.ward.store().write(move |ledger| place.keep(ledger, &name)).await.is_ok() {
                     kept = Some((place, now));
                 }
@@ -286,7 +291,7 @@ impl Bridge {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "for map_err")]
+#[expect(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
 fn unreadable(error: StoreError) -> String {
     format!("the store cannot be read ({error})")
 }

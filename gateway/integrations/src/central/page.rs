@@ -1,4 +1,4 @@
-//! What is read from the store at once, and the batches that it makes.
+//! Reads a page of records from the store and splits it into upload batches.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,8 @@ use gateway_store::{ReadTx, StoreError, vitals::StoredSample};
 use region::{Batch, Both, MOST_ROWS, MOST_SAMPLES, MOST_TEXT, Record, Row};
 use serde_json::Value;
 
-/// Samples that are read at once, about a kilobyte each. A file of 100 000 is opened anew for each page, and other lists wait.
+/// Samples per page, about 1 KB each. Smaller pages would reopen a 100 000-sample file more often; larger ones would
+/// delay other queries.
 const SAMPLES: u32 = 20_000;
 const ROWS: u32 = 2_000;
 
@@ -18,16 +19,17 @@ const ROWS: u32 = 2_000;
 pub(super) struct Page {
     samples: VecDeque<StoredSample>,
     rows: VecDeque<Entry>,
-    /// The cursors after all of it; not every number has a record.
+    /// The cursors at the end of the page. Not every cursor value has a record.
     end: Both,
-    /// About how many samples of its stretch retention has taken, and up to which cursor.
+    /// The approximate number of samples that retention deleted in this page's range, and the cursor up to which it did
+    /// so.
     pruned: (u64, u64),
-    /// Whether the store had more.
+    /// Whether the store has more records after this page.
     pub(super) has_more: bool,
 }
 
 impl Page {
-    /// Nothing, at this place.
+    /// Returns an empty page at the cursors `at`.
     pub(super) fn empty(at: Both) -> Self {
         Self { end: at, ..Self::default() }
     }
@@ -53,12 +55,12 @@ impl Page {
         })
     }
 
-    /// Whether all of it lies before these cursors.
+    /// Returns whether the cursors `sent` cover the whole page.
     pub(super) const fn is_done(&self, sent: Both) -> bool {
         !self.end.passes(sent)
     }
 
-    /// Moves its next records into an empty batch.
+    /// Moves the page's next records into an empty batch.
     pub(super) fn fill(&mut self, batch: &mut Batch) {
         let samples = self.samples.drain(..self.samples.len().min(MOST_SAMPLES));
         batch.samples.reserve(samples.len());
@@ -77,14 +79,14 @@ impl Page {
         let unused = numbers.samples.saturating_sub(batch.samples.len() as u64);
         batch.gone = Both {
             samples: if batch.after.samples < *until { unused.min(*pruned) } else { 0 },
-            // Each of its numbers had a row.
+            // Journal numbers are consecutive, so every missing number is a deleted row.
             journal: numbers.journal.saturating_sub(batch.rows.len() as u64),
         };
         *pruned -= batch.gone.samples;
     }
 }
 
-/// Without what people have typed: an alert may well call a patient by name.
+/// Serialises a journal event without its free-text field, which could contain a patient's name.
 fn told(happening: &JournalEvent) -> String {
     let Ok(Value::Object(mut fields)) = serde_json::to_value(happening) else { return "{}".into() };
     let typed = match happening {

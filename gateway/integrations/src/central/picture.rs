@@ -1,4 +1,4 @@
-//! The ward's picture as the centre gets it: ids and numbers, no name and no room.
+//! Builds the ward snapshot for the central server. It has patient ids and values, but no patient names or rooms.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use gateway_ward::{Ward, snapshot::AT_ONCE};
 use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
 use region::{Alarm, Bed, Both, MOST_ALARMS, MOST_BEDS, Picture};
 
-/// The quantities that are shown as each of a bed's signs, and with how many decimals.
+/// The source quantities and decimal places of each displayed vital sign.
 const SIGNS: [(Sign, [&str; 2], usize); 4] = [
     (Sign::HeartRate, [KnownQuantity::HEART_RATE.name, KnownQuantity::PULSE_RATE.name], 0),
     (Sign::SpO2, [KnownQuantity::SPO2.name, ""], 0),
@@ -21,7 +21,7 @@ const SIGNS: [(Sign, [&str; 2], usize); 4] = [
 
 pub(super) async fn of(ward: &Ward, life: u64, behind: Both, trouble: Option<String>) -> Picture {
     let (mut patients, mut beds) = (0, Vec::new());
-    // Alarms are in memory, and go out whatever the disk does.
+    // Alarms are held in memory, so they are sent even if reading the beds from the store fails.
     if let Ok(paired) = ward.overview().paired().await {
         let all = ward.overview().all_beds(&paired);
         patients = all.len();
@@ -73,7 +73,8 @@ fn bed(bed: &PatientView) -> Bed {
     }
 }
 
-/// The second stands in for a first that is not known, but not for a heart that does not beat.
+/// Picks the reading to display. The second quantity replaces an unavailable first one, unless the first reports no
+/// heartbeat.
 fn shown<'a>(bed: &'a PatientView, names: [&str; 2]) -> Option<&'a Reading> {
     let [first, second] = names
         .map(|name| bed.readings.iter().find(|reading| reading.current && reading.quantity.name == name));
@@ -81,7 +82,7 @@ fn shown<'a>(bed: &'a PatientView, names: [&str; 2]) -> Option<&'a Reading> {
     first.filter(counts).or_else(|| second.filter(counts)).or(first).or(second)
 }
 
-/// With the marks of the ward's own pages.
+/// Formats a value as the web interface does: `?` marks an implausible value and `*` a pulse rate.
 fn number(Reading { quantity, .. }: &Reading, digits: usize) -> Option<String> {
     let measured = quantity.measured()?;
     let mark = match measured.plausible {

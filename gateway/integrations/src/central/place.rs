@@ -1,5 +1,5 @@
-//! How far the stream has acknowledged, and where cursors are kept: under a reader whose name has the life, since a cursor means nothing in
-//! another.
+//! The upload position acknowledged by the stream. Cursors are stored under a reader name that includes the
+//! incarnation, because they are valid only within it.
 
 use gateway_model::arguments::Stream;
 use gateway_store::{ReadTx, StoreError, WriteTx};
@@ -7,20 +7,21 @@ use host::entropy::system_rng;
 use rand_core::Rng;
 use region::{Both, Name};
 
-/// `gateway follow` takes no name with a tab.
+/// The prefix of the upload's reader names. The tab prevents clashes with `gateway follow`, which rejects tabs in
+/// names.
 const READERS: &str = "central\t";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) life: u64,
-    /// The life whose cursors it found, if that was another, and these.
+    /// The earlier incarnation whose saved cursors were inherited, and those cursors.
     pub(super) parent: Option<(u64, Both)>,
     pub(super) round: u32,
     pub(super) sent: Both,
 }
 
 impl Place {
-    /// Under a new name it begins with the first record that there is.
+    /// Loads the saved position. A new clinic name starts at the oldest stored record.
     pub(super) fn find(view: &ReadTx<'_>, name: &Name) -> Result<Self, StoreError> {
         let begin = format!("{READERS}{name}\t");
         let known = view.readers_named(&begin)?;
@@ -42,7 +43,7 @@ impl Place {
         ledger.advance(&own, Stream::Journal, self.sent.journal)
     }
 
-    /// The centre has no more than this.
+    /// Rewinds to `has`, the cursors that the central server has stored.
     pub(super) fn go_back(&mut self, has: Both) {
         self.sent = self.sent.each(has, u64::min);
         self.round = self.round.wrapping_add(1);

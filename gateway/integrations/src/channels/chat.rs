@@ -1,4 +1,5 @@
-//! What people send to the bot: buttons, commands, codes. All that they do goes through the door, in the name of the chat's member.
+//! Handles the Telegram bot's button presses, commands and sign-in codes. Every action goes through the API as the
+//! chat's staff member.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,11 +32,12 @@ use super::{
     words::Reader,
 };
 
-/// A press has no time. After so long without a poll, nobody knows whether who pressed is still on the way.
+/// Buttons are invalidated after this long without a successful poll. Presses have no timestamp, so the staff member
+/// may no longer be responding.
 const STALE: Duration = Duration::from_secs(60);
-/// Between two polls that brought nothing, at least.
+/// Minimum interval between two empty polls.
 const BREATH: Duration = Duration::from_millis(250);
-/// Answers on their way at once; more are not given.
+/// Maximum replies in flight; further replies are dropped.
 const REPLIES: usize = 64;
 const LOG_LINES: u32 = 15;
 
@@ -44,17 +46,17 @@ struct Chats {
     bot: Arc<Bot>,
     pagers: Arc<Pagers>,
     replies: JoinSet<()>,
-    /// Commands of a member: their answers share the chat's one message a second with alarms.
+    /// Rate limit for staff commands, whose replies share a chat's one message per second with alarms.
     commands: DefaultKeyedRateLimiter<i64>,
-    /// All that an unknown chat sends, and so its tries of a code.
+    /// Rate limit for each unknown chat's messages, including its sign-in attempts.
     tries: DefaultKeyedRateLimiter<i64>,
-    /// Of all unknown chats together: answers, and rows of the journal.
+    /// Rate limit for replies to all unknown chats combined. The next field limits their journal entries.
     refusals_said: DefaultDirectRateLimiter,
     refusals_noted: DefaultDirectRateLimiter,
     unnoted: u64,
 }
 
-/// Never returns.
+/// Polls Telegram and handles its updates forever.
 pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
     let seconds = Duration::from_secs;
     let (ward, channel) = (Arc::clone(&api.ward), ChannelKind::Telegram.to_string());
@@ -75,7 +77,7 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
         let updates = match chats.poll(offset, waits).await {
             Ok(updates) => updates,
             Err(DeliveryError { why, wait, code }) => {
-                // A second poller shows only while a poll waits: one that comes back at once would hide it.
+                // After a conflict, retry with a long poll: an immediate poll would not detect the competing program.
                 (failures, waits) = (failures.saturating_add(1), code == Some(CONFLICT));
                 ward.notifications().report_channel(&channel, Some(why));
                 sleep(wait.max(pause(failures, 4))).await;
@@ -87,7 +89,8 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
         if now.since(heard) > STALE {
             chats.pagers.all().iter().for_each(|(pager, _)| pager.told().void_buttons());
         }
-        // Only to confirm: after a quiet week Telegram numbers anew, and an old offset would hide all that comes.
+        // Send an offset only to confirm updates. Telegram renumbers after a week of inactivity, and a stale offset
+        // would hide all new updates.
         let last = updates.iter().filter_map(|update| update.get("update_id")?.as_i64()).max();
         (offset, failures, heard, waits) = (last.map(|last| last.saturating_add(1)), 0, now, true);
         for update in &updates {
@@ -107,7 +110,7 @@ fn text<'a>(of: &'a Value, path: &str) -> &'a str {
 impl Chats {
     async fn poll(&self, offset: Option<i64>, waits: bool) -> Result<Vec<Value>, DeliveryError> {
         if self.api.ward.failover().replaced_since().is_some() {
-            return Err(DeliveryError::new("this gateway is an old copy, and leaves the bot to the other"));
+            return Err(DeliveryError::new("this gateway is superseded, so only the current primary uses the bot"));
         }
         if self.api.chats.bot_name.get().is_none() {
             self.api.chats.bot_name.set(self.bot.name().await?).ok();
@@ -122,7 +125,7 @@ impl Chats {
         let (chat, from) =
             (place.get("id").and_then(Value::as_i64), what.pointer("/from/id").and_then(Value::as_i64));
         let Some(chat) = chat.or(from) else { return };
-        // In a group anybody could read and press.
+        // Accept only private chats: in a group, any member could read alarms and press buttons.
         let is_private = text(place, "/type") == "private" && from == Some(chat);
         let member = self.api.in_chat(chat).filter(|_| is_private);
         let reader = |by: &Actor, names| Reader {
@@ -139,7 +142,7 @@ impl Chats {
             ("callback_query", member) => {
                 let (said, is_bad) = match member {
                     Some((reader, by)) => self.press(chat, text(what, "/data"), &reader, &by).await,
-                    None if self.refuse(chat, "it pressed a button, and is not signed in") => {
+                    None if self.refuse(chat, "button pressed in a chat that is not signed in") => {
                         ("Nothing was done: this chat is not signed in.".into(), true)
                     }
                     None => return,
@@ -158,19 +161,19 @@ impl Chats {
             ("message", None) if is_private && is_code(message) => self.sign_in(chat, message, None).await,
             (_, Some(_)) if self.commands.check_key(&chat).is_err() => {}
             ("edited_message", Some(_)) => {
-                self.say(chat, "An edit does nothing. Send it as a new message.".into());
+                self.say(chat, "Edited messages are ignored. Send a new message instead.".into());
             }
             (_, Some((reader, by))) => {
                 let (api, bot, rest) = (Arc::clone(&self.api), Arc::clone(&self.bot), rest.trim().to_owned());
                 self.later(async move {
                     let said = answer(&api, &command, &rest, &reader, &by).await;
-                    let text = said.unwrap_or_else(|stop| format!("That did not work: {stop}"));
+                    let text = said.unwrap_or_else(|stop| format!("The command failed: {stop}"));
                     bot.send(chat, &Note { text, ..Note::default() }).await.ok();
                 });
             }
-            (_, None) if !is_private => _ = self.refuse(chat, "it is a group"),
+            (_, None) if !is_private => _ = self.refuse(chat, "group chats are not allowed"),
             (_, None) => {
-                let may_answer = self.refuse(chat, "it is not signed in");
+                let may_answer = self.refuse(chat, "the chat is not signed in");
                 if may_answer && kind == "message" && self.tries.check_key(&chat).is_ok() {
                     let hint =
                         "This chat is not signed in. If you work here, ask for a code and send: /start CODE";
@@ -182,18 +185,18 @@ impl Chats {
 
     async fn sign_in(&mut self, chat: i64, code: &str, before: Option<Actor>) {
         if self.tries.check_key(&chat).is_err() {
-            self.refuse(chat, "too many tries");
+            self.refuse(chat, "too many sign-in attempts");
             return;
         }
         let said = match (self.api.sign_in(chat, code).await, before) {
             (Ok(Some(by)), _) => format!("This chat is signed in as {by}.\n{}", words::HELP),
             (Err(_), _) => {
-                "Not signed in: the gateway's disk takes nothing. Ask for a new code later.".into()
+                "Not signed in: the gateway cannot write to its disk. Ask for a new code later.".into()
             }
             (Ok(None), Some(by)) => {
                 format!("This code is wrong, used or too old. This chat stays signed in as {by}.")
             }
-            (Ok(None), None) if self.refuse(chat, "a wrong code") => {
+            (Ok(None), None) if self.refuse(chat, "wrong sign-in code") => {
                 "This code is wrong, used or too old. Ask for a new one.".into()
             }
             (Ok(None), None) => return,
@@ -201,7 +204,8 @@ impl Chats {
         self.say(chat, said);
     }
 
-    /// Does what a button says, if it is one of now. Gives how the alarm stands then, and whether nothing was done.
+    /// Performs a button's action if the button is still valid. Returns the reply text and whether the press was
+    /// rejected.
     async fn press(&self, chat: i64, data: &str, reader: &Reader, by: &Actor) -> (String, bool) {
         let read = || match data.splitn(4, ':').collect::<Vec<_>>()[..] {
             [what @ (TAKE | PASS), alarm, began, ticket] => {
@@ -210,12 +214,12 @@ impl Chats {
             _ => None,
         };
         let Some((what, alarm, began, ticket)) = read() else {
-            return ("Nothing was done: this is no button of the gateway.".into(), true);
+            return ("Nothing was done: the gateway does not recognise this button.".into(), true);
         };
         let calls = self.api.ward.notifications().calls().unwrap_or_default();
         let call = calls.iter().find(|call| (call.alarm.alarm, call.began.0) == (alarm, began));
         let Some(call) = call.filter(|_| by.role().is_clinical()) else {
-            return ("This alarm is over.".into(), true);
+            return ("This alarm is resolved.".into(), true);
         };
         let with = reader.with(&call.alarm);
         if what == TAKE && call.alarm.owner.is_some() || what == PASS && !may_pass(call, &reader.name) {
@@ -227,7 +231,7 @@ impl Chats {
                 && pager.told().spend((alarm, began), ticket)
         };
         if !self.pagers.all().iter().any(|(pager, _)| spends_ticket(pager)) {
-            return (format!("Nothing was done: this button is old. {with}. Press again."), true);
+            return (format!("Nothing was done: this button has expired. {with}. Press again."), true);
         }
         let request = if what == TAKE {
             Request::TakeAlarm { alarm, name: None }
@@ -236,13 +240,13 @@ impl Chats {
         };
         match ask::<AlarmView>(&self.api, request, by).await {
             Ok(now) if what == TAKE => (format!("{}.", reader.with(&now)), false),
-            Ok(now) => (format!("Passed on. {}.", reader.with(&now)), false),
-            Err(stop) if stop.code() == Some("over") => ("This alarm is over.".into(), true),
+            Ok(now) => (format!("Escalated. {}.", reader.with(&now)), false),
+            Err(stop) if stop.code() == Some("over") => ("This alarm is resolved.".into(), true),
             Err(stop) => (format!("Nothing was done: {stop}"), true),
         }
     }
 
-    /// Notes or counts it. Whether it is worth an answer.
+    /// Journals a refusal, or only counts it when rate-limited. Returns whether a reply may be sent.
     fn refuse(&mut self, chat: i64, why: &str) -> bool {
         if self.unnoted == 0 && self.refusals_noted.check().is_ok() {
             let source = format!("Telegram chat {chat}");
@@ -258,7 +262,7 @@ impl Chats {
         self.later(async move { drop(bot.send(chat, &Note { text, ..Note::default() }).await) });
     }
 
-    /// No button waits for the answer to somebody else.
+    /// Sends a reply in the background, so that it cannot delay other users' button presses.
     fn later(&mut self, reply: impl Future<Output = ()> + Send + 'static) {
         while self.replies.try_join_next().is_some() {}
         if self.replies.len() < REPLIES {
@@ -298,19 +302,19 @@ async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &Acto
         }
         "/log" => match ask::<Vec<EntryView>>(api, Request::Journal { last: LOG_LINES }, by).await {
             Ok(rows) => rows.iter().map(|row| journal_line(row, reader)).collect::<Vec<_>>().join("\n"),
-            // The journal is for administrators.
+            // Only administrators may read the journal; other staff get the alarm history.
             Err(_) => words::log(&alarms(Some(LOG_LINES)).await?, &beds().await?, reader),
         },
         "/help" | "/start" => format!("This chat is signed in as {by}.\n{}", words::HELP),
         _ => format!(
-            "Nothing was done: nobody reads this chat. An alarm is taken with its button.\n{}",
+            "Nothing was done: this chat is automated. To accept an alarm, press its button.\n{}",
             words::HELP
         ),
     })
 }
 
 fn journal_line(EntryView { time, happening, .. }: &EntryView, reader: &Reader) -> String {
-    // What people typed may have a name in it.
+    // Omit free text, which could contain a patient's name.
     let said = match happening {
         JournalEvent::Alert { .. } if !reader.names => "an alert was sent".into(),
         JournalEvent::Access { patient, by, .. } if !reader.names => {

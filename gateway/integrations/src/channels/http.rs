@@ -13,19 +13,19 @@ use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use super::wire::{DeliveryError, PATIENCE, Place, authorities, quote};
 use crate::channel_settings::Url;
 
-/// Longest answer, in bytes: many times a page of Telegram's longest updates.
+/// Maximum response size in bytes, many times the largest page of Telegram updates.
 const LONGEST: usize = 4 << 20;
 
 pub(super) struct Server {
     path: String,
-    /// Without the path, which may be a secret.
+    /// The URL for display, without its path, which may be a secret.
     pub(super) shown: String,
     client: Client,
 }
 
 pub(super) struct Answer {
     pub(super) status: StatusCode,
-    /// In seconds.
+    /// The `Retry-After` delay in seconds.
     pub(super) retry_after: Option<u64>,
     pub(super) body: Vec<u8>,
 }
@@ -35,18 +35,19 @@ impl Answer {
         Self { status: response.status(), retry_after: retry_after(response.headers()), body: Vec::new() }
     }
 
-    /// `more`: what else is known, or to be done.
+    /// Builds an error from the response status. `more` adds details or advice.
     pub(super) fn trouble(&self, more: &str) -> DeliveryError {
         let more = if self.status.is_redirection() {
-            "no redirect is followed; name that place in the settings"
+            "redirects are not followed; put the final URL in the configuration file"
         } else {
             more
         };
-        DeliveryError::new(format!("it answers {}: {more}", self.status)).waiting(self.retry_after)
+        DeliveryError::new(format!("the server returned {}: {more}", self.status)).waiting(self.retry_after)
     }
 }
 
-/// A date counts from the server's own `Date`, so the two clocks need not agree.
+/// Parses `Retry-After` into seconds. A date is compared with the server's own `Date` header, so the two clocks need
+/// not agree.
 fn retry_after(headers: &HeaderMap) -> Option<u64> {
     let text = |name| headers.get(name)?.to_str().ok();
     let second = |name| Some(DateTimeParser::new().parse_timestamp(text(name)?).ok()?.as_second());
@@ -146,7 +147,7 @@ impl Server {
 
     fn no_answer(&self, cause: &str) -> DeliveryError {
         DeliveryError::new(format!(
-            "no answer from {} ({cause}); check the network and the settings",
+            "no answer from {} ({cause}); check the network and the configuration file",
             self.shown
         ))
     }
@@ -162,7 +163,7 @@ mod tests {
 
     use super::*;
 
-    /// A server that sends this once and closes. Returns its URL and the head of the request.
+    /// Starts a server that sends `response` once and closes. Returns its URL and the head of the request.
     async fn serve(response: &'static str) -> (String, JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());

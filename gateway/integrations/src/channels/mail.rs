@@ -1,4 +1,4 @@
-//! A mail server, by SMTP. A mail cannot be changed, so what became of an alarm is an answer to it.
+//! Sends notifications by SMTP. An email cannot be edited, so alarm updates are sent as replies to it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,9 +22,10 @@ use zeroize::Zeroizing;
 use super::wire::{DeliveryError, Note, PATIENCE, Place, Sent, authorities, quote, secret};
 use crate::channel_settings::MailSettings;
 
-/// Connections at once; each has a thread.
+/// Maximum concurrent SMTP connections, each on its own thread.
 const AT_ONCE: usize = 4;
-/// For a whole mail; each step has `PATIENCE`. A mail that is given up on its way still arrives, and would with every try.
+/// Timeout for a whole email; each SMTP step has a shorter one. It is generous because a timed-out email may still
+/// arrive, and each retry would duplicate it.
 const IN_ALL: Duration = Duration::from_secs(120);
 
 pub(super) struct Mail {
@@ -41,7 +42,7 @@ impl Mail {
         let schemes = [("smtp+starttls", 587), ("smtps", 465), ("smtp", 25)];
         let place = Place::of("server", &server.0, &schemes, *allow_plain)?;
         let parameters = || {
-            // lettre takes the process's; whoever was first put the same there.
+            // lettre uses the process-wide crypto provider. If one is already installed, it is this same provider.
             rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
             let mut tls = TlsParameters::builder(place.host.clone());
             if let Some(ca) = ca {
@@ -66,19 +67,19 @@ impl Mail {
                 transport = transport.credentials(Credentials::new(user.clone(), password.to_string()));
             }
             (None, None) => {}
-            _ => return Err("user and password_file go together; name both, or neither".into()),
+            _ => return Err("set both user and password_file, or neither".into()),
         }
         Ok(Self {
             shown: format!("{}://{}", place.scheme, place.authority),
             transport: transport.build(),
-            from: from.parse().map_err(|_| "from: write one mailbox, such as ward@clinic.example")?,
+            from: from.parse().map_err(|_| "from: write one email address, such as ward@clinic.example")?,
             password: password.unwrap_or_default(),
             threads: Arc::new(Semaphore::new(AT_ONCE)),
         })
     }
 
     pub(super) async fn send(&self, to: &str, note: &Note) -> Result<Sent, DeliveryError> {
-        let unfit = || DeliveryError::new("this is no mailbox; say it again with: gateway channel add");
+        let unfit = || DeliveryError::new("invalid email address; set it again with: gateway channel add");
         let to = to.parse().map_err(|_| unfit())?;
         let mail = Message::builder().from(self.from.clone()).to(to).subject(&note.title);
         let id = |id: &str| format!("<{id}@{}>", self.from.email.domain());
@@ -98,12 +99,12 @@ impl Mail {
 
     pub(super) async fn probe(&self) -> Result<String, DeliveryError> {
         match self.with_server(SmtpTransport::test_connection).await? {
-            true => Ok("the mail server lets the gateway in".into()),
+            true => Ok("the mail server accepted the connection".into()),
             false => Err(DeliveryError::silence(&self.shown)),
         }
     }
 
-    /// On a thread that nobody waits for, not even a gateway that ends.
+    /// Runs `job` on a detached thread, so that a slow mail server cannot delay shutdown.
     async fn with_server<T: Send + 'static>(
         &self,
         job: impl FnOnce(&SmtpTransport) -> Result<T, smtp::Error> + Send + 'static,
@@ -124,7 +125,7 @@ impl Mail {
         result.map_err(|error| {
             let error = quote(&error.to_string(), &[&self.password]);
             DeliveryError::new(format!(
-                "{server}: {error}; check the network, [mail] in the settings, and the mailbox"
+                "{server}: {error}; check the network, [mail] in the configuration file, and the email address"
             ))
         })
     }

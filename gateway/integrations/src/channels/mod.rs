@@ -1,10 +1,11 @@
-//! Alarms to phones, and the journal to other programs. Nothing waits for any of it.
+//! Notification channels: alarms to staff and journal events to other programs. The ward never waits for them.
 //!
-//! - people are told the state: `told` says what is due, `pager` brings it, `words` says it; `chat` hears what they answer
-//! - programs are told every row of the journal: `webhook`
-//! - the other sides: `telegram`, `ntfy`, `mail`, over `http`; what they share is `wire`
+//! - Staff get the current alarm state: `told` decides what is due, `words` formats it, `pager` sends it and `chat`
+//!   handles responses.
+//! - Programs get every subscribed journal event through `webhook`.
+//! - `telegram`, `ntfy`, `mail` and `http` are the transports, with shared types in `wire`.
 //!
-//! Here: the one `Channel` that they all are, and who runs beside whom.
+//! This module defines the common `Channel` type and supervises the tasks.
 
 mod chat;
 mod http;
@@ -43,13 +44,13 @@ use self::{
 };
 use crate::channel_settings::ChannelSettings;
 
-/// How often a server is asked whether it is there: nobody shall learn by an alarm that it is not.
+/// Interval between server health checks, so that an outage is detected before an alarm must be sent.
 const PROBE_EVERY: Duration = Duration::from_secs(60);
 const PROBE_AGAIN: Duration = Duration::from_secs(5);
-/// Tests at once.
+/// Maximum concurrent channel tests.
 const TRIALS: usize = 8;
 
-/// A server of the settings.
+/// A configured notification server.
 #[derive(Clone)]
 enum Channel {
     Telegram(Arc<Bot>),
@@ -59,7 +60,7 @@ enum Channel {
 }
 
 impl Channel {
-    /// Its kind and its host.
+    /// Returns the channel's kind and server address.
     fn place(&self) -> (ChannelKind, &str) {
         match self {
             Self::Telegram(bot) => (ChannelKind::Telegram, &bot.server.shown),
@@ -76,7 +77,7 @@ impl Channel {
         }
     }
 
-    /// Returns when the other side has confirmed it, or is silent for `wire::PATIENCE`.
+    /// Sends a notification and waits until the server confirms it or the request times out.
     async fn send(&self, to: &str, note: &Note) -> Result<Sent, DeliveryError> {
         match self {
             Self::Telegram(bot) => bot.send(to.parse().unwrap_or_default(), note).await,
@@ -86,7 +87,7 @@ impl Channel {
         }
     }
 
-    /// Tries the server alone, and says what it answered. A webhook can only be sent something.
+    /// Checks the server without notifying staff and returns its response. A webhook is sent a test event.
     async fn probe(&self) -> Result<String, DeliveryError> {
         match self {
             Self::Telegram(bot) => bot.name().await.map(|name| format!("the bot is @{name}")),
@@ -96,7 +97,7 @@ impl Channel {
         }
     }
 
-    /// Never returns.
+    /// Runs the channel's background work forever: polling, journal delivery or health checks.
     async fn run(self, api: Arc<Api>, pagers: Arc<Pagers>) {
         match &self {
             Self::Telegram(bot) => chat::listen(api, Arc::clone(bot), pagers).await,
@@ -111,7 +112,7 @@ impl Channel {
     }
 }
 
-/// Those that run.
+/// The running notification senders, one per staff member and channel.
 #[derive(Default)]
 struct Pagers(Mutex<Vec<(Arc<Pager>, AbortHandle)>>);
 
@@ -121,16 +122,16 @@ impl Pagers {
     }
 }
 
-/// All of a settings file.
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+/// All notification channels in the configuration file.
+#[expect(missing_debug_implementations, reason = "it holds secrets that must not be logged")]
 pub struct Channels {
     servers: Vec<Channel>,
-    /// With what they remembered when the gateway ended.
+    /// Notification senders restored from the state saved by the previous run.
     resumed: Vec<Pager>,
 }
 
 impl Channels {
-    /// Checks the settings and reads their files. Nobody is called yet.
+    /// Validates the channel settings and reads their files, without connecting to any server.
     ///
     /// # Errors
     /// If a setting is invalid or names an unreadable file.
@@ -148,14 +149,14 @@ impl Channels {
             let wrong = |why: String| exit::configuration(format!("{table}: {why}"));
             let server = server.map_err(wrong)?;
             if servers.iter().any(|other| other.called() == server.called()) {
-                return Err(wrong("an earlier one has this name; choose another".into()));
+                return Err(wrong("an earlier webhook has this name; choose another".into()));
             }
             servers.push(server);
         }
         Ok(Self { servers, resumed: Vec::new() })
     }
 
-    /// Finds where each was; a new webhook begins now.
+    /// Loads each channel's saved state. A new webhook starts at the end of the journal.
     ///
     /// # Errors
     /// If the store fails.
@@ -176,7 +177,7 @@ impl Channels {
         Ok(self)
     }
 
-    /// Returns only when a part of it has panicked.
+    /// Runs all channels, and returns only if one of their tasks panics.
     pub async fn run(mut self, api: Arc<Api>) {
         let (ward, pagers, mut tasks) = (&api.ward, Arc::<Pagers>::default(), JoinSet::new());
         for server in &self.servers {
@@ -194,7 +195,7 @@ impl Channels {
                     if !matches!(happened, Ok(JournalEvent::Alarm { .. } | JournalEvent::Channel { .. } | JournalEvent::Staff { .. })) {
                         continue;
                     }
-                    // One look at the ward does for all that wait.
+                    // Skip the queued events: one read of the ward's state covers them all.
                     happenings = happenings.resubscribe();
                 }
                 Some(trial) = trials.recv(), if testing.len() < TRIALS => {
@@ -226,7 +227,7 @@ impl Channels {
     }
 }
 
-/// `gateway channel test`.
+/// Runs one test for `gateway channel test`.
 async fn try_out(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): Trial) {
     let is_it = |server: &&Channel| {
         server.place().0 == view.kind && (view.who.is_some() || server.called() == view.channel)
@@ -237,7 +238,7 @@ async fn try_out(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): Trial) 
         None => server.probe().await,
     };
     let answered = answered.map_err(|trouble| trouble.why);
-    // That a bot has a name does not say that its buttons are heard: `chat` knows that.
+    // The Telegram test does not prove that button presses arrive, so `chat` reports that channel's health.
     if view.channel != ChannelKind::Telegram.to_string() {
         ward.notifications().report_channel(&view.channel, answered.clone().err());
     }

@@ -1,4 +1,5 @@
-//! An ntfy server: <https://docs.ntfy.sh/publish/>. All goes in a JSON body, so that no text is ever a header.
+//! Sends notifications through ntfy: <https://docs.ntfy.sh/publish/>. Messages use a JSON body, so that no text ends up
+//! in an HTTP header.
 
 use alarms::Priority;
 use serde_json::{Value, json};
@@ -30,23 +31,23 @@ impl Ntfy {
             Some(Priority::Low) => 3,
             None => 2,
         };
-        // A server that knows sequences puts it in the place of the one before.
+        // A server that supports sequence ids replaces the earlier message with this one.
         let sequence = note.thread.as_deref().unwrap_or_default();
         let body = json!({"topic": topic, "title": note.title, "message": note.text, "priority": priority, "sequence_id": sequence});
         let id = self.ask("/", Some(body), "id", topic).await?;
-        Ok(Sent { message: 0, answer: format!("ntfy has it as message {id}") })
+        Ok(Sent { message: 0, answer: format!("ntfy accepted it as message {id}") })
     }
 
     pub(super) async fn probe(&self) -> Result<String, DeliveryError> {
         match &*self.ask("/v1/health", None, "healthy", "").await? {
             "true" => {
-                Ok("ntfy is up; whether it takes messages shows a test of somebody who has a topic".into())
+                Ok("ntfy is up; to check delivery, test a staff member who has a topic".into())
             }
             _ => Err(DeliveryError::new("ntfy says that it is not healthy; look at its log")),
         }
     }
 
-    /// The field of the answer that confirms.
+    /// Sends a request and returns the response's `field`, which confirms success.
     async fn ask(
         &self,
         path: &str,
@@ -65,8 +66,8 @@ impl Ntfy {
             Some(quote(&found.as_str().map_or_else(|| found.to_string(), str::to_owned), &[token, topic]))
         };
         text(field).filter(|_| answer.status.is_success()).ok_or_else(|| {
-            let error = text("error").unwrap_or_else(|| "that is not ntfy's way".into());
-            answer.trouble(&format!("{error}; check server and token_file in the settings"))
+            let error = text("error").unwrap_or_else(|| "not a valid ntfy response".into());
+            answer.trouble(&format!("{error}; check server and token_file in the configuration file"))
         })
     }
 }

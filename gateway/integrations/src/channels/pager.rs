@@ -1,5 +1,5 @@
-//! Brings one person what is due on one channel, and tells the ward how that went. It reads the alarms from memory, and writes what
-//! it has told beside: no disk holds an alarm up.
+//! Sends one staff member's due notifications on one channel and reports the results to the ward. Alarms are read from
+//! memory and state is saved concurrently, so the disk never delays a notification.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard},
@@ -21,27 +21,28 @@ use super::{
     words::Reader,
 };
 
-/// Longest pause between two tries, in seconds: of an alarm, and of all else.
+/// Maximum retry backoff in seconds: for alarms, and for all other messages.
 const LONGEST_PAUSES: (u64, u64) = (4, 30);
 
-/// The ward's escalating alarms. It changes with every alarm, and once a second.
+/// The ward's escalating alarms, updated on every alarm event and once a second.
 type Calls = watch::Receiver<Option<Arc<[Calling]>>>;
 
 pub(super) struct Pager {
     pub(super) contact: Contact,
     name: String,
-    /// Who is no nurse or doctor has a chat for its commands alone.
+    /// Whether the staff member is a nurse or doctor. Other roles can use chat commands but receive no alarms.
     is_clinical: bool,
     channel: Channel,
     told: Mutex<Notified>,
 }
 
 impl Pager {
-    /// `None`: the settings have no server for it.
+    /// Creates a sender from its saved state. Returns `None` if the staff member is unknown or the channel is not
+    /// configured.
     pub(super) fn new(ward: &Ward, servers: &[Channel], contact: Contact, told: &str) -> Option<Self> {
         let member = ward.personnel().member(&contact.member)?;
         let channel = servers.iter().find(|server| server.place().0 == contact.kind)?.clone();
-        // What cannot be read is told again.
+        // If the saved state is unreadable, start empty and resend the notifications.
         let told = Mutex::new(serde_json::from_str(told).unwrap_or_default());
         Some(Self { contact, name: member.name, is_clinical: member.role.is_clinical(), channel, told })
     }
@@ -50,7 +51,7 @@ impl Pager {
         lock(&self.told)
     }
 
-    /// Never returns.
+    /// Sends notifications and saves their state forever.
     pub(super) async fn run(self: Arc<Self>, ward: Arc<Ward>, calls: Calls) {
         let remembered = watch::Sender::new(json_of(&*self.told()));
         let saving = self.keep_books(&ward, remembered.subscribe());
@@ -59,7 +60,7 @@ impl Pager {
 
     async fn keep_telling(&self, ward: &Ward, mut news: Calls, remembered: &watch::Sender<String>) {
         let Contact { member, kind, address, names, .. } = &self.contact;
-        // Failures in a row, when the last was, and what it was.
+        // The number of consecutive failures, and the time and error of the last one.
         let mut failed: Option<(u32, Instant, DeliveryError)> = None;
         loop {
             let calls = news.borrow_and_update().clone().filter(|_| self.is_clinical);
@@ -118,7 +119,7 @@ impl Pager {
     async fn keep_books(&self, ward: &Ward, mut remembered: watch::Receiver<String>) {
         while remembered.changed().await.is_ok() {
             let (contact, told) = (self.contact.clone(), remembered.borrow_and_update().clone());
-            // The store tells people of its disk.
+            // The store reports write failures itself, so just retry.
             if ward.store().write(move |ledger| ledger.keep_told(&contact, &told)).await.is_err() {
                 remembered.mark_changed();
                 sleep(Duration::from_secs(1)).await;

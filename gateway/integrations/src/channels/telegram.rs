@@ -1,4 +1,5 @@
-//! Telegram's Bot API, within its limits: <https://core.telegram.org/bots/api>. No text is ever sent with a `parse_mode`.
+//! A rate-limited client for Telegram's Bot API: <https://core.telegram.org/bots/api>. Text is sent without a
+//! `parse_mode`, so it is never interpreted as markup.
 
 use std::{num::NonZeroU32, time::Duration};
 
@@ -13,14 +14,15 @@ use super::{
 use crate::channel_settings::TelegramSettings;
 
 const API: &str = "https://api.telegram.org";
-/// Of a message and of the answer to a button, in UTF-16 units.
+/// Maximum message length in UTF-16 code units. The next constant limits the reply to a button press.
 const LONGEST_TEXT: usize = 4_096;
 const LONGEST_ANSWER: usize = 200;
-/// For how long Telegram holds a poll while nothing happens.
+/// Long-poll timeout in seconds.
 const POLL_S: u32 = 20;
-/// Below its 30 messages a second for all chats together; a chat gets one.
+/// Minimum interval between messages, to stay below Telegram's overall limit of 30 a second. Each chat is also limited
+/// to one a second.
 const BETWEEN_ANY: Duration = Duration::from_millis(40);
-/// The kinds that are asked for.
+/// The update types requested from Telegram.
 pub(super) const UPDATES: [&str; 4] = ["callback_query", "message", "edited_message", "my_chat_member"];
 /// The error code when another program polls the same bot.
 pub(super) const CONFLICT: u64 = 409;
@@ -33,7 +35,7 @@ pub(super) struct Bot {
     of_all: DefaultDirectRateLimiter,
 }
 
-/// So many at once, and then one in each period.
+/// Returns a rate limit with a burst of `at_once`, refilled by one per `period`.
 pub(super) fn quota(at_once: u32, period: Duration) -> Quota {
     let quota = Quota::with_period(period).unwrap_or(const { Quota::per_second(NonZeroU32::MIN) });
     quota.allow_burst(NonZeroU32::new(at_once).unwrap_or(NonZeroU32::MIN))
@@ -49,7 +51,7 @@ impl Bot {
                 && rest.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         });
         if !is_token {
-            return Err("token_file must have what @BotFather gave: digits, a colon, letters".into());
+            return Err("token_file must contain the token from @BotFather: digits, a colon, letters".into());
         }
         let api = api.as_ref().map_or(API, |api| &api.0);
         Ok(Self {
@@ -60,7 +62,7 @@ impl Bot {
         })
     }
 
-    /// Calls a method and returns its `result`.
+    /// Calls a Bot API method and returns its `result`.
     async fn call(&self, method: &str, params: Value, patience: Duration) -> Result<Value, DeliveryError> {
         let (path, body) =
             (Zeroizing::new(format!("/bot{}/{method}", *self.token)), serde_json::to_vec(&params).ok());
@@ -70,7 +72,7 @@ impl Bot {
             return Ok(said.get_mut("result").map(Value::take).unwrap_or_default());
         }
         let Some(code) = said.get("error_code").and_then(Value::as_u64) else {
-            return Err(answer.trouble("that is not Telegram's way; check api in the settings"));
+            return Err(answer.trouble("not a valid Telegram response; check api in the configuration file"));
         };
         let hidden = self.token.split_once(':').map_or("", |(_, secret)| secret);
         let words = quote(said.get("description").and_then(Value::as_str).unwrap_or_default(), &[hidden]);
@@ -80,10 +82,10 @@ impl Bot {
             }
             403 => BLOCKED,
             CONFLICT => {
-                "another program reads this bot's answers, so buttons fail; give each gateway a bot of its own"
+                "another program is polling this bot, so buttons fail; give each gateway a bot of its own"
             }
-            429 => "Telegram wants fewer messages; it is tried again when it says",
-            _ => "Telegram refuses; it is tried again",
+            429 => "Telegram's rate limit was reached; retrying after the requested delay",
+            _ => "Telegram rejected the request; retrying",
         };
         let wait = said.pointer("/parameters/retry_after").and_then(Value::as_u64).or(answer.retry_after);
         Err(DeliveryError {
@@ -92,14 +94,14 @@ impl Bot {
         })
     }
 
-    /// Its name, without the `@`.
+    /// Fetches the bot's user name, without the `@`.
     pub(super) async fn name(&self) -> Result<String, DeliveryError> {
         let me = self.call("getMe", json!({}), PATIENCE).await?;
         let is_name =
             |name: &&str| name.len() <= 64 && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let name = me.get("username").and_then(Value::as_str).filter(is_name);
         name.map(str::to_owned)
-            .ok_or_else(|| DeliveryError::new("the bot has no name; check api in the settings"))
+            .ok_or_else(|| DeliveryError::new("the bot has no name; check api in the configuration file"))
     }
 
     pub(super) async fn send(&self, chat: i64, note: &Note) -> Result<Sent, DeliveryError> {
@@ -115,7 +117,7 @@ impl Bot {
                 "chat_id": chat, "message_id": message, "text": text, "link_preview_options": preview, "reply_markup": buttons,
             });
             return match self.call("editMessageText", params, PATIENCE).await {
-                // It says so already, or was deleted: no other try ends otherwise.
+                // Error 400 means that the message is unchanged or deleted, so a retry would not help.
                 Ok(_) | Err(DeliveryError { code: Some(400), .. }) => {
                     Ok(Sent { message, answer: String::new() })
                 }
@@ -129,19 +131,20 @@ impl Bot {
         let sent = self.call("sendMessage", params, PATIENCE).await?;
         let message = sent.get("message_id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
         let message = message
-            .ok_or_else(|| DeliveryError::new("Telegram's answer names no message; it is tried again"))?;
-        Ok(Sent { message, answer: format!("Telegram has it as message {message}") })
+            .ok_or_else(|| DeliveryError::new("Telegram's response has no message id; retrying"))?;
+        Ok(Sent { message, answer: format!("Telegram accepted it as message {message}") })
     }
 
-    /// Says what came of a button; `is_bad`: so that it has to be tapped away. One that is too old takes no answer.
+    /// Replies to a button press; `is_bad` shows a dialogue that must be dismissed. Errors are ignored because Telegram
+    /// rejects replies to old presses.
     pub(super) async fn answer(&self, query: String, text: &str, is_bad: bool) {
         let params =
             json!({"callback_query_id": query, "text": cut(text, LONGEST_ANSWER), "show_alert": is_bad});
         self.call("answerCallbackQuery", params, PATIENCE).await.ok();
     }
 
-    /// What people did, from `offset` on; Telegram forgets all before it. Each is left as JSON, so that one that cannot be read costs
-    /// no other.
+    /// Fetches updates from `offset` on, which makes Telegram discard earlier ones. Each is left as JSON so that a
+    /// malformed update cannot affect the others.
     pub(super) async fn updates(
         &self,
         offset: Option<i64>,
@@ -153,12 +156,12 @@ impl Bot {
         let params = json!({"offset": offset.unwrap_or_default(), "limit": PAGE, "timeout": wait, "allowed_updates": UPDATES});
         match self.call("getUpdates", params, PATIENCE + Duration::from_secs(POLL_S.into())).await? {
             Value::Array(updates) => Ok(updates.into_iter().take(PAGE as usize).collect()),
-            _ => Err(DeliveryError::new("Telegram's answer is no list; check api in the settings")),
+            _ => Err(DeliveryError::new("Telegram's response is not a list of updates; check api in the configuration file")),
         }
     }
 }
 
-/// At most so many UTF-16 units, and no half of a line where there are several: `SpO2 9` is not `SpO2 97`.
+/// Truncates text to `most` UTF-16 code units, at a line break if possible, so that `SpO2 97` never becomes `SpO2 9`.
 fn cut(text: &str, most: usize) -> String {
     const MORE: &str = "\n(and more)";
     if text.encode_utf16().count() <= most {
@@ -178,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_text_ends_at_a_line_within_telegrams_limit() {
+    fn long_text_is_truncated_at_a_line_break() {
         let said = cut(&"🫀 SpO2 97\n".repeat(999), LONGEST_TEXT);
         assert!((LONGEST_TEXT - 11..=LONGEST_TEXT).contains(&said.encode_utf16().count()));
         assert!(said.ends_with("SpO2 97\n(and more)"));

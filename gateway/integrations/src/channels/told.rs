@@ -1,5 +1,5 @@
-//! What one person was told on one channel, against how the alarms stand: the difference is what is due. A value without clock or
-//! socket; it has an entry for each call that matters now, and of all earlier ones a count.
+//! Decides which notifications are due by comparing the current alarms with those sent to one staff member on one
+//! channel. It does no I/O, and holds entries for current alarms but only a count of missed ones.
 
 use alarms::{Priority, Standing, State};
 use gateway_model::view::ChannelKind;
@@ -12,55 +12,59 @@ use super::{wire::Note, words, words::Reader};
 
 pub(super) const TAKE: &str = "take";
 pub(super) const PASS: &str = "pass";
-/// What comes and goes rings for that once in so many milliseconds.
+/// Minimum milliseconds between notifications caused by an alarm that keeps clearing and recurring.
 const COMES_BACK_MS: u64 = 60_000;
 /// How often an unaccepted alarm rings again if it is or was of high priority.
 const REPEAT_HIGH_MS: u64 = 120_000;
-/// The same for medium priority.
+/// How often an unaccepted medium-priority alarm rings again.
 const REPEAT_MEDIUM_MS: u64 = 600_000;
-/// Least time between two repeats on a channel, however many alarms wait: providers limit their senders.
+/// Minimum interval between two repeat notifications on a channel, however many alarms are waiting, because providers
+/// rate-limit senders.
 const REPEAT_SPACING_MS: u64 = 60_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Notified {
-    /// The oldest first.
+    /// Pending and sent notifications, oldest first.
     entries: Vec<Entry>,
-    /// Alarms that asked for them in vain, and do not any more.
+    /// Number of alarms that were accepted or resolved before their notification could be delivered.
     missed: u64,
     /// When the last repeat was queued, in Unix milliseconds.
     #[serde(default)]
     repeated: u64,
 }
 
-/// One message that rings.
+/// One audible alarm notification.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Entry {
     id: String,
     alarm: (u64, u64),
-    /// Since when people are asked, and how far that has come: when either changes, it rings again.
+    /// The escalation's start time and current stage. A change in either triggers a new notification.
     round: (u64, Option<Standing>),
-    /// The lowest since it rang: what was over and comes back rings again. And when it last did for that.
+    /// The alarm's lowest priority since the notification. A rise counts as a recurrence and notifies again, at the
+    /// time recorded in `came_back`.
     priority: Priority,
     came_back: Option<u64>,
-    /// Whether the alarm has been latched since it rang.
+    /// Whether the alarm has been latched since this notification.
     #[serde(default)]
     was_latched: bool,
-    /// When it rang, in Unix milliseconds.
+    /// When the notification was sent, in Unix milliseconds.
     #[serde(default)]
     rung: u64,
-    /// A repeat says nothing new, so it stays out of the alarm's history and the journal.
+    /// Whether this is a repeat notification. Repeats add no information, so they stay out of the alarm's history and
+    /// the journal.
     #[serde(default)]
     is_repeat: bool,
-    /// After a restart the ward knows it only when the device is back.
+    /// Whether the alarm's data is simulated. Saved because after a restart the ward does not know until the device
+    /// reconnects.
     simulated: bool,
-    /// The message, and how it says that the alarm stands; `None`: it is owed.
+    /// The sent message's id and the alarm state that it shows, or `None` if it has not been sent.
     sent: Option<(i32, String)>,
-    /// The last reason for which the alarm's history says that they were not told.
+    /// The last reason for non-delivery recorded in the alarm's history.
     excuse: Option<Excuse>,
-    /// What its buttons must send back. It is never kept: no press of before a restart counts.
+    /// The token that the message's buttons must return. It is not saved, so a restart invalidates earlier presses.
     #[serde(skip)]
     ticket: String,
-    /// What it was about. Never kept either: the table has nothing of a patient.
+    /// The patient and alarm description. It is not saved, so that the table holds no patient data.
     #[serde(skip)]
     about: Option<String>,
     #[serde(skip)]
@@ -76,7 +80,7 @@ pub(super) enum Excuse {
     Down,
 }
 
-/// What is to be sent next, and what it is when it is confirmed.
+/// The next notification to send, and the state change to apply once it is confirmed.
 #[derive(Debug)]
 pub(super) struct Due {
     pub(super) note: Note,
@@ -85,7 +89,7 @@ pub(super) struct Due {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum What {
-    /// The entry is sent, and shows this. `is_new`: it has not failed yet.
+    /// An audible notification showing the alarm state `shows`. `is_new` means that no attempt has failed yet.
     Ring {
         alarm: u64,
         shows: String,
@@ -100,7 +104,7 @@ pub(super) enum What {
     Missed(u64),
 }
 
-/// What nobody can guess.
+/// Returns an unguessable random id.
 pub(super) fn drawn() -> String {
     format!("{:016x}", system_rng().next_u64())
 }
@@ -118,7 +122,7 @@ impl Entry {
         calls.iter().find(|call| key(call) == self.alarm)
     }
 
-    /// Whether another call continues this one, so that its message must not say "Over".
+    /// Returns whether `call` continues this entry's alarm, in which case the message must not say "Resolved".
     fn gives_way_to(&self, call: &Calling) -> bool {
         call.included.contains(&self.alarm.0)
             || call.alarm.patient == self.patient
@@ -126,7 +130,8 @@ impl Entry {
                 && call.alarm.is_ongoing()
     }
 
-    /// The message as it should be, and what of that is worth an edit: a value that moves is not.
+    /// Returns the up-to-date message and a fingerprint of the parts whose change justifies an edit. The measured value
+    /// is not one of them.
     fn note(&self, call: &Calling, reader: &Reader) -> (Note, String) {
         let (owner, name) = (call.alarm.owner.as_deref(), reader.name.as_str());
         let mut note = Note { thread: Some(self.id.clone()), ..words::alarm(call, self.simulated, reader) };
@@ -136,14 +141,15 @@ impl Entry {
         }
         let button =
             |label, what| (label, format!("{what}:{}:{}:{}", self.alarm.0, self.alarm.1, self.ticket));
-        note.buttons.extend(owner.is_none().then(|| button("I take it", TAKE)));
-        note.buttons.extend(may_pass(call, name).then(|| button("Pass on", PASS)));
+        note.buttons.extend(owner.is_none().then(|| button("Accept", TAKE)));
+        note.buttons.extend(may_pass(call, name).then(|| button("Escalate", PASS)));
         let shows = json_of(&(&call.alarm.call, call.alarm.state, call.alarm.priority, &note.buttons));
         (note, shows + &included)
     }
 }
 
-/// Passing on by who is not asked would take the turn from who is.
+/// Returns whether `name` may escalate the alarm. Only its owner or a currently notified staff member may, so that no
+/// colleague's turn is skipped.
 pub(super) fn may_pass(call: &Calling, name: &str) -> bool {
     call.alarm.owner.as_deref() == Some(name) || call.asks(name) && !call.passed.contains(name)
 }
@@ -153,7 +159,7 @@ pub(super) fn json_of(value: &impl Serialize) -> String {
 }
 
 impl Notified {
-    /// Takes note of how the alarms stand.
+    /// Updates the notification entries to match the current alarms.
     pub(super) fn look(&mut self, calls: &[Calling], reader: &Reader) {
         for call in calls.iter().filter(|call| call.asks(&reader.name)) {
             let (alarm, round) = (key(call), (call.asked_since.0, call.alarm.call.clone()));
@@ -200,7 +206,8 @@ impl Notified {
         self.entries.retain_mut(|entry| {
             let call = entry.call(calls);
             if !call.is_some_and(|call| call.asks(&reader.name)) {
-                // It rings again when the turn or the alarm comes back.
+                // Clear the stage so that the staff member is notified again if the alarm recurs or escalates back to
+                // them.
                 entry.round.1 = None;
             }
             if let Some(call) = call {
@@ -243,7 +250,8 @@ impl Notified {
         }
     }
 
-    /// What asks for them comes first, the most urgent before all; then what has changed; then what they missed.
+    /// Returns the next due notification: first alarms for this recipient by urgency, then updates, then the count of
+    /// missed alarms.
     pub(super) fn next(&mut self, calls: &[Calling], reader: &Reader, is_quiet: bool) -> Option<Due> {
         self.repeat(calls, reader, is_quiet);
         for call in calls.iter().filter(|call| is_due(call, reader, is_quiet)) {
@@ -273,7 +281,7 @@ impl Notified {
                     (_, shows) if shows == *shown => continue,
                     (note, shows) => (note, What::Change { shows }),
                 },
-                // A mail cannot be changed, and the newer one says it all.
+                // An email cannot be edited, and the newer one supersedes it, so send no update.
                 None if is_again && reader.kind == ChannelKind::Mail => {
                     at -= 1;
                     self.entries.remove(at);
@@ -291,7 +299,7 @@ impl Notified {
             .then(|| Due { note: words::missed(self.missed, calls.len()), what: What::Missed(self.missed) })
     }
 
-    /// The other side has confirmed it, as this message.
+    /// Records that the server accepted the notification under the id `message`.
     pub(super) fn confirm(&mut self, Due { note, what }: Due, message: i32) {
         let is_it = |entry: &Entry| note.thread.as_ref() == Some(&entry.id);
         let rung = if let What::Ring { at, .. } = what { Some(at) } else { None };
@@ -307,7 +315,8 @@ impl Notified {
         }
     }
 
-    /// The alarms that ask for them and of which it is news that they are not told for this reason.
+    /// Marks pending notifications as undelivered because of `why`, and returns the alarms for which that reason is
+    /// new.
     pub(super) fn excuse(
         &mut self,
         why: Excuse,
@@ -328,7 +337,7 @@ impl Notified {
         .collect()
     }
 
-    /// Whether a button is one of now. It works once; then the message gets new ones.
+    /// Validates a button's single-use token. If valid, it is replaced so that the message gets new buttons.
     pub(super) fn spend(&mut self, alarm: (u64, u64), ticket: &str) -> bool {
         let mut of_alarm = self.entries.iter().filter(|entry| entry.alarm == alarm);
         let is_good = !ticket.is_empty() && of_alarm.any(|entry| entry.ticket == ticket);
@@ -338,7 +347,7 @@ impl Notified {
         is_good
     }
 
-    /// No press so far counts.
+    /// Invalidates all buttons sent so far.
     pub(super) fn void_buttons(&mut self) {
         self.entries.iter_mut().for_each(|entry| entry.ticket = drawn());
     }

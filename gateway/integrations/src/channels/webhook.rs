@@ -1,5 +1,5 @@
-//! Rows of the journal to another program: each that it asked for, in order, at least once, signed as
-//! <https://www.standardwebhooks.com> says. The journal is the only queue.
+//! Posts subscribed journal events to a webhook, in order and at least once, signed according to
+//! <https://www.standardwebhooks.com>. The journal is the only queue.
 
 use std::{sync::OnceLock, time::Duration};
 
@@ -27,11 +27,12 @@ use super::{
 };
 use crate::channel_settings::WebhookSettings;
 
-/// Rows that are read at once.
+/// Journal rows read per query.
 const PAGE: u32 = 200;
-/// How often at most the cursor is written, and the disk tried again. What was confirmed since comes again after a restart.
+/// Interval for saving the cursor and retrying failed reads. Events delivered since the last save are resent after a
+/// restart.
 const SOON: Duration = Duration::from_secs(1);
-/// Between two tries of a row at most, in seconds.
+/// Maximum backoff between delivery attempts, in seconds.
 const LONGEST_PAUSE: u64 = 30;
 
 pub(super) struct Webhook {
@@ -40,7 +41,7 @@ pub(super) struct Webhook {
     key: Hmac<Sha256>,
     events: Vec<String>,
     clock: Clock,
-    /// The row after which this start begins.
+    /// The journal cursor at start-up; delivery resumes after it.
     joined: OnceLock<u64>,
 }
 
@@ -50,16 +51,16 @@ impl Webhook {
         if !(1..=32).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         {
-            return Err("a name has up to 32 letters, digits, - and _".into());
+            return Err("name must have 1 to 32 letters, digits, - and _".into());
         }
         let is_unknown = |event: &&String| {
             let read = serde_json::from_value::<JournalEvent>(json!({ "event": event }));
             *event != "*" && read.is_err_and(|error| error.to_string().starts_with("unknown variant"))
         };
-        let unknown = events.iter().find(is_unknown).map(|event| format!("there is no {event:?}; "));
+        let unknown = events.iter().find(is_unknown).map(|event| format!("unknown event {event:?}; "));
         if events.is_empty() || unknown.is_some() {
             return Err(format!(
-                "events: {}name them as `event` of gateway journal --json does, such as [\"alarm\"], or [\"*\"] for all",
+                "events: {}use the `event` values of gateway journal --json, such as [\"alarm\"], or [\"*\"] for all",
                 unknown.unwrap_or_default()
             ));
         }
@@ -78,7 +79,8 @@ impl Webhook {
         format!("webhook {}", self.name)
     }
 
-    /// `gateway follow` takes no name with a tab.
+    /// Returns the name of this webhook's cursor. The tab prevents clashes with `gateway follow`, which rejects tabs in
+    /// names.
     fn reader(&self) -> String {
         format!("webhook\t{}", self.name)
     }
@@ -89,7 +91,7 @@ impl Webhook {
         Ok(())
     }
 
-    /// Something that is no row.
+    /// Posts a test event, which is not in the journal.
     pub(super) async fn send(&self, note: &Note) -> Result<Sent, DeliveryError> {
         let body =
             json!({"type": "test", "timestamp": rfc3339(self.clock.now().wall), "data": {"text": note.text}});
@@ -103,12 +105,12 @@ impl Webhook {
         let answer =
             Answer::without_body(&self.server.send("", &headers, Some(body.into()), PATIENCE).await?);
         if !answer.status.is_success() {
-            return Err(answer.trouble("look at its log; nothing is skipped, it is tried again"));
+            return Err(answer.trouble("check the receiver's log; the event will be retried, not skipped"));
         }
-        Ok(Sent { message: 0, answer: format!("it answers {}", answer.status) })
+        Ok(Sent { message: 0, answer: format!("the server returned {}", answer.status) })
     }
 
-    /// Never returns.
+    /// Delivers journal events and saves the cursor forever.
     pub(super) async fn follow(&self, ward: &Ward) {
         let done = watch::Sender::new(self.joined.get().copied().unwrap_or_default());
         tokio::join!(self.keep_books(ward, &done), self.keep_posting(ward, &done));
@@ -135,9 +137,9 @@ impl Webhook {
         }
     }
 
-    /// Returns when it has the row, or does not want it.
+    /// Posts a journal row, retrying until it is accepted. Events that the webhook has not subscribed to are skipped.
     async fn deliver(&self, ward: &Ward, row: Entry) {
-        // A gateway that was restored gives numbers again, at other times.
+        // Include the time in the id, because a restored gateway reuses journal numbers.
         let (n, UnixMillis(at)) = (row.n, row.time);
         let id = format!("{}_{n}_{at}", ward.identity().gateway);
         let data = json!(EntryView::new(row));
@@ -155,7 +157,7 @@ impl Webhook {
         ward.notifications().report_channel(&self.called(), None);
     }
 
-    /// Beside the posting, which so never waits for a commit.
+    /// Saves the cursor and reports the lag, concurrently with delivery so that delivery never waits for a commit.
     async fn keep_books(&self, ward: &Ward, done: &watch::Sender<u64>) {
         let mut kept = *done.borrow();
         loop {
@@ -189,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_signature_is_that_of_the_example_of_standard_webhooks() {
+    fn signature_matches_the_standard_webhooks_example() {
         let example = key("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
         let signed =
             signature(&example, "msg_p5jXN8AQM9LWM0D4loKWxJek", "1614265330", r#"{"test": 2432232314}"#);

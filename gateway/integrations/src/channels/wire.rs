@@ -1,4 +1,4 @@
-//! What all channels share: what is sent, what comes of it, secrets, and where a server is.
+//! Shared by all notification channels: messages, delivery results, secrets and server addresses.
 
 use std::{net::IpAddr, path::Path, time::Duration};
 
@@ -8,40 +8,40 @@ use hyper::Uri;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use zeroize::Zeroizing;
 
-/// What is not confirmed by then counts as not told.
+/// A notification that is not confirmed within this time counts as undelivered.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
-/// No server keeps a channel quiet for longer.
+/// Upper limit on a retry delay requested by a server.
 const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
 
-/// A message.
+/// A notification to send on any channel.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Note {
-    /// One line.
+    /// The single-line title.
     pub(super) title: String,
     pub(super) text: String,
-    /// `None`: it makes no sound.
+    /// The priority of the notification sound, or `None` for a silent message.
     pub(super) rings: Option<Priority>,
-    /// What each says, and what it sends back.
+    /// Each button's label and callback data.
     pub(super) buttons: Vec<(&'static str, String)>,
-    /// Letters, digits and `-`: the same for all that is said of one call.
+    /// An id shared by an alarm notification and its updates, made of letters, digits and `-`.
     pub(super) thread: Option<String>,
-    /// The message whose place it takes.
+    /// The id of the earlier message that this one replaces.
     pub(super) replaces: Option<i32>,
 }
 
-/// It was confirmed.
+/// A server's confirmation that it accepted a notification.
 #[derive(Debug)]
 pub(super) struct Sent {
-    /// The number of the message, where they have one.
+    /// The server's message id, or 0 if the channel has none.
     pub(super) message: i32,
     pub(super) answer: String,
 }
 
-/// It was not. Nothing in here is secret.
+/// A failed delivery. It contains no secrets, so it is safe to log.
 #[derive(Debug)]
 pub(super) struct DeliveryError {
     pub(super) why: String,
-    /// For how long the other side wants nothing.
+    /// The retry delay that the server requested.
     pub(super) wait: Duration,
     /// Telegram's error code, if it sent one.
     pub(super) code: Option<u64>,
@@ -61,25 +61,25 @@ impl DeliveryError {
     }
 }
 
-/// The pause after so many failures in a row: 1 s, 2 s, 4 s, and so on.
+/// Returns the backoff after `failures` consecutive failures: 1 s, 2 s, 4 s and so on, up to `longest_s`.
 pub(super) fn pause(failures: u32, longest_s: u64) -> Duration {
     Duration::from_secs((1 << failures.saturating_sub(1).min(16)).min(longest_s))
 }
 
-/// What the other side said, fit for the journal: one short line without these secrets.
+/// Sanitises a server's response for the journal: one short line, with `secrets` redacted.
 pub(super) fn quote(said: &str, secrets: &[&str]) -> String {
     let secrets = secrets.iter().filter(|secret| !secret.is_empty());
     let said = secrets.fold(said.to_owned(), |said, secret| said.replace(secret, "[secret]"));
-    // What rustls says when plain text answers it.
-    let said = said.replace("received corrupt message of type InvalidContentType", "this port speaks no TLS");
+    // Replace the obscure error that rustls reports when a server replies in plain text.
+    let said = said.replace("received corrupt message of type InvalidContentType", "this port does not use TLS");
     harmless(&said).trim().chars().take(160).collect()
 }
 
-/// The one line of a file.
+/// Reads a secret from a single-line file.
 pub(super) fn secret(setting: &str, path: &Path) -> Result<Zeroizing<String>, String> {
-    // Not by its name: somebody may have written the secret in its place.
+    // Omit the path from the error: the user may have entered the secret itself instead of a path.
     let text = file::read_text(path, 1_024)
-        .map_err(|error| format!("{setting} names no file that can be read: {error}"));
+        .map_err(|error| format!("{setting}: cannot read the file: {error}"));
     let text = Zeroizing::new(text?);
     let line = text.trim_end_matches(['\r', '\n']);
     if line.is_empty() || line.contains(char::is_control) {
@@ -88,7 +88,7 @@ pub(super) fn secret(setting: &str, path: &Path) -> Result<Zeroizing<String>, St
     Ok(Zeroizing::new(line.to_owned()))
 }
 
-/// Who may have signed a server's certificate: those in a file, else those that this machine knows.
+/// Loads the trusted CA certificates from the file `ca`, or from the system store if it is unset.
 pub(super) fn authorities(ca: Option<&Path>) -> Result<Vec<CertificateDer<'static>>, String> {
     let all = match ca {
         None => rustls_native_certs::load_native_certs().certs,
@@ -100,26 +100,27 @@ pub(super) fn authorities(ca: Option<&Path>) -> Result<Vec<CertificateDer<'stati
     };
     if all.is_empty() {
         return Err(
-            "no authority is known; set ca to the certificate, in PEM, of who signed the server's".into()
+            "no trusted CA certificates found; set ca to a PEM file containing the server's CA certificate".into()
         );
     }
     Ok(all)
 }
 
-/// Where a server is.
+/// A parsed server URL.
 pub(super) struct Place {
     pub(super) scheme: String,
-    /// Without brackets.
+    /// The host name or address, without IPv6 brackets.
     pub(super) host: String,
     pub(super) port: u16,
-    /// As it was typed, with the port if there was one.
+    /// The host and optional port, as written in the URL.
     pub(super) authority: String,
-    /// With the query.
+    /// The URL path, including the query string.
     pub(super) path: String,
 }
 
 impl Place {
-    /// `schemes`: each with its usual port; the first is the one to use, the last the one without TLS.
+    /// Parses a URL. `schemes` lists the allowed schemes with their default ports: the recommended one first, the
+    /// unencrypted one last.
     pub(super) fn of(
         setting: &str,
         typed: &str,
@@ -130,7 +131,7 @@ impl Place {
             let uri: Uri = typed.trim().parse().ok()?;
             let (scheme, usual) = schemes.iter().find(|(scheme, _)| uri.scheme_str() == Some(scheme))?;
             let (authority, host) = (uri.authority()?.as_str(), uri.host().filter(|host| !host.is_empty())?);
-            // Also refuses a password before the host.
+            // This also rejects credentials in the URL.
             let port = match authority.strip_prefix(host).filter(|_| !authority.contains('@'))? {
                 "" => *usual,
                 _ => uri.port_u16()?,
@@ -146,7 +147,7 @@ impl Place {
             place.host == "localhost" || place.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         if schemes.last().is_some_and(|(plain, _)| place.scheme == *plain) && !is_here && !allow_plain {
             return Err(format!(
-                "{setting}: the network could read alarms and secrets; write {safe}://, or allow_plain = true"
+                "{setting}: alarms and secrets would be sent unencrypted; write {safe}://, or allow_plain = true"
             ));
         }
         Ok(place)
@@ -158,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_text_stays_on_this_machine_unless_somebody_says_otherwise() {
+    fn unencrypted_remote_url_requires_allow_plain() {
         let place = |typed, allowed| Place::of("url", typed, &[("https", 443), ("http", 80)], allowed);
         let read = place("http://[::1]:9/a?b", false).unwrap();
         assert_eq!((&*read.host, read.port, &*read.path), ("::1", 9, "/a?b"));
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_says_is_one_short_line_without_secrets() {
+    fn server_response_is_shortened_and_redacted() {
         assert_eq!(quote("no\r\n/bot1:abc/x\u{1b}", &["abc", ""]), "no  /bot1:[secret]/x");
         assert_eq!(quote(&"é".repeat(9_999), &[]).chars().count(), 160);
     }

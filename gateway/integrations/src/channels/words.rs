@@ -1,4 +1,5 @@
-//! What phones say. Of a patient that is room and initials, unless the reader chose names.
+//! The text of notifications and chat replies. Patients appear as room and initials unless the recipient has enabled
+//! names.
 
 use std::time::Duration;
 
@@ -14,12 +15,12 @@ use protocol::{time::UnixMillis, vitals::KnownQuantity};
 
 use super::wire::Note;
 
-pub(super) const HELP: &str = "/status  alarms, and how the gateway is
+pub(super) const HELP: &str = "/status  alarms and gateway status
 /bed  all beds; /bed 12: that room or id
-/log  what happened last
-An alarm that asks you comes with two buttons. Not a medical device.";
+/log  recent events
+Alarms sent to you have Accept and Escalate buttons. Not a medical device.";
 
-/// What `/bed` shows: nothing that a device says of itself.
+/// The vital signs that `/bed` shows. Device diagnostics are left out.
 const SIGNS: &[KnownQuantity] = &[
     KnownQuantity::HEART_RATE,
     KnownQuantity::RHYTHM,
@@ -34,7 +35,7 @@ const SIGNS: &[KnownQuantity] = &[
     KnownQuantity::MEAN_PRESSURE,
 ];
 
-/// Who reads, where and when.
+/// The recipient, channel and time for which a message is formatted.
 #[derive(Debug)]
 pub(super) struct Reader {
     pub(super) name: String,
@@ -48,7 +49,7 @@ impl Reader {
         self.kind == ChannelKind::Telegram
     }
 
-    /// `room 12, J.M.`; without a room, the id.
+    /// Formats a patient as `room 12, J.M.`, using the patient id if there is no room.
     fn patient(&self, id: &str, room: Option<&str>, name: Option<&str>) -> String {
         let initial =
             |word: &str| Some(format!("{}.", word.chars().find(|c| c.is_alphanumeric())?.to_uppercase()));
@@ -66,18 +67,18 @@ impl Reader {
         self.patient(&bed.id, bed.room.as_deref(), bed.name.as_deref())
     }
 
-    /// Whose alarm, and what of.
+    /// Formats an alarm's patient and condition.
     fn told_of(&self, alarm: &AlarmView) -> String {
         let whose =
             alarm.patient.as_ref().map(|id| self.patient(id, alarm.room.as_deref(), alarm.name.as_deref()));
         format!("{}: {}{}", whose.as_deref().unwrap_or("the gateway"), harmless(&alarm.text), alarm.whence())
     }
 
-    /// With whom it is.
+    /// Describes which staff member has accepted the alarm or is being asked to.
     pub(super) fn with(&self, alarm: &AlarmView) -> String {
         match &alarm.call {
-            Some(Standing::Taken { by }) if *by == self.name => "You have it".into(),
-            Some(Standing::Asked { who }) if *who == self.name => "You are asked".into(),
+            Some(Standing::Taken { by }) if *by == self.name => "Accepted by you".into(),
+            Some(Standing::Asked { who }) if *who == self.name => "Please respond".into(),
             _ => begin(&alarm.with().unwrap_or_default()),
         }
     }
@@ -104,39 +105,39 @@ pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note
         None => (priority_mark(alarm.priority).into(), format!("{with}. ")),
     };
     let how =
-        if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
-    // A number says who somebody is as well as a name does.
+        if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Accept it in the web interface or console." };
+    // A phone number identifies a patient, so include it only if names are enabled.
     let phone = if reader.names { harmless(&alarm.telephone()) } else { String::new() };
     let since = time::moment_of(&alarm.since, reader.now);
     let text = format!("{with}Alarm {}, since {since}{phone}.{how}", alarm.alarm);
     Note { title: format!("{head} {}", about(alarm, is_simulated, reader)), text, ..Note::default() }
 }
 
-/// A message whose alarm is over, or has rung again.
+/// Builds the update for a notification whose alarm is resolved or has a newer notification.
 pub(super) fn closed(number: u64, about: Option<&str>, owner: Option<&str>, is_again: bool) -> Note {
     let about = about.map_or_else(|| format!("alarm {number}"), str::to_owned);
     let (state, text) = match owner {
-        _ if is_again => ("Earlier", format!("A newer message says how alarm {number} stands.")),
-        Some(owner) => ("Over", format!("{owner} had alarm {number}.")),
-        None => ("Over", format!("Alarm {number} needs nobody any more.")),
+        _ if is_again => ("Earlier", format!("See the newer message for the status of alarm {number}.")),
+        Some(owner) => ("Resolved", format!("Alarm {number} was accepted by {owner}.")),
+        None => ("Resolved", format!("Alarm {number} resolved.")),
     };
     Note { title: format!("{state}: {about}"), text, ..Note::default() }
 }
 
 pub(super) fn missed(count: u64, standing: usize) -> Note {
     Note {
-        title: format!("{} asked for you and did not reach you here", several(count, "alarm")),
-        text: format!("That is over, or somebody has it. On the ward now: {}.", several(standing, "alarm")),
+        title: format!("You missed {} on this channel", several(count, "alarm")),
+        text: format!("Each has since been resolved or accepted. On the ward now: {}.", several(standing, "alarm")),
         ..Note::default()
     }
 }
 
 pub(super) fn test() -> Note {
-    let text = "This is a test of the gateway, and no alarm. Nothing is to be done.".into();
+    let text = "This is a test of the gateway, not an alarm. No action is needed.".into();
     Note { title: "Test".into(), text, rings: Some(Priority::Low), ..Note::default() }
 }
 
-/// ` (SIMULATED)` if that is so of this patient.
+/// Returns ` (SIMULATED)` if any of the patient's readings is simulated.
 fn mark_of(patient: Option<&str>, beds: &[PatientView]) -> &'static str {
     let mut readings = beds.iter().filter(|bed| Some(&*bed.id) == patient).flat_map(|bed| &bed.readings);
     simulated(readings.any(|reading| reading.simulated))
@@ -158,15 +159,16 @@ pub(super) fn status(
         if is_on_duty { "on" } else { "not on" }
     );
     let alarms = alarms.iter().map(|alarm| reader.line(alarm) + mark_of(alarm.patient.as_deref(), beds));
-    // The gravest is the first. The others are for who looks after the gateway, and would push the alarms off a phone's screen.
+    // Show only the first, most severe warning. The rest are for administrators and would push the alarms off a
+    // phone's screen.
     let worry =
         status.worries.first().map(|worry| format!("WARNING: {}", time::localised(worry, reader.now)));
     let more = status.worries.len().checked_sub(1).filter(|more| *more > 0);
-    let more = more.map(|more| format!("The ward's screen has {more} more."));
+    let more = more.map(|more| format!("The console shows {more} more."));
     [head].into_iter().chain(alarms).chain(worry).chain(more).collect::<Vec<_>>().join("\n")
 }
 
-/// Whether somebody means this bed: by its id, its room, or where they see names, a word of that.
+/// Returns whether `wanted` matches the bed's id, its room or, if names are enabled, a word of the patient's name.
 pub(super) fn is_meant(bed: &PatientView, wanted: &str, reader: &Reader) -> bool {
     let names =
         bed.name.iter().filter(|_| reader.names).flat_map(|name| name.split(' ').chain([name.as_str()]));
@@ -174,7 +176,7 @@ pub(super) fn is_meant(bed: &PatientView, wanted: &str, reader: &Reader) -> bool
     !wanted.is_empty() && all.any(|own| own.to_lowercase() == wanted.to_lowercase())
 }
 
-/// All beds in a line each, or those of a room or an id with their values.
+/// Formats the `/bed` reply: one line per bed, or the vitals of the beds that match `wanted`.
 pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> String {
     let head = |bed: &PatientView| reader.of_bed(bed) + mark_of(Some(&bed.id), std::slice::from_ref(bed));
     let without =
@@ -202,25 +204,26 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> Strin
         beds.iter().filter(|bed| is_meant(bed, wanted, reader)).map(whole).collect()
     };
     if said.is_empty() {
-        return "There is no such bed that you may see. /bed lists them.".into();
+        return "There is no such bed, or you do not have access. Send /bed for a list.".into();
     }
     format!("At {}\n{}", time::clock(reader.now), said.join("\n"))
 }
 
-/// The last alarms, the newest first.
+/// Formats the recent alarms, newest first.
 pub(super) fn log(alarms: &[AlarmView], beds: &[PatientView], reader: &Reader) -> String {
     let line = |alarm: &AlarmView| {
-        let owner = alarm.owner.as_ref().map(|owner| format!(", taken by {owner}")).unwrap_or_default();
-        let over = if alarm.ended.is_some() { ", over" } else { "" };
+        let owner = alarm.owner.as_ref().map(|owner| format!(", accepted by {owner}")).unwrap_or_default();
+        let over = if alarm.ended.is_some() { ", resolved" } else { "" };
         let (since, mark) =
             (time::shortly(&alarm.since, reader.now), mark_of(alarm.patient.as_deref(), beds));
-        // Its own text is for the moment, and may ask somebody to look.
+        // Use the condition's name: the alarm's live text may ask staff to check the patient, which does not suit a
+        // history.
         let worst = alarm.worst.map(|worst| format!(" ({worst})")).unwrap_or_default();
         let alarm = AlarmView { text: alarm.condition.said() + &worst, ..alarm.clone() };
         format!("{since} {}{mark}{owner}{over}", reader.told_of(&alarm))
     };
     if alarms.is_empty() {
-        "There was no alarm yet.".into()
+        "No alarms so far.".into()
     } else {
         alarms.iter().map(line).collect::<Vec<_>>().join("\n")
     }

@@ -1,4 +1,4 @@
-//! The series of each bed: its current values, and what keeps their absence from looking like health.
+//! Per-bed metrics: current vitals, and status series that prevent missing data from looking healthy.
 
 use gateway_model::text::variant_name;
 use gateway_ward::Ward;
@@ -6,16 +6,16 @@ use protocol::vitals::KnownQuantity as Q;
 
 use super::{devices::Places, text::Family};
 
-/// Name, help and quantities. Of several the first with a value counts, as for the ward's alarms.
+/// Each gauge's name, help text and source quantities. As for alarms, the first quantity that has a value is used.
 const GAUGES: [(&str, &str, &[Q]); 12] = [
-    ("heart_rate_bpm", "Beats a minute, from the ECG or else the pulse.", &[Q::HEART_RATE, Q::PULSE_RATE]),
+    ("heart_rate_bpm", "Heart rate per minute, from the ECG or else the pulse.", &[Q::HEART_RATE, Q::PULSE_RATE]),
     ("spo2_percent", "Oxygen saturation.", &[Q::SPO2]),
     ("bp_systolic", "Systolic pressure in mmHg.", &[Q::SYSTOLIC]),
     ("bp_diastolic", "Diastolic pressure in mmHg.", &[Q::DIASTOLIC]),
-    ("respiratory_rate", "Breaths a minute.", &[Q::RESPIRATION]),
+    ("respiratory_rate", "Respiratory rate per minute.", &[Q::RESPIRATION]),
     ("etco2", "End-tidal carbon dioxide in mmHg.", &[Q::ETCO2]),
     ("fio2_percent", "Inspired oxygen.", &[Q::FIO2]),
-    ("temperature_celsius", "Of the body, never of the skin.", &[Q::BODY_TEMPERATURE]),
+    ("temperature_celsius", "Body temperature (never skin temperature).", &[Q::BODY_TEMPERATURE]),
     ("wbc_count", "White cells in thousands per microlitre.", &[Q::WHITE_CELLS]),
     ("lactate", "Lactate in mmol/L.", &[Q::LACTATE]),
     ("blood_glucose", "Glucose in mg/dL.", &[Q::GLUCOSE]),
@@ -26,13 +26,13 @@ const GAUGES: [(&str, &str, &[Q]); 12] = [
     ),
 ];
 
-/// Gives how many beds have vitals.
+/// Adds the per-bed metrics to `page` and returns the number of beds with current vitals.
 pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> usize {
     let mut gauges = GAUGES.map(|(name, help, _)| Family::new(name, help));
-    let mut beds = Family::new("vitalward_bed", "1 for each bed; state is current, or why it has no vitals.");
+    let mut beds = Family::new("vitalward_bed", "1 for each bed; the state label is current, or the reason for missing vitals.");
     let mut alarms = Family::new("vitalward_alarm", "1 for each alarm of a bed while its cause lasts.");
-    let mut missing = Family::new("vitalward_value_missing", "1: a bed has vitals, but no longer this one.");
-    let mut doubted = Family::new("vitalward_value_implausible", "1: the ward doubts this value.");
+    let mut missing = Family::new("vitalward_value_missing", "1 if a bed still has vitals but this metric is no longer measured.");
+    let mut doubted = Family::new("vitalward_value_implausible", "1 if the gateway considers this metric's value implausible.");
     let mut rhythms = Family::new(
         "vitalward_rhythm",
         "1 for each bed with vitals; rhythm is the finding, or why there is none.",
@@ -40,7 +40,7 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
     let mut active = 0;
     for bed in ward.overview().counted_beds() {
         let real = places.of(&bed.devices).and("patient", bed.patient.as_str());
-        // On the series itself, so that no alert and no graph can lose it.
+        // Label every simulated series, so that the mark appears in all alerts and graphs.
         let simulated = real.and("simulated", "SIMULATED");
         let labels = |is_simulated| if is_simulated { &simulated } else { &real };
         let own = labels(bed.is_simulated);
@@ -65,7 +65,7 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
                 missing.add(&labels.and("metric", gauge.name), 1);
                 continue;
             };
-            // Doubted or not: an alert must not end because the value gets worse.
+            // Export implausible values too: a Prometheus alert must not clear because the value gets worse.
             gauge.add(labels, number);
             if !value.is_plausible {
                 doubted.add(&labels.and("metric", gauge.name), 1);

@@ -1,4 +1,4 @@
-//! What became of the messages of a hospital's devices, and where those devices are.
+//! Message counters and location labels for MQTT monitors.
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
@@ -11,13 +11,13 @@ use protocol::{
 
 use super::text::{Family, Labels};
 
-/// For all devices without a key, and for a place that no topic has told.
+/// The label value for devices without a key, and for locations not yet seen in a topic.
 const UNKNOWN: &str = "unknown";
-/// For so long a device keeps its labels. The ward in a topic is not sealed: a broker that changed it with every message would make
-/// series without end, none of them old enough for an alert.
+/// Minimum time before a device's location labels can change. The ward in a topic is not authenticated, so a broker
+/// could otherwise create unlimited series, each too short-lived to trigger an alert.
 const STAY: Duration = Duration::from_secs(600);
 
-/// The labels of each device that was heard, and since when it has them.
+/// Each known device's location labels and the time when they were set.
 #[derive(Debug, Default)]
 pub(super) struct Places(BTreeMap<DeviceId, (Bed, Monotonic)>);
 
@@ -28,7 +28,7 @@ impl Places {
         }
     }
 
-    /// Of the bed with these devices.
+    /// Returns the location labels of the bed that uses `devices`.
     pub(super) fn of(&self, devices: &[DeviceId]) -> Labels {
         let known = devices.iter().find_map(|device| self.0.get(device));
         let (hospital, ward) = known.map_or((UNKNOWN, UNKNOWN), |(bed, _)| (&bed.hospital, &bed.ward));
@@ -37,7 +37,7 @@ impl Places {
 }
 
 pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) {
-    let mut successes = Family::new("decryption_success_total", "Sealed readings that were taken.");
+    let mut successes = Family::new("decryption_success_total", "Encrypted readings that were accepted.");
     let mut failures = Family::new("decryption_failure_total", "Messages that were dropped.");
     let mut all_dropped = 0;
     let mut fail = |device: &Labels, dropped: BTreeMap<Refusal, u64>| {
@@ -51,7 +51,7 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
     };
     let (mut after, now) = (Bound::<WearableName>::Unbounded, ward.now().mono);
     loop {
-        // Readings wait for this lock.
+        // Copy the devices in chunks, because incoming readings wait for this lock.
         let some: Vec<_> =
             ward.mqtt().hospital().devices.range((after, Bound::Unbounded)).take(AT_ONCE).map(copy).collect();
         let Some((last, ..)) = some.last() else { break };
@@ -72,8 +72,9 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
     fail(&Labels::new("device_id", UNKNOWN), strangers);
     page.extend([successes, failures]);
     let mut add = |name, help, value| page.push(Family::single(name, help, value));
-    add("encrypted_messages_total", "Sealed envelopes of known devices, taken or not.", encrypted);
-    add("plain_messages_total", "Plain envelopes of known devices, taken or not.", plain);
-    // A series of failures begins with its first, which `increase` cannot see. This one begins at 0.
+    add("encrypted_messages_total", "Encrypted messages from known devices, whether accepted or not.", encrypted);
+    add("plain_messages_total", "Unencrypted messages from known devices, whether accepted or not.", plain);
+    // A per-device failure series appears only with its first failure, which `increase` misses. This total starts
+    // at 0.
     add("vitalward_messages_dropped_total", "All messages that were dropped.", all_dropped);
 }

@@ -1,5 +1,5 @@
-//! The ward for Prometheus. The `port` of the `settings` answers with a `scrape`: `beds`, a hospital's `devices`, and
-//! the gateway itself, as `text`.
+//! Prometheus metrics. `port` serves a `scrape` of the `beds`, the MQTT `devices` and the gateway itself, formatted by
+//! `text` and configured by `settings`.
 
 mod beds;
 mod devices;

@@ -1,4 +1,4 @@
-//! The port for `/metrics` and `/health`: plain HTTP, one request for each connection, and who may ask.
+//! Serves `/metrics` and `/health` over plain HTTP, with access control and one request per connection.
 
 use std::{
     convert::Infallible,
@@ -28,30 +28,30 @@ use tokio::{
 
 use super::{MetricsSettings, scrape::Scraper};
 
-/// Connections at once.
+/// Maximum concurrent connections.
 pub(super) const CONNECTIONS: usize = 16;
-/// How long a client may take to ask, and for everything.
+/// Timeout for reading a request's headers. The next constant limits the whole connection.
 const ASKING: Duration = Duration::from_secs(5);
 const IN_ALL: Duration = Duration::from_secs(30);
-/// Longest request, in bytes.
+/// Maximum request size in bytes.
 const LARGEST: usize = 16 << 10;
 
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "it holds data that must not be logged")]
 pub struct MetricsPort {
     pub address: SocketAddr,
     listener: TcpListener,
     desk: Arc<Desk>,
 }
 
-/// What all connections share.
+/// State shared by all metrics connections.
 struct Desk {
-    /// Its hash: how long a comparison of hashes takes says nothing of the token.
+    /// The bearer token's hash. Comparing hashes prevents timing from revealing the token.
     token: Option<[u8; 32]>,
     scraper: Scraper,
 }
 
 impl MetricsPort {
-    /// Listens, if the settings say where.
+    /// Binds the metrics port if `listen` is configured.
     ///
     /// # Errors
     /// If a setting is invalid or the port cannot be bound.
@@ -67,14 +67,14 @@ impl MetricsPort {
         Ok(Some(Self { address: listener.local_addr().map_err(refused)?, listener, desk: Arc::new(desk) }))
     }
 
-    /// Serves until this is dropped.
+    /// Serves metrics requests until the future is dropped.
     pub async fn serve(self) {
         let (mut tasks, mut open) = (JoinSet::new(), Vec::<(AbortHandle, Arc<AtomicBool>)>::new());
         loop {
             let stream = match self.listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a client of the metrics");
+                    tracing::warn!(%error, "cannot accept a metrics connection");
                     sleep(Duration::from_secs(1)).await;
                     continue;
                 }
@@ -82,7 +82,7 @@ impl MetricsPort {
             while tasks.try_join_next().is_some() {}
             open.retain(|(task, _)| !task.is_finished());
             if open.len() >= CONNECTIONS {
-                // Those who only sit there cannot keep Prometheus out: the oldest gives way.
+                // Evict the oldest unauthorised connection so that idle clients cannot lock Prometheus out.
                 let Some(idle) = open.iter().position(|(_, is_let_in)| !is_let_in.load(Ordering::Relaxed))
                 else {
                     continue;
@@ -126,16 +126,16 @@ impl Desk {
         let shown = text(header::AUTHORIZATION).and_then(|value| value.split_once(' '));
         let shown = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         Some(if self.token.is_some() && self.token != shown.map(|(_, token)| hash(token.trim())) {
-            let said = "show the token of [metrics] token_file: Authorization: Bearer TOKEN\n";
+            let said = "send the token from [metrics] token_file: Authorization: Bearer TOKEN\n";
             (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], said).into_response()
         } else if self.token.is_none() && !text(header::HOST).is_some_and(is_loopback) {
-            // A page whose name was made to mean this machine.
-            let said = "ask for localhost or 127.0.0.1; other names need [metrics] token_file\n";
+            // Reject other host names to prevent DNS rebinding attacks.
+            let said = "use the host localhost or 127.0.0.1; other names need [metrics] token_file\n";
             (StatusCode::MISDIRECTED_REQUEST, said).into_response()
         } else if request.method != Method::GET {
-            (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET")], "ask with GET\n").into_response()
+            (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET")], "only GET is supported\n").into_response()
         } else if !["/metrics", "/health"].contains(&request.uri.path()) {
-            (StatusCode::NOT_FOUND, "here are /metrics and /health\n").into_response()
+            (StatusCode::NOT_FOUND, "not found; use /metrics or /health\n").into_response()
         } else {
             return None;
         })
@@ -143,7 +143,7 @@ impl Desk {
 
     async fn answer(&self, path: &str) -> Response {
         let Some(scrape) = self.scraper.scrape().await else {
-            return (StatusCode::INTERNAL_SERVER_ERROR, "the gateway's log says why\n").into_response();
+            return (StatusCode::INTERNAL_SERVER_ERROR, "cannot collect the metrics; see the gateway's log\n").into_response();
         };
         if path == "/metrics" {
             return ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], scrape.metrics)

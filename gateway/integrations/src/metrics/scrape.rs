@@ -1,4 +1,4 @@
-//! One look at everything, and how often one is taken.
+//! Collects all metrics and limits how often they are collected.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -18,7 +18,7 @@ use super::{
     text::{Family, Labels},
 };
 
-/// However many ask, scrapes take no more than one in so many parts of the time.
+/// Scrapes use at most 1/`SHARE` of the elapsed time, however many clients request them.
 const SHARE: u32 = 4;
 
 #[derive(Debug, Clone)]
@@ -37,7 +37,7 @@ pub(super) struct Scraper {
 #[derive(Debug, Default)]
 struct Kept {
     places: Places,
-    /// With when it began, and when the next one may.
+    /// The last scrape, its start time, and the earliest start of the next.
     last: Option<(Scrape, Instant, Instant)>,
 }
 
@@ -46,7 +46,7 @@ impl Scraper {
         Self { ward, kept: Arc::default() }
     }
 
-    /// One that began after this call; those who wait together share it. `None` if it panicked.
+    /// Returns a scrape that started after this call, shared between concurrent callers, or `None` if it panicked.
     pub(super) async fn scrape(&self) -> Option<Scrape> {
         let (asked, ward) = (Instant::now(), Arc::clone(&self.ward));
         let mut kept = Arc::clone(&self.kept).lock_owned().await;
@@ -55,7 +55,7 @@ impl Scraper {
             Some((.., next)) => sleep_until(next).await,
             None => {}
         }
-        // The lock goes with the work, which goes on if its client hangs up.
+        // The closure owns the lock, because it keeps running if the client disconnects.
         let work = move || {
             let began = Instant::now();
             let scrape = take(&ward, &mut kept.places);
@@ -87,7 +87,7 @@ fn take(ward: &Ward, places: &mut Places) -> Scrape {
     Scrape { metrics: metrics.into(), health: format!("{health}\n").into(), is_healthy: causes.is_empty() }
 }
 
-/// What keeps a gateway from its work. Neither a patient's state nor a stranger's message is among it.
+/// Returns the conditions that make `/health` fail. Patients' states and unknown devices' messages never do.
 fn faults(census: &Statistics) -> [(&'static str, bool); 4] {
     [
         ("broker_disconnected", census.brokers.iter().any(|broker| !broker.connected)),
@@ -98,29 +98,29 @@ fn faults(census: &Statistics) -> [(&'static str, bool); 4] {
 }
 
 fn collect(census: &Statistics, page: &mut Vec<Family>) {
-    let mut fault = Family::new("vitalward_fault", "1: /health fails for this cause.");
+    let mut fault = Family::new("vitalward_fault", "1 if /health is failing for this cause.");
     for (cause, is_so) in faults(census) {
         fault.add(&Labels::new("cause", cause), u8::from(is_so));
     }
-    let mut brokers = Family::new("vitalward_broker_connected", "1: messages pass.");
+    let mut brokers = Family::new("vitalward_broker_connected", "1 if messages are being exchanged with the MQTT broker.");
     for broker in &census.brokers {
         let labels = Labels::new("broker", &broker.broker).and("topics", &broker.topics);
         brokers.add(&labels, u8::from(broker.connected));
     }
     page.extend([fault, brokers]);
     let mut add = |name, help, value: &dyn Display| page.push(Family::single(name, help, value));
-    add("vitalward_alarms_unanswered", "Alarms for which everybody was asked in vain.", &census.unanswered);
-    add("vitalward_samples_stored_total", "Samples of all devices.", &census.samples_stored);
-    add("vitalward_storage_bytes", "What the store takes on the disk.", &census.store_bytes);
+    add("vitalward_alarms_unanswered", "Alarms escalated to all staff and still not accepted.", &census.unanswered);
+    add("vitalward_samples_stored_total", "Samples stored from all devices.", &census.samples_stored);
+    add("vitalward_storage_bytes", "Disk space used by the store.", &census.store_bytes);
     if let Some(in_sync) = census.second_is_in_step.map(u8::from) {
-        add("vitalward_second_in_step", "1: the second machine has all that was acknowledged.", &in_sync);
+        add("vitalward_second_in_step", "1 if the replica has all acknowledged data.", &in_sync);
     }
-    // No fault: a clinic works without its centre.
+    // A lost central server is not a health fault, because the clinic works without it.
     if let Some(central) = &census.central {
-        add("vitalward_central_connected", "1: records pass.", &u8::from(central.connected));
-        add("vitalward_central_behind_samples", "What the centre lacks.", &central.behind);
+        add("vitalward_central_connected", "1 if records are reaching the central server.", &u8::from(central.connected));
+        add("vitalward_central_behind_samples", "Samples not yet stored on the central server.", &central.behind);
     }
     if let Some(days) = census.days_left {
-        add("vitalward_storage_left_seconds", "Until the disk is full.", &days.saturating_mul(86_400));
+        add("vitalward_storage_left_seconds", "Estimated time until the disk is full.", &days.saturating_mul(86_400));
     }
 }

@@ -1,4 +1,4 @@
-//! `[metrics]` of the settings file.
+//! The `[metrics]` configuration section.
 
 use std::{net::SocketAddr, path::PathBuf};
 
@@ -10,23 +10,23 @@ use zeroize::Zeroizing;
 use super::port::CONNECTIONS;
 
 const USUAL_PORT: u16 = 8000;
-/// Lengths of a token, in bytes.
+/// Minimum token length in bytes.
 const MIN_TOKEN: usize = 16;
 const MAX_TOKEN: usize = 1_024;
 
-/// `[metrics]`.
+/// The `[metrics]` section: the Prometheus and health endpoints.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MetricsSettings {
-    /// Where `/metrics` and `/health` are served; `None`: nowhere.
+    /// Listen address for `/metrics` and `/health`. Both are off if unset.
     #[serde(default, deserialize_with = "gateway_model::settings::address::<_, USUAL_PORT>")]
     pub listen: Option<SocketAddr>,
-    /// Has the bearer token that every request must show.
+    /// File containing the bearer token that every request must present.
     pub token_file: Option<PathBuf>,
 }
 
 impl MetricsSettings {
-    /// How many sockets the port may need.
+    /// Returns the number of sockets to reserve for the metrics port.
     pub fn sockets(&self) -> usize {
         self.listen.map_or(0, |_| CONNECTIONS + 2)
     }
@@ -35,10 +35,10 @@ impl MetricsSettings {
         self.listen.is_some_and(|listen| !listen.ip().to_canonical().is_loopback())
     }
 
-    /// `None`: none is needed.
+    /// Reads and validates the bearer token, or returns `None` if none is required.
     pub(super) fn token(&self) -> Result<Option<Zeroizing<String>>, String> {
         let Some(path) = &self.token_file else {
-            let open = "listen: the whole network would read vitals; write 127.0.0.1, or set token_file";
+            let open = "listen: anyone on the network could read vitals; write 127.0.0.1, or set token_file";
             return if self.is_on_network() { Err(open.into()) } else { Ok(None) };
         };
         let wrong = |why: String| {
@@ -51,12 +51,12 @@ impl MetricsSettings {
             Zeroizing::new(file::read_text(path, MAX_TOKEN).map_err(|error| wrong(error.to_string()))?);
         let token = text.trim();
         if token.len() < MIN_TOKEN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(wrong(format!("it must have one word of {MIN_TOKEN} ASCII characters or more")));
+            return Err(wrong(format!("the token must have {MIN_TOKEN} ASCII characters or more, without spaces")));
         }
         Ok(Some(Zeroizing::new(token.into())))
     }
 
-    /// What the profile `production` refuses of it.
+    /// Returns the settings that the `production` profile rejects.
     pub fn unfit(&self) -> impl Iterator<Item = Unfit> {
         let all = [
             self.is_on_network().then_some((
@@ -65,7 +65,7 @@ impl MetricsSettings {
             )),
             self.token().ok().flatten().is_some_and(|token| is_default_secret(&token)).then_some((
                 "token_file",
-                "the token is easy to guess, or from an example; put into the file: openssl rand -hex 32",
+                "the token is easy to guess, or from an example; replace it with the output of: openssl rand -hex 32",
             )),
         ];
         all.into_iter().flatten()

@@ -1,21 +1,22 @@
-//! Prometheus' text format. The crate's model would allocate every label of every series: over a million times for 10 000 beds.
+//! Writes the Prometheus text format directly. The client library would allocate every label of every series: over a
+//! million allocations for 10 000 beds.
 
 use std::fmt::{Display, Write as _};
 
-/// The lines of one metric.
+/// The output lines of one Prometheus metric.
 pub(super) struct Family {
     pub(super) name: &'static str,
     pub(super) lines: String,
 }
 
 impl Family {
-    /// A counter if its name says so, else a gauge.
+    /// Creates a counter if `name` ends in `_total`, otherwise a gauge.
     pub(super) fn new(name: &'static str, help: &str) -> Self {
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
         Self { name, lines: format!("# HELP {name} {help}\n# TYPE {name} {kind}\n") }
     }
 
-    /// One without labels.
+    /// Creates a metric with one unlabelled value.
     pub(super) fn single(name: &'static str, help: &str, value: impl Display) -> Self {
         let mut family = Self::new(name, help);
         writeln!(family.lines, "{name} {value}").ok();

@@ -1,4 +1,4 @@
-//! Calling a broker: under which name, whether at all, and how soon again.
+//! Helpers for connecting to an MQTT broker: client ids, reconnection backoff and the superseded-primary check.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use gateway_ward::Ward;
 use mqtt::Trouble;
 use tokio::time::{Instant, sleep};
 
-/// Between two calls of a broker; it doubles up to the longest.
+/// Initial reconnection delay. It doubles after each attempt, up to the maximum.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
-/// After a connection that held so long, pauses are short again.
+/// The backoff resets after a connection has lasted this long.
 const STEADY: Duration = Duration::from_secs(60);
 
 pub(super) struct Pause {
@@ -22,7 +22,7 @@ impl Pause {
         Self { next: FIRST_PAUSE, called: Instant::now() }
     }
 
-    /// After a call.
+    /// Waits before the next connection attempt and increases the backoff.
     pub(super) async fn wait(&mut self) {
         let pause = if self.called.elapsed() >= STEADY { FIRST_PAUSE } else { self.next };
         sleep(pause).await;
@@ -30,15 +30,16 @@ impl Pause {
     }
 }
 
-/// Always the same for a purpose and something of this gateway's `own`: the broker then ends a connection that was left behind, and finds the session that it has kept.
+/// Derives a stable MQTT client id from `purpose` and the gateway-specific bytes `own`, so that the broker closes any
+/// stale connection and resumes the stored session.
 pub(super) fn client_id(own: &[u8], purpose: &str) -> String {
-    // Every broker must take 23 letters and digits.
+    // MQTT requires every broker to accept ids of up to 23 letters and digits.
     format!("vitalward{:.14}", hex::encode(crypto::sha256("mqtt client", &[own, purpose.as_bytes()])))
 }
 
 pub(super) fn refuse_if_replaced(ward: &Ward) -> Result<(), Trouble> {
     match ward.failover().replaced_since() {
-        Some(_) => Err(Trouble::Local("this gateway is an old copy, and publishes and reads nothing".into())),
+        Some(_) => Err(Trouble::Local("this gateway is superseded, so it neither publishes nor subscribes".into())),
         None => Ok(()),
     }
 }

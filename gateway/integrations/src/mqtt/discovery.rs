@@ -1,4 +1,4 @@
-//! Home Assistant's MQTT discovery: a bed is a device, with a sensor for each quantity and one that says whether it has an alarm.
+//! Home Assistant MQTT discovery. Each bed is a device with one sensor per quantity and a binary alarm sensor.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ const ALARM: &str = "alarm";
 #[derive(Debug)]
 pub(super) struct Discovery {
     doctor: DoctorId,
-    /// What the broker has been told in this connection, by topic: name and unit, for nothing else changes.
+    /// The name and unit announced for each topic on this connection. No other property can change.
     told: BTreeMap<String, (String, Option<String>)>,
 }
 
@@ -30,13 +30,14 @@ impl Discovery {
         self.told.clear();
     }
 
-    /// Discovery allows no dots, and two beds must never become one.
+    /// Returns a bed's discovery node id. Dots are not allowed, and the escaping ensures that two beds never share an
+    /// id.
     fn node(&self, patient: &str) -> String {
         let escaped = |id: &str| id.replace('-', "--").replace('_', "-u").replace('.', "-d");
         format!("vitalward_{}_{}", escaped(self.doctor.as_str()), escaped(patient))
     }
 
-    /// Tells what is new of a bed's entities; `status` and `state` are the topics that they listen to.
+    /// Announces a bed's new or changed entities. `status` is their availability topic and `state` their state topic.
     pub(super) fn announce(&mut self, link: &mut Link, bed: &PatientView, status: &str, state: &str) {
         let node = self.node(&bed.id);
         let sensors = bed.readings.iter().filter_map(|reading| {
@@ -81,7 +82,7 @@ fn topic(node: &str, key: &str) -> String {
 }
 
 fn sensor(key: &str, unit: Option<&str>) -> [(&'static str, Value); 4] {
-    // Without a value it renders `None`, which makes the sensor unknown.
+    // For a missing value the template renders `None`, which Home Assistant shows as unknown.
     let template = match key {
         RHYTHM => "{{ (value_json.rhythm or {}).get('finding') }}".into(),
         _ => ["{{ value_json.readings.get('", key, "', {}).get('value') }}"].concat(),
@@ -106,7 +107,8 @@ fn alarm(state: &str) -> [(&'static str, Value); 4] {
     ]
 }
 
-/// A name is the one thing that every card shows beside a value.
+/// Appends SIMULATED and the data's origin to an entity name, the only text that every dashboard card shows beside a
+/// value.
 fn marked(name: &str, readings: &[Reading]) -> String {
     let origin = readings.iter().find_map(|reading| reading.origin.as_deref());
     let simulated = readings.iter().any(|reading| reading.simulated).then_some("SIMULATED");
@@ -114,7 +116,7 @@ fn marked(name: &str, readings: &[Reading]) -> String {
     if marks.is_empty() { name.to_owned() } else { format!("{name} ({})", marks.join(", ")) }
 }
 
-/// A UCUM unit as people write it.
+/// Converts a UCUM unit to its usual display form.
 fn unit(ucum: &str) -> Option<String> {
     match ucum {
         "[g]" => Some("g".into()),
@@ -130,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_sensor_has_a_unit_that_only_machines_read() {
+    fn sensor_units_are_human_readable() {
         let mut all = KnownQuantity::ALL.iter().filter_map(|known| unit(known.unit));
         assert_eq!(all.find(|unit| unit.contains(['[', '{', '*'])), None);
         assert_eq!(unit(KnownQuantity::SYSTOLIC.unit).unwrap(), "mmHg");

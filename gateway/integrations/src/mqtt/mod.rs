@@ -1,7 +1,7 @@
-//! The bridge to an MQTT broker. The store is its only queue: a cursor moves over what the broker has confirmed.
+//! Publishes to an MQTT broker. The store is the only queue: a cursor advances as the broker confirms messages.
 //!
-//! Here: the cursor, calling again, and how it stands. `session` and `outbox` say what goes out when, and `pico`, `tree` and
-//! `discovery` under which topics. What comes in is the `subscriber`'s.
+//! This module handles the cursor, reconnection and status. `session` and `outbox` schedule messages; `pico`, `tree`
+//! and `discovery` define their topics; `subscriber` handles incoming messages.
 
 mod calling;
 mod discovery;
@@ -38,9 +38,9 @@ use self::{
     tree::Tree,
 };
 
-/// How often at most the cursor is written. What was confirmed since comes again after a crash.
+/// Minimum interval between cursor saves. Messages confirmed since the last save are resent after a crash.
 const KEPT_EVERY: Duration = Duration::from_secs(1);
-/// How long a gateway that stops waits for the broker, and then for the disk.
+/// Shutdown timeout, applied first to the broker and then to saving the cursor.
 const FAREWELL: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,17 +49,17 @@ struct Cursors {
     journal: u64,
 }
 
-/// One `[[mqtt]]`.
+/// The publisher for one `[[mqtt]]` section.
 #[derive(Debug)]
 pub struct Bridge {
     ward: Arc<Ward>,
     broker: Broker,
-    /// Its name among the store's readers.
+    /// The name under which the store saves this publisher's cursors.
     reader: String,
-    /// Its place in the ward's status.
+    /// This broker's index in the ward's health status.
     place: usize,
     confirmed: watch::Sender<Cursors>,
-    /// The cursor of the last sample before this start.
+    /// The cursor of the last sample stored before the gateway started.
     started: u64,
     stopping: AtomicBool,
     /// Held while the broker is connected.
@@ -67,12 +67,12 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// Finds where it was, or writes down that it begins now. The broker is not called yet.
+    /// Loads the saved cursors, or starts new ones at the end of the store. It does not connect to the broker yet.
     ///
     /// # Errors
     /// If the store fails.
     pub async fn open(ward: &Arc<Ward>, broker: Broker) -> Result<Arc<Self>, StoreError> {
-        // `gateway follow` takes no name with a tab.
+        // The tabs prevent clashes with `gateway follow`, which rejects tabs in reader names.
         let reader = format!("mqtt\t{}\t{}", broker.url, broker.topics.name());
         let name = reader.clone();
         let cursors = ward.store().write(move |ledger| {
@@ -95,13 +95,13 @@ impl Bridge {
         Ok(Arc::new(bridge))
     }
 
-    /// Never returns.
+    /// Publishes messages and saves the cursors forever.
     pub async fn run(self: Arc<Self>) {
         let kept = *self.confirmed.borrow();
         tokio::join!(self.keep_books(kept), Box::pin(self.keep_calling()));
     }
 
-    /// Lets the stretch that is on its way be confirmed, says goodbye, and writes the cursor.
+    /// Waits for the batch in flight to be confirmed, disconnects, and saves the cursors.
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::SeqCst);
         let ended = timeout(FAREWELL, self.in_session.lock()).await;
@@ -125,21 +125,21 @@ impl Bridge {
 
     async fn call(&self, mut tree: Option<&mut Tree>, outbox: &mut Outbox) -> Result<(), Trouble> {
         refuse_if_replaced(&self.ward)?;
-        // The broker ends a connection that was left behind before its will can undo `online`.
+        // With a stable id, the broker closes a stale connection first, so its last will cannot overwrite `online`.
         let id = client_id(self.ward.identity().gateway.as_bytes(), &self.reader);
         let link = Link::open(&self.broker.login, &id, tree.as_deref_mut().map(Tree::begin)).await?;
         let _in_session = self.in_session.lock().await;
         Session::new(self, link, tree, outbox).run().await
     }
 
-    /// Beside the session, which so never waits for a commit.
+    /// Saves the cursors and reports the lag, concurrently with publishing so that publishing never waits for a commit.
     async fn keep_books(&self, mut kept: Cursors) {
         let (mut commits, mut confirmed) = (self.ward.store().commits(), self.confirmed.subscribe());
         loop {
             if *confirmed.borrow_and_update() != kept {
                 match self.keep_cursors().await {
                     Ok(written) => kept = written,
-                    // The store tells people of its disk.
+                    // The store reports write failures itself, so just retry.
                     Err(_) => confirmed.mark_changed(),
                 }
             }
@@ -173,7 +173,7 @@ impl Bridge {
         }
     }
 
-    /// Home Assistant dates by arrival, so it gets no past.
+    /// Returns whether stored samples are published. Home Assistant gets none, because it timestamps values on arrival.
     fn follows_samples(&self) -> bool {
         self.broker.topics != Topics::HomeAssistant
     }

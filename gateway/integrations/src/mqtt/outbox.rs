@@ -1,7 +1,8 @@
-//! Samples that are read from the store and not confirmed yet. It lasts longer than a connection.
+//! Holds samples read from the store until the broker confirms them, across reconnections.
 //!
-//! The store takes a box's records a second's at a time, but a board draws the `pico` topics by their arrival: in such bursts the pulse
-//! signal would be no wave. So each record is due a fixed time after it came, and those of different boxes pass each other here.
+//! Legacy records are stored in one-second batches, but dashboards plot the `pico` topics on arrival, so bursts would
+//! distort the pulse waveform. Each record is therefore published a fixed time after it arrived, which can reorder
+//! records from different devices.
 
 use std::{
     collections::{HashMap, VecDeque, hash_map::Entry},
@@ -14,15 +15,16 @@ use protocol::time::Monotonic;
 
 use super::{pico::Source, settings::Topics};
 
-/// Samples that are read at once, about a kilobyte each. A file of 100 000 is opened anew for each page, and other lists wait.
+/// Samples per page, about 1 KB each. Smaller pages would reopen a 100 000-sample file more often; larger ones would
+/// delay other queries.
 const PAGE: u32 = 20_000;
-/// By then a record is stored and read again, if the disk is well.
+/// Publishing delay for legacy records, long enough for a healthy disk to store them and read them back.
 const DELAY_MS: u64 = 1_750;
 
-/// A sample and, for `pico`, the connection on which it came if it is an old device's.
+/// A queued sample and, for legacy samples on the `pico` topics, its source connection.
 type Waiting = (StoredSample, Option<Arc<Source>>);
 
-/// What is read at once.
+/// A page of samples read from the store.
 pub(super) struct Page {
     samples: Vec<Waiting>,
     end: u64,
@@ -54,15 +56,15 @@ impl Page {
 }
 
 pub(super) struct Outbox {
-    /// In the order of their cursors, each with when it is due.
+    /// Unconfirmed samples in cursor order, each with its publishing time.
     waiting: VecDeque<(Monotonic, Waiting)>,
-    /// The cursor after all that was read; not every number has a sample.
+    /// The cursor up to which the store has been read. Not every cursor value has a sample.
     pub(super) end: u64,
-    /// Whether the store had more then.
+    /// Whether the store had more samples after the last page.
     pub(super) has_more: bool,
-    /// Up to this cursor, samples were timed by the clock of an earlier start.
+    /// Samples up to this cursor have monotonic times from an earlier run, so they are sent without delay.
     started: u64,
-    /// The highest cursor that is confirmed.
+    /// The highest cursor that the broker has confirmed.
     highest: u64,
 }
 
@@ -80,7 +82,7 @@ impl Outbox {
         }));
     }
 
-    /// Whether to read on: not while a backlog is being sent.
+    /// Returns whether another page may be read, which is not the case while a backlog is being sent.
     pub(super) fn has_room(&self, now: Monotonic) -> bool {
         self.waiting.len() < PAGE as usize && self.waiting.back().is_none_or(|(due, _)| *due > now)
     }
@@ -89,7 +91,8 @@ impl Outbox {
         self.waiting.is_empty()
     }
 
-    /// Whether something was sent ahead of what waits: a cursor cannot say that to the next start.
+    /// Returns whether a sample was sent ahead of one that is still queued, a state that the saved cursor cannot
+    /// represent.
     pub(super) fn has_holes(&self) -> bool {
         self.done() < self.highest
     }
@@ -98,7 +101,8 @@ impl Outbox {
         self.waiting.iter().filter(move |(due, _)| *due <= now).map(|(_, waiting)| waiting)
     }
 
-    /// The broker has what was due then, up to the cursor `last`. Gives the cursor up to which it has all.
+    /// Removes the samples that were due at `now`, up to the cursor `last`. Returns the cursor up to which all samples
+    /// are confirmed.
     pub(super) fn confirm(&mut self, last: Option<u64>, now: Monotonic) -> u64 {
         if let Some(last) = last {
             self.waiting.retain(|(due, (stored, _))| *due > now || stored.cursor > last);
@@ -141,9 +145,9 @@ mod tests {
     }
 
     #[test]
-    fn records_leave_at_the_pace_at_which_they_came_and_the_cursor_passes_none_that_waits() {
+    fn records_are_paced_and_the_cursor_skips_none() {
         let mut outbox = Outbox::new(0, 1);
-        // One of an earlier start, then a batch each of two boxes.
+        // One sample from an earlier run, then one batch from each of two legacy devices.
         let samples = [(1, 9_000_000), (2, 0), (3, 50), (4, 10), (5, 60)].map(came).into();
         outbox.take(Page { samples, end: 7, has_more: false });
         let mut send = |now| {

@@ -1,4 +1,4 @@
-//! The topics of the old boxes' own server: one for each value, whose payload is the bare number.
+//! Publishes the topics of the legacy devices' original server: one topic per value, with a bare number as payload.
 
 use gateway_store::legacy::LegacyConnection;
 use mqtt::{Delivery, Link};
@@ -9,7 +9,7 @@ use protocol::{
 
 use super::settings::Broker;
 
-/// In the order in which they are published. Those with a slash in front have it only in the `//` form.
+/// Topics in publishing order. A leading slash is used only with the `double_slash` setting.
 const VALUES: [(&str, KnownQuantity); 7] = [
     ("Physiological_Data/Temperature", KnownQuantity::BODY_TEMPERATURE),
     ("Physiological_Data/Pulse_Signal", KnownQuantity::RAW_PULSE),
@@ -19,10 +19,10 @@ const VALUES: [(&str, KnownQuantity); 7] = [
     ("/Internal_Device_Data/Temperature/MCU", KnownQuantity::MCU_TEMPERATURE),
     ("/Internal_Device_Data/Temperature/MPU", KnownQuantity::IMU_TEMPERATURE),
 ];
-/// Addresses follow the first record of a connection, and then one of so many.
+/// Addresses are published with a connection's first record, and then once per this many records.
 const ADDRESSES_EVERY: u64 = 50;
 
-/// An old device, and the connection on which a record came.
+/// A legacy device's name and the connection on which a record arrived.
 pub(super) type Source = (WearableName, LegacyConnection);
 
 pub(super) fn publish(link: &mut Link, broker: &Broker, (name, connection): &Source, sample: &Sample) {

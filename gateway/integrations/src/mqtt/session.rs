@@ -1,4 +1,5 @@
-//! What a broker gets while it is connected. Journal, beds and samples take turns, so that no alarm waits behind a week of samples.
+//! Publishes over one broker connection. Journal events, bed states and samples take turns, so that a sample backlog
+//! never delays an alarm.
 
 use std::time::Duration;
 
@@ -20,17 +21,17 @@ use super::{
     tree::{OFFLINE, ONLINE, Tree},
 };
 
-/// Samples or rows of the journal that are confirmed at once at most, and so may come twice after a cut.
+/// Maximum samples or journal rows confirmed together, and therefore the most that a disconnect can duplicate.
 const STRETCH: u16 = 250;
-/// How often a bridge that has caught up looks for news; what is committed meanwhile shares a write.
+/// Polling interval when there is no backlog. Records committed within one interval share a socket write.
 const REST: Duration = Duration::from_millis(100);
-/// The same while records wait for their moment: less than lies between two of a box.
+/// Polling interval while delayed legacy records are queued; shorter than the gap between a device's records.
 const SHORT_REST: Duration = Duration::from_millis(20);
-/// How often beds are told.
+/// Interval between publications of the bed states.
 const BEDS_EVERY: Duration = Duration::from_secs(5);
-/// How often at most, while alarms change.
+/// Minimum interval between publications of the bed states while alarms are changing.
 const BEDS_SOON: Duration = Duration::from_secs(1);
-/// How soon samples that cannot be read are tried again.
+/// Delay before retrying a failed read from the store.
 const AGAIN: Duration = Duration::from_secs(10);
 
 pub(super) struct Session<'a> {
@@ -38,14 +39,14 @@ pub(super) struct Session<'a> {
     link: Link,
     tree: Option<&'a mut Tree>,
     outbox: &'a mut Outbox,
-    /// Each has changed when its stream may have more.
+    /// Signals that the store may have new samples; `new_rows` does the same for the journal.
     new_samples: watch::Receiver<()>,
     new_rows: watch::Receiver<()>,
-    /// Alarms are heard of here also while the disk takes nothing.
+    /// Live journal events, which report alarm changes even while disk writes fail.
     happenings: broadcast::Receiver<JournalEvent>,
     beds_told: Option<Instant>,
     alarms_changed: bool,
-    /// What the store said lately instead of answering, and when.
+    /// The most recent store read error and its time.
     unreadable: Option<(StoreError, Instant)>,
 }
 
@@ -72,7 +73,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Publishes until the gateway stops, which it does between two stretches.
+    /// Publishes until the gateway stops, always finishing the current batch first.
     pub(super) async fn run(mut self) -> Result<(), Trouble> {
         while !self.bridge.is_stopping() {
             refuse_if_replaced(&self.bridge.ward)?;
@@ -83,7 +84,8 @@ impl<'a> Session<'a> {
             let more_rows = self.journal().await?;
             self.beds().await?;
             let more_samples = self.samples().await?;
-            // Not at the login: a broker may hang up on each first message.
+            // Report "connected" only after publishing: a broker may accept the login and then disconnect on the first
+            // message.
             self.bridge.tell(true, self.unreadable.as_ref().map(|(error, _)| error.to_string()));
             if !more_rows && !more_samples {
                 self.link.during(sleep(if self.outbox.is_empty() { REST } else { SHORT_REST })).await?;
@@ -96,12 +98,12 @@ impl<'a> Session<'a> {
         self.link.close().await
     }
 
-    /// What the store cannot give keeps nothing else from the broker.
+    /// Records a store read error and returns `None`, so that other data is still published.
     fn readable<T>(&mut self, read: Result<T, StoreError>) -> Option<T> {
         read.map_err(|error| self.unreadable = Some((error, Instant::now()))).ok()
     }
 
-    /// One stretch; whether there is more.
+    /// Publishes one batch of journal events and returns whether more remain.
     async fn journal(&mut self) -> Result<bool, Trouble> {
         if self.tree.is_none() || !take_news(&mut self.new_rows) {
             return Ok(false);
@@ -123,7 +125,7 @@ impl<'a> Session<'a> {
         Ok(rows.len() >= STRETCH.into())
     }
 
-    /// All beds as they are now, if that is due.
+    /// Publishes the current state of all beds if an update is due.
     async fn beds(&mut self) -> Result<(), Trouble> {
         while let Ok(happening) = self.happenings.try_recv() {
             self.alarms_changed |= matches!(happening, JournalEvent::Alarm { .. });
@@ -153,7 +155,7 @@ impl<'a> Session<'a> {
                 }
             }
         }
-        // Last, so that it vouches for no state of an earlier connection.
+        // Publish `online` last, so that states retained from an earlier connection never appear current.
         if self.beds_told.is_none() {
             tree.status(&mut self.link, ONLINE);
         }
@@ -162,7 +164,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// One stretch; whether there is more.
+    /// Publishes one batch of samples and returns whether more remain.
     async fn samples(&mut self) -> Result<bool, Trouble> {
         let Bridge { ward, broker, confirmed, .. } = self.bridge;
         if !self.bridge.follows_samples() {

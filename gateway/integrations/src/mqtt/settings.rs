@@ -1,4 +1,4 @@
-//! `[[mqtt]]` of the settings file, and what it asks of a broker once it is checked.
+//! Parses and validates the `[[mqtt]]` configuration sections.
 
 use std::{io::ErrorKind, path::PathBuf};
 
@@ -18,10 +18,10 @@ use protocol::{
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 use zeroize::Zeroizing;
 
-/// Longest filter, in bytes.
+/// Maximum length of a topic filter in bytes.
 const MAX_FILTER: usize = 200;
 
-/// `[[mqtt]]`. Files lie beside the settings file.
+/// An `[[mqtt]]` section: a broker to publish or subscribe to. Paths are relative to the configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MqttSettings {
@@ -38,7 +38,7 @@ pub struct MqttSettings {
     ca: Option<PathBuf>,
     user: Option<String>,
     password_file: Option<PathBuf>,
-    /// Known only to be refused with what to do instead.
+    /// Whether `password` is set. The key is parsed only to reject it with advice to use `password_file`.
     #[serde(default, rename = "password", deserialize_with = "is_there", skip_serializing)]
     has_password: bool,
     certificate: Option<PathBuf>,
@@ -51,7 +51,7 @@ fn is_there<'de, D: Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
     IgnoredAny::deserialize(from).map(|_| true)
 }
 
-/// Which tree a broker gets.
+/// The topic layout to publish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Topics {
@@ -70,10 +70,10 @@ impl Topics {
     }
 }
 
-/// A broker, how to get in, and what it gets.
+/// A broker to publish to, with its credentials and topic layout.
 #[derive(Debug)]
 pub struct Broker {
-    /// In small letters and with its port, however it was written.
+    /// The broker's URL, normalised to lower case with an explicit port.
     pub(super) url: String,
     pub(super) login: Login,
     pub(super) topics: Topics,
@@ -81,7 +81,7 @@ pub struct Broker {
     pub(super) addresses: bool,
 }
 
-/// A broker, how to get in, and what is read from it.
+/// A broker to subscribe to, with its credentials and topic filter.
 #[derive(Debug)]
 pub struct Subscription {
     pub(super) source: Source,
@@ -90,7 +90,7 @@ pub struct Subscription {
     keys: Option<PathBuf>,
 }
 
-/// All of a settings file. None is called yet.
+/// All configured brokers, validated but not yet connected.
 #[derive(Debug, Default)]
 pub struct Brokers {
     pub publishing: Vec<Broker>,
@@ -98,6 +98,8 @@ pub struct Brokers {
 }
 
 impl Brokers {
+    /// Validates the `[[mqtt]]` sections.
+    ///
     /// # Errors
     /// If a setting is invalid or names an unreadable file.
     pub fn of(settings: &[MqttSettings]) -> Result<Self, Stop> {
@@ -111,7 +113,7 @@ impl Brokers {
 
     fn add(&mut self, settings: &MqttSettings) -> Result<(), String> {
         let url = settings.check()?;
-        let twice = || Err("an earlier one has the same broker and topics; leave one out".into());
+        let twice = || Err("an earlier section has the same broker and topics; remove one".into());
         if let Some(topics) = settings.topics {
             if self.publishing.iter().any(|other| other.url == url && other.topics == topics) {
                 return twice();
@@ -135,7 +137,8 @@ impl Brokers {
         Ok(())
     }
 
-    /// Takes the files of `keys` if the database never had any; later it only tells where they have more.
+    /// Imports the `keys` files if the database has never had keys. Later starts only warn if the files list new
+    /// devices.
     ///
     /// # Errors
     /// If a key file cannot be imported.
@@ -147,7 +150,7 @@ impl Brokers {
         for path in self.subscriptions.iter().flat_map(|subscription| &subscription.keys) {
             let keys = match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {
                 Ok(text) => keyfile::parse(&text).map_err(|error| error.to_string()),
-                // The status says that there is no key yet, and how to get one.
+                // A missing file is not an error: the status reports that there are no keys and how to add one.
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 Err(error) => Err(error.to_string()),
             };
@@ -156,7 +159,7 @@ impl Brokers {
                 all.extend(keys.map_err(|why| wrong(format!("{path}: {why}")))?);
             } else if let Some(name) = keys.unwrap_or_default().keys().find(is_new) {
                 tracing::warn!(
-                    "[[mqtt]] keys counts at the first start only, and has more now ({name}); to take them: gateway keys import {path}"
+                    "[[mqtt]] keys is imported at the first start only, and now has new devices ({name}); to import them: gateway keys import {path}"
                 );
             }
         }
@@ -169,13 +172,13 @@ impl Brokers {
 }
 
 impl MqttSettings {
-    /// The files that it names.
+    /// Returns the file paths in this section.
     pub fn files(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         let Self { ca, password_file, certificate, certificate_key, keys, .. } = self;
         [ca, password_file, certificate, certificate_key, keys].into_iter().flatten()
     }
 
-    /// What the profile `production` refuses of it.
+    /// Returns the settings that the `production` profile rejects.
     pub fn unfit(&self) -> impl Iterator<Item = Unfit> {
         let password = self.login().read().ok().and_then(|access| access.password);
         let keys = self.keys.as_ref().and_then(|path| file::read_text(path, keyfile::MAX_FILE).ok());
@@ -185,7 +188,7 @@ impl MqttSettings {
             is_plain.then_some(("broker", "MQTT without TLS; write mqtts://")),
             (self.topics.is_some() && !self.broker_may_read).then_some((
                 "topics",
-                "what is published has no Ascon, so the broker reads it; delete this line, or add broker_may_read = true",
+                "published data is not encrypted with Ascon, so the broker can read it; delete this line, or add broker_may_read = true",
             )),
             password.is_some_and(|password| is_default_secret(&password)).then_some((
                 "password_file",
@@ -193,7 +196,7 @@ impl MqttSettings {
             )),
             keys.values().any(|entry| entry.is_active && entry.key.is_sample()).then_some((
                 "keys",
-                "the file has sample keys, which everybody can guess; delete this line, then: gateway keys provision DEVICE",
+                "the file has sample keys, which anyone can guess; delete this line, then: gateway keys provision DEVICE",
             )),
         ];
         all.into_iter().flatten()
@@ -210,27 +213,27 @@ impl MqttSettings {
         let ms = ms.filter(|ms| (Interval::LIVE.millis()..=Interval::LONGEST.millis()).contains(ms));
         Ok(ms
             .map(|ms| Cadence { sample_ms: ms, upload_ms: ms })
-            .ok_or("interval says how often devices send: \"1s\" to \"5m\"")?)
+            .ok_or("interval, the time between a device's messages, must be \"1s\" to \"5m\"")?)
     }
 
-    /// Gives the broker's address.
+    /// Validates the section and returns the broker's normalised URL.
     fn check(&self) -> Result<String, String> {
         if self.has_password || self.broker.contains('@') {
             return Err(
-                "no password belongs in this file; set user, and password_file to a file that has it".into(),
+                "no password is allowed in this file; put it in a separate file, and set user and password_file".into(),
             );
         }
         let access = self.login().read()?;
         let mistake = if access.is_plain() && !self.allow_plain {
-            "over mqtt:// everybody on the way reads what the broker reads; write mqtts://, or set allow_plain = true"
+            "mqtt:// connections are unencrypted; write mqtts://, or set allow_plain = true"
         } else if self.topics.is_none() && self.subscribe.is_none() {
             "set topics to publish, subscribe to read, or both"
         } else if self.topics != Some(Topics::Pico) && self.double_slash.or(self.addresses).is_some() {
             "double_slash and addresses are for topics = \"pico\"; leave them out"
         } else if self.subscribe.is_none() && (self.keys.is_some() || self.interval.is_some()) {
-            "keys and interval are for subscribe; set that, or leave them out"
+            "keys and interval require subscribe; set subscribe, or leave them out"
         } else if !self.subscribe.as_deref().is_none_or(finds_devices) {
-            &format!("subscribe is \"{ALL_TOPICS}\", or that with an id in the place of a +")
+            &format!("subscribe must be \"{ALL_TOPICS}\", optionally with an id in place of a +")
         } else {
             return Ok(access.url);
         };
@@ -238,7 +241,7 @@ impl MqttSettings {
     }
 }
 
-/// Whether a filter lets any device's topic through.
+/// Returns whether a topic filter can match an MQTT monitor's topic.
 fn finds_devices(filter: &str) -> bool {
     let (levels, wanted) = (filter.split('/'), ALL_TOPICS.split('/'));
     let length = levels.clone().count().cmp(&wanted.clone().count());

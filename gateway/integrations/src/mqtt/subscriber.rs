@@ -1,7 +1,8 @@
-//! Reading a hospital's devices from a broker. The broker is their only queue: a message is acknowledged when it is on the disk.
+//! Receives MQTT monitors' readings from a broker. The broker is the only queue: a message is acknowledged once it is
+//! on disk.
 //!
-//! While that queue stands or is long, new values wait at its end. So a second connection, which is promised nothing, then shows and
-//! judges them as they pass.
+//! A stalled or long queue would delay new readings, so a second, best-effort connection then receives them live for
+//! display and alarms.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -21,49 +22,52 @@ use super::{
     settings::Subscription,
 };
 
-/// Messages that share a commit, and for how long they are gathered, at most.
+/// Maximum messages per commit.
 const MOST: usize = 500;
 const GATHERED: Duration = Duration::from_millis(100);
-/// Brokers let as few as so many be unacknowledged. From then on a short silence may mean that it waits.
+/// The smallest limit on unacknowledged messages that brokers use. From this batch size on, a short silence may mean
+/// that the broker is waiting for acknowledgements.
 const SMALLEST_WINDOW: usize = 10;
 const SILENCE: Duration = Duration::from_millis(5);
-/// The queue stands if a commit takes so long, and is long if most readings are so old.
+/// The queue counts as stalled if a commit takes this long. It counts as backlogged if most readings are older than the
+/// next constant.
 const STANDS: Duration = Duration::from_secs(1);
 const LONG: Duration = Duration::from_secs(3);
-/// For so long after that, the second connection stays.
+/// How long the live preview connection stays open after the queue has caught up.
 const LINGERS: Duration = Duration::from_secs(15);
 
-/// `subscribe` of one `[[mqtt]]`.
+/// The subscriber for one `[[mqtt]]` section.
 #[derive(Debug)]
 pub struct Subscriber {
     ward: Arc<Ward>,
     login: Login,
     filter: String,
-    /// Those of the two connections.
+    /// The MQTT client id of the queued connection; `preview_id` is that of the live connection.
     id: String,
     preview_id: String,
     source: Source,
-    /// Its place in the ward's status.
+    /// This broker's index in the ward's health status.
     place: usize,
     behind: Notify,
 }
 
-/// Messages, and when each came.
+/// Received messages with their arrival times.
 type Batch = Vec<(Publish, UnixMillis)>;
 
 impl Subscriber {
-    /// The broker is not called yet. Who knows a client's id can throw its queue away, so ids are made of a `secret`.
+    /// Creates the subscriber without connecting. Client ids are derived from `secret`, because anyone who knows an id
+    /// can discard its queue on the broker.
     pub fn new(ward: &Arc<Ward>, subscription: Subscription, secret: &[u8]) -> Self {
         let Subscription { login, filter, source, .. } = subscription;
         ward.mqtt().open_hospital();
         let place = ward.report_health(|health| health.add_broker(&source.url, &filter));
-        // Without the broker's address: what waits there is found under a corrected one.
+        // The ids exclude the broker's address, so that queued messages are still found after the address is changed.
         let [id, preview_id] =
             ["subscribe", "preview"].map(|purpose| client_id(secret, &format!("{purpose}\t{filter}")));
         Self { ward: Arc::clone(ward), login, filter, id, preview_id, source, place, behind: Notify::new() }
     }
 
-    /// Never returns.
+    /// Receives and stores readings forever, reconnecting as needed.
     pub async fn run(self) {
         tokio::join!(Box::pin(self.keep_reading()), Box::pin(self.keep_ahead()));
     }
@@ -108,11 +112,11 @@ impl Subscriber {
                     alive = link.keep_alive().await;
                 }
             };
-            // What comes before the subscription is granted has waited, whatever its clock says.
+            // Messages that arrive before the subscription is granted are a backlog, whatever their timestamps say.
             if !taken.as_ref().is_ok_and(|age| *age < LONG) || is_first && !batch.is_empty() {
                 self.behind.notify_one();
             }
-            taken.map_err(|fault| Trouble::Local(format!("its messages wait there: {fault}")))?;
+            taken.map_err(|fault| Trouble::Local(format!("messages remain queued on the broker: {fault}")))?;
             is_first = false;
             alive?;
             link.acknowledge(batch.iter().map(|(message, _)| message)).await?;
@@ -127,7 +131,7 @@ impl Subscriber {
                 let mut pause = Pause::new();
                 loop {
                     if let Err(trouble) = self.preview().await {
-                        tracing::debug!(%trouble, "new values wait behind older ones");
+                        tracing::debug!(%trouble, "the live preview failed, so new readings wait behind the backlog");
                     }
                     pause.wait().await;
                 }
@@ -147,9 +151,9 @@ impl Subscriber {
         }
     }
 
-    /// What comes next, and whether the broker has just granted the subscription.
+    /// Collects the next batch of messages, and returns whether the broker has just granted the subscription.
     async fn gather(&self, link: &mut Link) -> Result<(Batch, bool), Trouble> {
-        // A flood is always ready, and must not keep this thread.
+        // Yield, so that a flood of messages cannot monopolise this thread.
         tokio::task::yield_now().await;
         let (mut batch, mut next) = (Batch::new(), link.next().await?);
         let end = Instant::now() + GATHERED;

@@ -1,7 +1,8 @@
-//! The trees `ward` and `home-assistant`: what was, from the store, and how each bed is now, from the ward's picture.
+//! The `ward` and `home-assistant` topic layouts: history from the store, and current bed states from the ward's
+//! snapshot.
 //!
-//! Topics are made of ids and of this program's own words, never of what a device says. Fields of beds and alarms are chosen one by
-//! one, because their views have names of patients and staff.
+//! Topics contain only ids and fixed words, never text from a device. Bed and alarm fields are selected individually,
+//! because their views include patient and staff names.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,14 +28,15 @@ use serde_json::{Value, json};
 
 use super::{discovery::Discovery, settings::Topics};
 
-/// For how long a bed's state may be believed: until three more should have come.
+/// How long a published bed state is valid: three publishing intervals.
 pub(super) const VALID_SECONDS: u64 = 15;
-/// The rhythm is a name, so a state has it beside the numeric readings.
+/// The heart rhythm's key. The rhythm is text, so a bed state lists it separately from the numeric readings.
 pub(super) const RHYTHM: &str = KnownQuantity::RHYTHM.name;
 pub(super) const ONLINE: &str = "online";
 pub(super) const OFFLINE: &str = "offline";
 
-/// The quantities that a state can have, by their codes: `heart_rate`, `spo2`. One point of a wave is no state.
+/// Maps quantity codes to bed state keys such as `heart_rate` and `spo2`. The raw pulse is excluded because it is a
+/// waveform.
 pub(super) static KEYS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
     let known = KnownQuantity::ALL.iter().filter(|known| known.code != KnownQuantity::RAW_PULSE.code);
     known
@@ -42,17 +44,18 @@ pub(super) static KEYS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
         .collect()
 });
 
-/// It lasts longer than a connection.
+/// The publishing state of a topic layout, which persists across reconnections.
 #[derive(Debug)]
 pub(super) struct Tree {
     root: String,
     discovery: Option<Discovery>,
-    /// Of whom the broker may retain something from this run. Of earlier runs, the journal tells who has left.
+    /// Patients for whom the broker may retain messages from this run. Those of earlier runs are cleared by their
+    /// discharge events in the journal.
     pub(super) beds: BTreeSet<PatientId>,
 }
 
 impl Tree {
-    /// `None`: these topics know neither beds nor alarms.
+    /// Returns `None` for the `pico` layout, which has no bed or alarm topics.
     pub(super) fn new(topics: Topics, identity: &GatewayIdentity) -> Option<Self> {
         let (root, discovery) = match topics {
             Topics::Pico => return None,
@@ -72,7 +75,8 @@ impl Tree {
         format!("{}/beds/{patient}/state", self.root)
     }
 
-    /// A connection begins, perhaps with a broker that has forgotten everything; gives its will.
+    /// Resets discovery for a new connection, since the broker may have lost its retained messages, and returns the
+    /// last will.
     pub(super) fn begin(&mut self) -> LastWill {
         if let Some(discovery) = &mut self.discovery {
             discovery.forget();
@@ -84,7 +88,7 @@ impl Tree {
         link.publish(self.status_topic(), status, Delivery::Retained);
     }
 
-    /// As `gateway follow` prints it.
+    /// Publishes a sample in the JSON format of `gateway follow`.
     pub(super) fn sample(&self, link: &mut Link, stored: &StoredSample) {
         let topic = format!("{}/beds/{}/samples", self.root, stored.patient);
         link.publish(topic, serde_json::to_vec(&Row::from(stored)).unwrap_or_default(), Delivery::Queued);
@@ -92,7 +96,7 @@ impl Tree {
 
     pub(super) fn happened(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
         match happening {
-            // Who was told says nothing of the alarm itself.
+            // Skip notification results, which do not change the alarm's state.
             JournalEvent::Alarm { step: Step::Told { .. } | Step::NotTold { .. }, .. } => {}
             JournalEvent::Alarm { alarm, patient, condition, priority, step } => {
                 let told = json!({
@@ -106,7 +110,7 @@ impl Tree {
         }
     }
 
-    /// Takes away all that can be retained of a bed.
+    /// Clears all of a bed's retained messages.
     pub(super) fn clear(&mut self, link: &mut Link, patient: &PatientId) {
         match &mut self.discovery {
             Some(discovery) => discovery.withdraw(link, patient.as_str()),
@@ -119,7 +123,7 @@ impl Tree {
         let delivery = match &mut self.discovery {
             Some(discovery) => {
                 discovery.announce(link, bed, &status, &topic);
-                // Home Assistant would take a state that was kept for a new one.
+                // Do not retain the state: Home Assistant would treat an old one as current.
                 Delivery::Passing
             }
             None => Delivery::Retained,
@@ -148,7 +152,8 @@ fn state(bed: &PatientView, now: UnixMillis) -> Value {
     })
 }
 
-/// What must not be believed has no value, so that no reader can overlook a flag.
+/// Formats a reading as JSON. A stale, replayed or implausible value is null, so that no subscriber can use it by
+/// overlooking a flag.
 fn reading(reading: &Reading, now: UnixMillis) -> Value {
     let measured = match reading.quantity.measured() {
         _ if !reading.current => Err(Some("stale")),
@@ -175,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_state_names_the_rhythm_and_has_no_code_among_its_readings() {
+    fn bed_state_lists_the_rhythm_separately_from_readings() {
         let state = state(&gateway_model::fixtures::fibrillating(), UnixMillis(0));
         assert_eq!(state["rhythm"]["finding"], "ventricular fibrillation");
         assert_eq!(Vec::from_iter(state["readings"].as_object().unwrap().keys()), ["heart_rate"]);

@@ -1,4 +1,4 @@
-//! What is due, by how alarms stand.
+//! Tests of which notifications are due in each alarm state.
 
 use gateway_model::{hours::Hours, view::HoursKind};
 use gateway_ward::fixtures::Clinic;
@@ -34,7 +34,7 @@ fn with(how: &str) -> Value {
     json!({"with": how, "who": "Ann", "by": (how == "taken").then_some("Bob")})
 }
 
-/// All that is due, each confirmed.
+/// Returns all due notifications and confirms each as delivered.
 fn sent(told: &mut Notified, calls: &[Calling], reader: &Reader, is_quiet: bool) -> Vec<Note> {
     told.look(calls, reader);
     told.excuse(Excuse::Quiet, calls, reader, is_quiet);
@@ -48,13 +48,13 @@ fn sent(told: &mut Notified, calls: &[Calling], reader: &Reader, is_quiet: bool)
 }
 
 #[test]
-fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count() {
+fn recovered_channel_gets_current_alarm_and_missed_count() {
     let (mut told, ann) = (Notified::default(), ann(true));
     for number in 1..=1_001 {
         let calls = [call(number, "high", &with("asked"))];
         told.look(&calls, &ann);
         assert_eq!(told.excuse(Excuse::Down, &calls, &ann, false), [number]);
-        assert!(told.excuse(Excuse::Down, &calls, &ann, false).is_empty(), "the history hears it once");
+        assert!(told.excuse(Excuse::Down, &calls, &ann, false).is_empty(), "the failure is recorded only once");
     }
     let kept = json_of(&told);
     assert!(kept.len() < 300 && !kept.contains("J.M."), "{kept}");
@@ -67,7 +67,7 @@ fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count()
 }
 
 #[test]
-fn a_phone_rings_when_it_is_asked_when_all_are_when_nobody_answers_and_when_all_are_asked_anew() {
+fn phone_rings_at_each_escalation_stage() {
     let (mut told, ann) = (Notified::default(), ann(true));
     let mut rings = |call: Calling| {
         sent(&mut told, &[call], &ann, false).iter().filter(|note| note.rings.is_some()).count()
@@ -82,7 +82,7 @@ fn a_phone_rings_when_it_is_asked_when_all_are_when_nobody_answers_and_when_all_
 }
 
 #[test]
-fn quiet_hours_hold_back_only_medium_alarms_that_a_colleague_may_accept() {
+fn quiet_hours_suppress_only_covered_medium_alarms() {
     for (priority, how, on_duty, rings) in [
         ("medium", "asked", &["Ann"][..], true),
         ("medium", "everybody", &["Bob", "Ann"], true),
@@ -105,13 +105,13 @@ fn quiet_hours_hold_back_only_medium_alarms_that_a_colleague_may_accept() {
             usize::from(rings),
             "{priority} {how} {on_duty:?}"
         );
-        assert_eq!(sent(&mut told, &[], &ann, true).len(), usize::from(rings), "that it is over");
-        assert_eq!(sent(&mut told, &[], &ann, false).len(), usize::from(!rings), "the count, in the morning");
+        assert_eq!(sent(&mut told, &[], &ann, true).len(), usize::from(rings), "the notification that the alarm is resolved");
+        assert_eq!(sent(&mut told, &[], &ann, false).len(), usize::from(!rings), "the missed count after quiet hours");
     }
 }
 
 #[test]
-fn a_heart_that_stops_again_rings_again_and_one_that_comes_and_goes_once_a_minute() {
+fn recurring_alarm_rings_at_most_once_a_minute() {
     let mut told = Notified::default();
     for (second, priority, rings) in [
         (0, "high", 1),
@@ -132,7 +132,7 @@ fn a_heart_that_stops_again_rings_again_and_one_that_comes_and_goes_once_a_minut
 }
 
 #[test]
-fn a_phone_rings_when_the_turn_comes_back() {
+fn phone_rings_when_escalation_returns_to_the_nurse() {
     let (mut told, ann) = (Notified::default(), ann(false));
     let rings = ["Ann", "Bob", "Ann"].map(|who| {
         sent(&mut told, &[call(1, "high", &json!({"with": "asked", "who": who}))], &ann, false).len()
@@ -141,7 +141,7 @@ fn a_phone_rings_when_the_turn_comes_back() {
 }
 
 #[test]
-fn no_channel_is_left_with_what_is_no_longer_so() {
+fn outdated_notifications_are_superseded_or_closed() {
     for (kind, earlier) in [(ChannelKind::Mail, &[][..]), (ChannelKind::Ntfy, &["Earlier"])] {
         let (mut told, ann) = (Notified::default(), Reader { kind, ..ann(false) });
         let calls = ["asked", "everybody", "taken"].map(|how| vec![call(1, "high", &with(how))]);
@@ -151,13 +151,13 @@ fn no_channel_is_left_with_what_is_no_longer_so() {
             .flat_map(|calls| sent(&mut told, calls, &ann, false))
             .collect::<Vec<_>>();
         let heads = Vec::from_iter(notes.iter().map(|note| note.title.split([' ', ':']).next().unwrap()));
-        assert_eq!(heads, [&["!!!", "!!!"], earlier, &["Bob", "Over"]].concat());
+        assert_eq!(heads, [&["!!!", "!!!"], earlier, &["Bob", "Resolved"]].concat());
         assert!(told.entries.is_empty());
     }
 }
 
 #[test]
-fn what_was_simulated_stays_so_after_a_restart() {
+fn simulated_label_survives_a_restart() {
     let (mut told, ann) = (Notified::default(), ann(true));
     sent(&mut told, &[Calling { simulated: true, ..call(1, "high", &with("asked")) }], &ann, false);
     let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
@@ -166,7 +166,7 @@ fn what_was_simulated_stays_so_after_a_restart() {
 }
 
 #[test]
-fn a_button_works_once_for_its_own_alarm_and_not_after_a_restart() {
+fn button_token_is_valid_once_for_one_alarm_and_run() {
     let (mut told, ann) = (Notified::default(), ann(true));
     let (calls, alarm) = ([call(u64::MAX, "high", &with("asked"))], (u64::MAX, u64::MAX));
     let ticket = |told: &mut Notified| {
@@ -175,7 +175,7 @@ fn a_button_works_once_for_its_own_alarm_and_not_after_a_restart() {
         data.rsplit_once(':').unwrap().1.to_owned()
     };
     let first = ticket(&mut told);
-    assert!(!told.spend((u64::MAX, 5), &first), "its number again, after a restore");
+    assert!(!told.spend((u64::MAX, 5), &first), "an alarm number reused after a restore");
     assert!(told.spend(alarm, &first) && !told.spend(alarm, &first));
     let second = ticket(&mut told);
     let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
@@ -185,7 +185,7 @@ fn a_button_works_once_for_its_own_alarm_and_not_after_a_restart() {
 }
 
 #[test]
-fn a_telephone_number_goes_only_where_names_do() {
+fn phone_number_is_sent_only_if_names_are_enabled() {
     let mut calls = [call(1, "high", &with("asked"))];
     calls[0].alarm.phone = Some("030 1234".into());
     for names in [false, true] {
@@ -227,7 +227,7 @@ fn a_medium_alarm_rings_when_it_returns() {
 }
 
 #[test]
-fn many_unanswered_alarms_take_turns_at_one_repeat_a_minute() {
+fn unanswered_alarms_share_one_repeat_a_minute() {
     let calls = Vec::from_iter((1..=20).map(|number| call(number, "high", &with("unanswered"))));
     let mut told = Notified::default();
     assert_eq!(rings(&mut told, &calls, &ann_at(0), false), 20);
@@ -237,7 +237,7 @@ fn many_unanswered_alarms_take_turns_at_one_repeat_a_minute() {
 }
 
 #[test]
-fn repeats_neither_pile_up_nor_reach_the_history_during_an_outage() {
+fn repeats_do_not_accumulate_during_an_outage() {
     let (mut told, calls) =
         (Notified::default(), [1, 2].map(|number| call(number, "high", &with("unanswered"))));
     sent(&mut told, &calls, &ann_at(0), false);
@@ -258,7 +258,7 @@ fn an_alarm_repeats_after_the_clock_is_set_back() {
     );
 }
 
-/// A nurse of the property test. Hours are daily: the first hour and how many.
+/// A nurse in the property test. `rota` and `quiet` are daily periods, as start hour and length.
 struct Nurse {
     name: &'static str,
     rota: (u64, u64),
@@ -269,7 +269,7 @@ struct Nurse {
 }
 
 #[tokio::test]
-async fn an_unaccepted_alarm_keeps_ringing_under_any_rota_and_quiet_hours() {
+async fn unaccepted_alarm_repeats_under_any_rota_and_quiet_hours() {
     for seed in 0..24 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut below = |end: u64| rng.next_u64() % end;
@@ -332,7 +332,7 @@ async fn an_unaccepted_alarm_keeps_ringing_under_any_rota_and_quiet_hours() {
 }
 
 #[test]
-fn alarm_that_joins_another_call_updates_it_and_is_not_reported_as_over() {
+fn merged_alarm_is_not_reported_as_resolved() {
     let (mut told, ann) = (Notified::default(), ann(false));
     let [first, second] = [1, 2].map(|number| call(number, "high", &with("asked")));
     assert_eq!(sent(&mut told, &[first.clone(), second], &ann, false).len(), 2);
@@ -342,7 +342,7 @@ fn alarm_that_joins_another_call_updates_it_and_is_not_reported_as_over() {
 }
 
 #[test]
-fn nothing_is_reported_as_over_while_the_patient_is_in_arrest() {
+fn no_alarm_is_reported_as_resolved_during_an_arrest() {
     let (mut told, ann) = (Notified::default(), ann(true));
     let [first, mut arrest] = [1, 2].map(|number| call(number, "high", &with("asked")));
     arrest.alarm.condition = "no_heartbeat".parse().unwrap();
