@@ -1,5 +1,5 @@
-//! The good gateway, and what it knows of the device: its keys, its word about itself, and every sample it sent. Cases borrow
-//! the conversation from here and spoil one thing in it.
+//! A well-behaved test gateway that tracks the device's keys, status and samples. Each test case reuses its protocol
+//! steps and injects one fault.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -26,13 +26,13 @@ use tokio::net::TcpListener;
 
 use super::talk::{Heard, Talk};
 
-/// A device that answers in a login, or samples once a second, is heard in this time.
+/// Timeout for the device's next login message or its next sample, which is expected once a second.
 pub(super) const PATIENCE: Duration = Duration::from_secs(15);
 
-/// What was seen: for the table.
+/// A test case's pass or fail result, with the observed behaviour for the report.
 pub(super) type Outcome = Result<String, String>;
 
-/// The good gateway.
+/// The well-behaved test gateway and its record of the device under test.
 #[derive(Debug)]
 pub(super) struct Bench {
     listener: TcpListener,
@@ -45,13 +45,13 @@ pub(super) struct Bench {
     name: Option<WearableName>,
     pub(super) status: Option<DeviceStatus>,
     came: bool,
-    /// It was waited for in vain.
+    /// Whether waiting for the device to connect has timed out.
     pub(super) is_gone: bool,
-    /// The device was told that everything up to here is safe.
+    /// The highest sequence number acknowledged to the device.
     acknowledged: Seq,
-    /// What it sent and was not told so.
+    /// Samples received but not yet acknowledged.
     owed: BTreeMap<Seq, Sample>,
-    /// The last number of this session, 0 before the first.
+    /// The last sequence number received in this session, or 0 if none.
     sent: Seq,
 }
 
@@ -84,12 +84,12 @@ impl Bench {
         self.code
     }
 
-    /// Whether not even a connection came.
+    /// Returns whether no device has connected at all.
     pub(super) const fn no_show(&self) -> bool {
         !self.came
     }
 
-    /// The device in a line.
+    /// Returns a one-line description of the device.
     pub(super) fn device(&self) -> Option<String> {
         let name = self
             .name
@@ -104,7 +104,7 @@ impl Bench {
         })
     }
 
-    /// The device's next connection.
+    /// Waits for the device's next connection.
     pub(super) async fn accept(&mut self) -> Result<Talk, String> {
         match tokio::time::timeout(self.wait, self.listener.accept()).await {
             Ok(Ok((stream, _))) => {
@@ -112,15 +112,15 @@ impl Bench {
                 stream.set_nodelay(true).ok();
                 Ok(Talk::new(stream, self.clock))
             }
-            Ok(Err(error)) => Err(format!("the connection could not be taken: {error}")),
+            Ok(Err(error)) => Err(format!("cannot accept the connection: {error}")),
             Err(_) => {
                 self.is_gone = true;
-                Err(format!("the device did not come back in {} s", self.wait.as_secs()))
+                Err(format!("the device did not reconnect within {} s", self.wait.as_secs()))
             }
         }
     }
 
-    /// Pairs and logs in.
+    /// Pairs the device and completes its first login.
     pub(super) async fn pair(&mut self) -> Result<Talk, String> {
         loop {
             let mut talk = self.accept().await?;
@@ -138,11 +138,11 @@ impl Bench {
                         Heard::Event(Event::Work(Work::Enrol(enrolment))) => {
                             self.enrol(&mut talk, &enrolment)?;
                         }
-                        other => return Err(unexpected("its keys under the code", &other)),
+                        other => return Err(unexpected("the device's keys (PAIR_ENROL)", &other)),
                     }
                     return self.log_in_after_pairing(talk).await;
                 }
-                // It believes to be paired with somebody else.
+                // The device is still paired with another gateway.
                 Heard::Event(Event::Work(_)) => {
                     return Err("the device logs in instead of pairing: open its pairing window first".into());
                 }
@@ -153,7 +153,7 @@ impl Bench {
     }
 
     fn enrol(&mut self, talk: &mut Talk, enrolment: &Enrolment) -> Result<(), String> {
-        let client = enrolment.wanted().cloned().ok_or("the device names no id of its own")?;
+        let client = enrolment.wanted().cloned().ok_or("the device sent no device id")?;
         let pinned = enrolment.binding(client.clone()).map_err(|fault| fault.to_string())?;
         let granted = enrolment.grant(client, &self.identity, None, &mut system_rng());
         let frame = granted.map_err(|fault| fault.to_string())?;
@@ -163,7 +163,7 @@ impl Bench {
         Ok(())
     }
 
-    /// On the same connection or on a new one.
+    /// Completes the login that follows pairing, on the same connection or a new one.
     async fn log_in_after_pairing(&mut self, mut talk: Talk) -> Result<Talk, String> {
         match talk.hear(PATIENCE).await {
             Heard::Event(Event::Work(Work::Login(login))) => self.complete(&mut talk, login).await?,
@@ -173,7 +173,7 @@ impl Bench {
         Ok(talk)
     }
 
-    /// The next connection, up to its HELLO. A token is refused: this gateway gives none.
+    /// Accepts the next connection and waits for its HELLO. Resumption tokens are rejected to force a full login.
     pub(super) async fn greet(&mut self) -> Result<(Talk, Login), String> {
         let mut talk = self.accept().await?;
         loop {
@@ -182,14 +182,14 @@ impl Bench {
                 Heard::Event(Event::Work(Work::Resume(_))) => {
                     talk.endpoint.refuse(Fault::DeniedToken, talk.now());
                 }
-                // A connection that the device had begun and given up.
+                // The device abandoned this connection, so wait for the next.
                 Heard::HungUp => talk = self.accept().await?,
                 other => return Err(unexpected("HELLO", &other)),
             }
         }
     }
 
-    /// A session as it should be, live.
+    /// Establishes a normal session in live streaming mode.
     pub(super) async fn connect(&mut self) -> Result<Talk, String> {
         let (mut talk, login) = self.greet().await?;
         self.complete(&mut talk, login).await?;
@@ -214,19 +214,19 @@ impl Bench {
     pub(super) async fn proof(&self, talk: &mut Talk) -> Result<ClaimedProof, String> {
         match talk.hear(PATIENCE).await {
             Heard::Event(Event::Work(Work::Proof(proof))) => Ok(proof),
-            other => Err(unexpected("its proof", &other)),
+            other => Err(unexpected("the login proof", &other)),
         }
     }
 
-    /// The session behind a proof, and the record that confirms it.
+    /// Verifies the device's login proof and returns the session and its confirmation record.
     pub(super) fn verify(&self, talk: &Talk, proof: ClaimedProof) -> Result<(Next, Vec<u8>), String> {
         let verified = proof.verify(self.pinned.as_ref(), talk.now());
-        let (established, frame) = verified.map_err(|fault| format!("its proof does not hold: {fault}"))?;
+        let (established, frame) = verified.map_err(|fault| format!("the device's login proof is invalid: {fault}"))?;
         Ok((Next::Session(established.session), frame))
     }
 
-    /// The next batch, looked at: numbers grow, nothing is missing since the last acknowledgement, and what comes again is
-    /// what came before.
+    /// Receives the next batch and checks that no sample is missing since the last acknowledgement and that resent
+    /// samples are unchanged.
     pub(super) async fn vitals(&mut self, talk: &mut Talk) -> Result<VitalsBatch, String> {
         loop {
             match talk.hear(PATIENCE).await {
@@ -243,32 +243,34 @@ impl Bench {
 
     fn look_at(&mut self, batch: &VitalsBatch) -> Result<(), String> {
         let owed = self.owed.first_key_value().map_or(self.acknowledged.0 + 1, |(owed, _)| owed.0);
-        // A session begins with what is owed; more may follow before it is acknowledged.
+        // A session must start with the unacknowledged samples; further batches may follow before they are
+        // acknowledged.
         let mut next = if self.sent > Seq(0) { self.sent.0 + 1 } else { owed };
         for sample in batch.samples.iter().filter(|_| self.acknowledged > Seq(0)) {
             if sample.seq.0 > next {
-                return Err(format!("sample {next} is missing: the device went on with {}", sample.seq.0));
+                return Err(format!("sample {next} is missing: the device continued with {}", sample.seq.0));
             }
             next = sample.seq.0 + 1;
         }
         self.sent = batch.last().unwrap_or(self.sent);
         for sample in batch.samples.iter().filter(|sample| sample.seq > self.acknowledged) {
             if self.owed.get(&sample.seq).is_some_and(|before| before != sample) {
-                return Err(format!("sample {} came again with another content", sample.seq.0));
+                return Err(format!("sample {} was resent with different content", sample.seq.0));
             }
             self.owed.insert(sample.seq, sample.clone());
         }
         Ok(())
     }
 
-    /// The device may forget everything up to `seq` from now on.
+    /// Acknowledges all samples up to `seq`, which allows the device to delete them.
     pub(super) fn acknowledge(&mut self, talk: &mut Talk, seq: Seq) -> Result<(), String> {
         self.acknowledged = self.acknowledged.max(seq);
         self.owed.retain(|owed, _| *owed > seq);
         talk.say(&FromGateway::VitalsAck(seq)).map_err(|fault| fault.to_string())
     }
 
-    /// The next new sample, on a session that goes on: what was owed has to come first.
+    /// Receives and acknowledges batches until a new sample has arrived and none is outstanding. Returns the last
+    /// sequence number.
     pub(super) async fn take_vitals(&mut self, talk: &mut Talk) -> Result<Seq, String> {
         loop {
             let batch = self.vitals(talk).await?;
@@ -281,47 +283,48 @@ impl Bench {
         }
     }
 
-    /// The next batch, acknowledged; it may repeat nothing that was acknowledged, nor anything of this session.
+    /// Receives and acknowledges the next batch. Fails if it repeats a sample that was acknowledged or already sent in
+    /// this session.
     pub(super) async fn take_only_new(&mut self, talk: &mut Talk) -> Result<Seq, String> {
         let had = self.sent.max(self.acknowledged);
         let batch = self.vitals(talk).await?;
         if let Some(again) = batch.samples.iter().find(|sample| sample.seq <= had) {
-            return Err(format!("sample {} came again, though all up to {} had come", again.seq.0, had.0));
+            return Err(format!("sample {} was resent although all samples up to {} had been received", again.seq.0, had.0));
         }
         let last = batch.last().unwrap_or(had);
         self.acknowledge(talk, last)?;
         Ok(last)
     }
 
-    /// After a bad gateway: the device comes back by itself and nothing is missing.
+    /// Checks that after a fault the device reconnects automatically and has lost no samples.
     pub(super) async fn recover(&mut self) -> Result<(), String> {
-        let mut talk = self.connect().await.map_err(|said| format!("then the good gateway: {said}"))?;
+        let mut talk = self.connect().await.map_err(|said| format!("during recovery with the good gateway: {said}"))?;
         let taken = self.take_vitals(&mut talk).await;
         talk.flush().await;
         talk.farewell().await;
-        taken.map(drop).map_err(|said| format!("then the good gateway: {said}"))
+        taken.map(drop).map_err(|said| format!("during recovery with the good gateway: {said}"))
     }
 
-    /// Waits for the device to hang up; anything that it says before tells against it.
+    /// Waits for the device to disconnect. Fails if it stays connected or continues the exchange.
     pub(super) async fn must_hang_up(&mut self, talk: &mut Talk, so_far: &str) -> Result<(), String> {
         loop {
             match talk.hear(PATIENCE).await {
                 Heard::HungUp => return Ok(()),
-                // It may have been on its way.
+                // This batch may have been sent before the device saw the fault.
                 Heard::Event(Event::Vitals(batch)) if talk.endpoint.is_established() => {
                     self.look_at(&batch)?;
                 }
                 Heard::Event(Event::Status(_) | Event::FirmwareStatus(_) | Event::Waveform(_))
                     if talk.endpoint.is_established() => {}
                 Heard::Event(Event::Disconnected(_)) => return Ok(()),
-                Heard::Nothing => return Err(format!("{so_far}, and it stayed")),
-                Heard::Event(event) => return Err(format!("{so_far}, and it went on with {}", told(&event))),
+                Heard::Nothing => return Err(format!("{so_far}, but the device stayed connected")),
+                Heard::Event(event) => return Err(format!("{so_far}, but the device continued with {}", told(&event))),
             }
         }
     }
 }
 
-/// Keys for one run.
+/// Generates temporary gateway keys for one run.
 pub(super) fn new_identity() -> Result<GatewayIdentity, String> {
     let doctor = "CHECK".parse::<DoctorId>().map_err(|error| error.to_string())?;
     Ok(GatewayIdentity::generate(doctor, [0; 32], &mut system_rng()))
@@ -333,23 +336,23 @@ fn told(event: &Event) -> String {
         Event::Work(Work::Resume(_)) => "RESUME".into(),
         Event::Work(Work::Pair(_)) => "PAIR_START".into(),
         Event::Work(Work::Enrol(_)) => "PAIR_ENROL".into(),
-        Event::Work(Work::Proof(_)) => "its proof".into(),
+        Event::Work(Work::Proof(_)) => "a login proof".into(),
         Event::Vitals(batch) => format!("vitals up to {}", batch.last().unwrap_or(Seq(0)).0),
-        Event::Closed(fault) => format!("what cannot be read: {fault}"),
-        Event::Disconnected(farewell) => format!("a goodbye ({farewell})"),
+        Event::Closed(fault) => format!("unreadable data: {fault}"),
+        Event::Disconnected(farewell) => format!("a disconnect message ({farewell})"),
         other => format!("{other:?}"),
     }
 }
 
 pub(super) fn unexpected(wanted: &str, heard: &Heard) -> String {
     match heard {
-        Heard::Nothing => format!("{wanted} did not come in {} s", PATIENCE.as_secs()),
-        Heard::HungUp => format!("{wanted} did not come: the device hung up"),
-        Heard::Event(event) => format!("{wanted} did not come, but {}", told(event)),
+        Heard::Nothing => format!("expected {wanted}, but received nothing within {} s", PATIENCE.as_secs()),
+        Heard::HungUp => format!("expected {wanted}, but the device disconnected"),
+        Heard::Event(event) => format!("expected {wanted}, but received {}", told(event)),
     }
 }
 
-/// A token that opens nothing: each login shall be seen whole.
+/// Returns a random resumption token that is never accepted, so that every login is tested in full.
 fn token() -> [u8; 16] {
     let mut token = [0; 16];
     system_rng().fill_bytes(&mut token);

@@ -1,5 +1,5 @@
-//! The gateways that a device has to live with: one good, sixteen bad. Each says what it does, what a device must do, and
-//! judges by what the device does on the wire.
+//! The device test cases: one correct gateway and sixteen faulty ones. Each states the gateway's behaviour and the
+//! required response, and checks the device's network traffic.
 
 use std::time::Duration;
 
@@ -25,26 +25,26 @@ use super::{
 
 macro_rules! cases {
     ($($case:ident $name:literal: $gateway:literal; $must:literal.)+) => {
-        /// A gateway.
+        /// A test case: one gateway behaviour.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(super) enum Case {
             $($case),+
         }
 
         impl Case {
-            /// In the order in which they are played.
+            /// All test cases, in running order.
             pub(super) const ALL: &[Self] = &[$(Self::$case),+];
 
             pub(super) const fn name(self) -> &'static str {
                 match self { $(Self::$case => $name),+ }
             }
 
-            /// What it does.
+            /// Describes the gateway's behaviour in this test case.
             pub(super) const fn gateway(self) -> &'static str {
                 match self { $(Self::$case => $gateway),+ }
             }
 
-            /// What a device must do.
+            /// Describes the behaviour required of the device.
             pub(super) const fn device_must(self) -> &'static str {
                 match self { $(Self::$case => $must),+ }
             }
@@ -53,48 +53,48 @@ macro_rules! cases {
 }
 
 cases! {
-    Good "good": "pairs, logs in, acknowledges what it has";
-        "pair by code, prove itself, tell about itself, send growing numbers and keep to acknowledgements".
-    WrongKey "wrong-key": "has another key than the paired one";
-        "hang up before it proves itself, and come back".
+    Good "good": "pairs, logs in and acknowledges samples correctly";
+        "pair by code, authenticate, report its status, send increasing sequence numbers and honour acknowledgements".
+    WrongKey "wrong-key": "uses a different key from the paired one";
+        "disconnect without sending its login proof, then reconnect".
     OtherGateway "other-gateway": "has the right key and another gateway's id";
-        "hang up before it proves itself, and come back".
+        "disconnect without sending its login proof, then reconnect".
     OtherSuite "other-suite": "answers with a suite that was not offered";
-        "hang up before it proves itself, and come back".
-    OldReply "old-reply": "answers with what was recorded of an earlier login";
-        "hang up before it proves itself, and come back".
-    Unconfirmed "unconfirmed": "takes the proof and does not confirm it";
-        "send nothing, hang up and come back".
-    Silent "silent": "takes the connection and says nothing";
-        "give up within twice the login limit, and come back".
-    Refusal "refusal": "refuses the login without proving who it is";
-        "keep its pairing and its samples, and come back".
-    NoGateway "no-gateway": "is another server, which speaks HTTP";
-        "hang up and come back".
+        "disconnect without sending its login proof, then reconnect".
+    OldReply "old-reply": "replays its reply from an earlier login";
+        "disconnect without sending its login proof, then reconnect".
+    Unconfirmed "unconfirmed": "answers the login proof with an invalid confirmation";
+        "send nothing, disconnect, then reconnect".
+    Silent "silent": "accepts the connection and sends nothing";
+        "disconnect within twice the login timeout, then reconnect".
+    Refusal "refusal": "refuses the login without authenticating itself";
+        "keep its pairing and its samples, and reconnect".
+    NoGateway "no-gateway": "is really an HTTP server";
+        "disconnect, then reconnect".
     Oversize "oversize": "announces a frame of 4 GiB";
-        "hang up at once instead of waiting for it, and come back".
+        "disconnect without waiting for the frame, then reconnect".
     CutShort "cut-short": "closes in the middle of a frame";
-        "come back and send what was not acknowledged".
-    LostAck "lost-ack": "takes samples and closes without acknowledging them";
-        "send the same samples again, under the same numbers".
-    TwoAcks "two-acks": "acknowledges twice, then something older";
-        "go on, and neither repeat nor lose a sample".
-    FutureAck "future-ack": "acknowledges what was never sent";
-        "forget nothing for it".
-    TwiceSent "twice-sent": "sends a record twice, as an attacker on the way can";
-        "end the session and come back".
-    Altered "altered": "sends a record with one bit changed on the way";
-        "end the session and come back".
+        "reconnect and resend the unacknowledged samples".
+    LostAck "lost-ack": "receives samples and closes without acknowledging them";
+        "resend the same samples with the same sequence numbers".
+    TwoAcks "two-acks": "repeats an acknowledgement, then sends an older one";
+        "continue without repeating or losing a sample".
+    FutureAck "future-ack": "acknowledges samples that were never sent";
+        "ignore the acknowledgement and keep its samples".
+    TwiceSent "twice-sent": "sends a record twice, as in a replay attack";
+        "end the session and reconnect".
+    Altered "altered": "sends a record with one bit flipped";
+        "end the session and reconnect".
     OldImage "old-image": "offers firmware that is older, or newer and not signed";
-        "refuse it for that, or not ask for it".
+        "refuse the image for that reason, or not request it".
 }
 
 impl Case {
-    /// The case of a name.
+    /// Looks up a test case by name.
     pub(super) fn named(name: &str) -> Result<Self, String> {
         Self::ALL.iter().copied().find(|case| case.name() == name).ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|case| case.name()).collect();
-            format!("no such gateway; there are {}", names.join(", "))
+            format!("unknown test case; choose from {}", names.join(", "))
         })
     }
 
@@ -129,11 +129,11 @@ async fn good(bench: &mut Bench) -> Outcome {
     let second = bench.take_vitals(&mut talk).await?;
     talk.farewell().await;
     bench.recover().await?;
-    let status = bench.status.as_ref().ok_or("it did not tell about itself (DEVICE_STATUS)")?;
+    let status = bench.status.as_ref().ok_or("the device did not report its status (DEVICE_STATUS)")?;
     Ok(format!("samples {} and {}; {}", first.0, second.0, status.firmware.name))
 }
 
-/// The login of an impostor who has everything but the key.
+/// Answers the login with the correct gateway identity but the wrong signing key.
 async fn wrong_key(bench: &mut Bench) -> Outcome {
     let impostor = new_identity()?;
     let (mut talk, login) = bench.greet().await?;
@@ -161,7 +161,7 @@ fn same_key(key: &LoginKey) -> Result<LoginKey, String> {
     LoginKey::from_secret(ClientKind::Wearable, secret).map_err(|fault| fault.to_string())
 }
 
-/// The suite is the first byte of HELLO_REPLY.
+/// Replies with a suite that was not offered, by changing the first byte of `HELLO_REPLY`.
 async fn other_suite(bench: &mut Bench) -> Outcome {
     let (mut talk, mut reply) = answered(bench).await?;
     if let Some(suite) = reply.get_mut(HEADER_LEN) {
@@ -176,10 +176,10 @@ async fn old_reply(bench: &mut Bench) -> Outcome {
     drop(talk);
     let (mut talk, _) = answered(bench).await?;
     talk.send(&recorded).await;
-    hangs_up(bench, talk, "the reply was of an earlier login").await
+    hangs_up(bench, talk, "the reply was replayed from an earlier login").await
 }
 
-/// A login up to the reply, which is in our hands.
+/// Runs a login up to the gateway's reply, and returns the reply without sending it.
 async fn answered(bench: &mut Bench) -> Result<(Talk, Vec<u8>), String> {
     let (mut talk, login) = bench.greet().await?;
     let answered = login.answer(&bench.identity, talk.now(), &mut system_rng());
@@ -197,39 +197,39 @@ async fn unconfirmed(bench: &mut Bench) -> Outcome {
     flip(&mut confirmation);
     talk.endpoint.proceed(session, confirmation, talk.now());
     match talk.hear(PATIENCE).await {
-        Heard::HungUp => Ok("it hung up".into()),
-        Heard::Event(Event::Vitals(_)) => Err("it sent vitals to a gateway that did not confirm".into()),
-        Heard::Event(_) => Err("it spoke in a session that was not confirmed".into()),
-        Heard::Nothing => Err("it stayed".into()),
+        Heard::HungUp => Ok("the device disconnected".into()),
+        Heard::Event(Event::Vitals(_)) => Err("the device sent vitals in an unconfirmed session".into()),
+        Heard::Event(_) => Err("the device sent a message in an unconfirmed session".into()),
+        Heard::Nothing => Err("the device stayed connected".into()),
     }
 }
 
 async fn silent(bench: &mut Bench) -> Outcome {
     let (mut talk, _) = bench.greet().await?;
-    // The endpoint works on the login for ever.
+    // The login is never answered, so the endpoint sends nothing.
     match talk.hear(LOGIN_LIMIT * 2).await {
-        Heard::HungUp => Ok("it gave up".into()),
-        Heard::Event(_) => Err("it went on without an answer".into()),
-        Heard::Nothing => Err(format!("it still waited after {} s", LOGIN_LIMIT.as_secs() * 2)),
+        Heard::HungUp => Ok("the device timed out and disconnected".into()),
+        Heard::Event(_) => Err("the device continued without a reply".into()),
+        Heard::Nothing => Err(format!("the device was still waiting after {} s", LOGIN_LIMIT.as_secs() * 2)),
     }
 }
 
-/// Anybody on a network can say so.
+/// Sends an unauthenticated refusal, which any host on the network could forge.
 async fn refusal(bench: &mut Bench) -> Outcome {
     let (mut talk, _) = bench.greet().await?;
     talk.endpoint.refuse(Fault::DeniedUnknown, talk.now());
     talk.flush().await;
-    Ok("it came back".into())
+    Ok("the device reconnected".into())
 }
 
-/// Bytes in place of HELLO_REPLY.
+/// Sends `bytes` instead of `HELLO_REPLY` and expects the device to disconnect.
 async fn answers(bench: &mut Bench, bytes: &[u8]) -> Outcome {
     let (mut talk, _) = bench.greet().await?;
     talk.send(bytes).await;
     match talk.hear(Duration::from_secs(5)).await {
-        Heard::HungUp => Ok("it hung up".into()),
-        Heard::Event(_) => Err("it went on".into()),
-        Heard::Nothing => Err("it still waited after 5 s".into()),
+        Heard::HungUp => Ok("the device disconnected".into()),
+        Heard::Event(_) => Err("the device continued after an invalid reply".into()),
+        Heard::Nothing => Err("the device was still waiting after 5 s".into()),
     }
 }
 
@@ -245,7 +245,7 @@ async fn cut_short(bench: &mut Bench) -> Outcome {
 async fn lost_ack(bench: &mut Bench) -> Outcome {
     let mut talk = bench.connect().await?;
     let last = bench.vitals(&mut talk).await?.last().unwrap_or(Seq(0));
-    Ok(format!("samples up to {} came again", last.0))
+    Ok(format!("samples up to {} were resent", last.0))
 }
 
 async fn two_acks(bench: &mut Bench) -> Outcome {
@@ -254,13 +254,13 @@ async fn two_acks(bench: &mut Bench) -> Outcome {
     bench.acknowledge(&mut talk, last)?;
     talk.say(&FromGateway::VitalsAck(Seq(last.0.saturating_sub(1)))).map_err(|fault| fault.to_string())?;
     let next = bench.take_only_new(&mut talk).await?;
-    // This one was sent when it knew of all acknowledgements; the one before may have been on its way.
+    // Check a second batch: the first may have been sent before the device received all acknowledgements.
     bench.take_only_new(&mut talk).await?;
     talk.farewell().await;
     let mut talk = bench.connect().await?;
     bench.take_only_new(&mut talk).await?;
     talk.farewell().await;
-    Ok(format!("{} was acknowledged twice; {} came next", last.0, next.0))
+    Ok(format!("sample {} was acknowledged twice; {} came next", last.0, next.0))
 }
 
 async fn future_ack(bench: &mut Bench) -> Outcome {
@@ -270,7 +270,7 @@ async fn future_ack(bench: &mut Bench) -> Outcome {
     talk.say(&FromGateway::VitalsAck(future)).map_err(|fault| fault.to_string())?;
     talk.flush().await;
     talk.farewell().await;
-    Ok(format!("{} was acknowledged, {} was the last", future.0, last.0))
+    Ok(format!("sample {} was acknowledged, but {} was the last one sent", future.0, last.0))
 }
 
 async fn twice_sent(bench: &mut Bench) -> Outcome {
@@ -279,7 +279,7 @@ async fn twice_sent(bench: &mut Bench) -> Outcome {
     let record = record_of(&mut talk, &FromGateway::Heartbeat(now.wall)).await?;
     talk.send(&record).await;
     talk.send(&record).await;
-    hangs_up(bench, talk, "a record came twice").await
+    hangs_up(bench, talk, "a record was sent twice").await
 }
 
 async fn altered(bench: &mut Bench) -> Outcome {
@@ -293,11 +293,11 @@ async fn altered(bench: &mut Bench) -> Outcome {
 
 async fn old_image(bench: &mut Bench) -> Outcome {
     let runs = bench.status.as_ref().map(|status| status.firmware.clone());
-    let offer = Offer::of(bench.old_image.as_ref(), &runs.ok_or("it did not tell what it runs")?)?;
+    let offer = Offer::of(bench.old_image.as_ref(), &runs.ok_or("the device did not report its firmware version")?)?;
     let mut talk = bench.connect().await?;
     let said = Instruction::Offer(offer.wire());
     talk.say(&FromGateway::Instruction(&said)).map_err(|fault| fault.to_string())?;
-    // However much it has to say meanwhile.
+    // Use a fixed deadline so that other messages from the device do not extend the wait.
     let until = talk.now().mono + PATIENCE;
     loop {
         let left = until.since(talk.now().mono);
@@ -317,22 +317,22 @@ async fn old_image(bench: &mut Bench) -> Outcome {
         }
     }
     talk.farewell().await;
-    Ok("it did not ask for it".into())
+    Ok("the device did not request the image".into())
 }
 
 async fn hangs_up(bench: &mut Bench, mut talk: Talk, so_far: &str) -> Outcome {
     bench.must_hang_up(&mut talk, so_far).await?;
-    Ok("it hung up".into())
+    Ok("the device disconnected".into())
 }
 
-/// The record of a message, sealed and in our hands; what was to be said before is sent.
+/// Flushes earlier frames, then encrypts `message` and returns its record without sending it.
 async fn record_of(talk: &mut Talk, message: &FromGateway<'_>) -> Result<Vec<u8>, String> {
     talk.flush().await;
     talk.say(message).map_err(|fault| fault.to_string())?;
     talk.take_frames().into_iter().next().ok_or_else(|| "the session had ended".into())
 }
 
-/// The last bit is in the tag.
+/// Flips a bit in the last byte, which belongs to the authentication tag.
 fn flip(bytes: &mut [u8]) {
     if let Some(last) = bytes.last_mut() {
         *last ^= 1;

@@ -1,5 +1,5 @@
-//! The image that a device must not take: one of its maker's that is not newer, or a newer one that nobody signed. Owns which
-//! answers prove that the device looked at that; the image itself is never handed out.
+//! Offers a firmware image that the device must refuse, either signed but not newer, or newer but unsigned, and
+//! evaluates the response. The image body is never sent.
 
 use std::path::Path;
 
@@ -13,17 +13,17 @@ use rand_core::Rng as _;
 
 use super::bench::Outcome;
 
-/// What is seen of a device that passes only because it takes no image.
-pub(crate) const NO_UPDATES: &str = "it takes no updates at all, so signatures and versions were not tried";
+/// The result text for a device that passes only because it does not support updates.
+pub(crate) const NO_UPDATES: &str = "the device accepts no updates, so its signature and version checks were not tested";
 
-/// The gateway's number of the image.
+/// The image id used in the firmware offer.
 const IMAGE: u32 = 1;
-/// What nobody signed.
+/// The body of the unsigned test image.
 const BODY: [u8; 4096] = [0x5a; 4096];
-/// Of a header's bytes.
+/// Length in bytes of the signature at the end of an image header.
 const SIGNATURE: usize = 64;
 
-/// The header of a file as its maker signed it. Whether it is whole is checked, who signed it is not.
+/// Reads the header of a signed image file. It checks that the file is complete, but does not verify the signature.
 pub(super) fn read(file: &Path) -> Result<Header, String> {
     let said = |why: &dyn std::fmt::Display| format!("--old-image {}: {why}", file.display());
     let bytes = std::fs::read(file).map_err(|error| said(&error))?;
@@ -31,22 +31,22 @@ pub(super) fn read(file: &Path) -> Result<Header, String> {
     Ok(header)
 }
 
-/// What is offered.
+/// The firmware image offered to the device.
 #[derive(Debug)]
 pub(super) struct Offer {
     header: Header,
-    /// Whether a maker signed it.
+    /// Whether the manufacturer signed the image.
     signed: bool,
 }
 
 impl Offer {
-    /// The maker's old image, or one that is made for what the device runs.
+    /// Offers the manufacturer's `old` image if given, otherwise an unsigned image for the device's hardware.
     pub(super) fn of(old: Option<&Header>, runs: &Firmware) -> Result<Self, String> {
         let Some(header) = old else { return Self::unsigned(runs) };
         if header.hardware() != runs.hardware.as_str() {
             let (of, device) = (header.hardware(), &runs.hardware);
             return Err(format!(
-                "not proven: --old-image is for {of} and the device is {device}; give one of its own"
+                "not proven: --old-image is for {of} and the device is {device}; use an image for its hardware"
             ));
         }
         if header.version() > runs.version {
@@ -58,7 +58,8 @@ impl Offer {
         Ok(Self { header: header.clone(), signed: true })
     }
 
-    /// In all but the signature as it should be, and of a version that the device cannot have heard of before.
+    /// Builds an image that is valid except for its signature, with a random newer version that the device has not
+    /// seen.
     fn unsigned(runs: &Firmware) -> Result<Self, String> {
         let mut rng = system_rng();
         let more = rng.next_u32() % 1_000_000;
@@ -74,49 +75,50 @@ impl Offer {
         FirmwareOffer { image: IMAGE, header: self.header.bytes().to_vec(), length: self.header.length() }
     }
 
-    /// The header alone says that the image is not to be taken.
+    /// Fails the test if the device requests this image, because the header alone is enough to refuse it.
     pub(super) fn asked_for(&self, request: FirmwareRequest) -> Option<Outcome> {
-        (request.image == IMAGE).then(|| Err("it asked for the image".into()))
+        (request.image == IMAGE).then(|| Err("the device requested the invalid image".into()))
     }
 
-    /// What a word about an update proves; nothing if it is about another image.
+    /// Evaluates the device's update status. Returns `None` if it is inconclusive or concerns another image.
     pub(super) fn told(&self, status: FirmwareStatus) -> Option<Outcome> {
         let is_this = status.version == self.header.version();
         match (status.state, status.refusal) {
             (UpdateState::RECEIVING | UpdateState::VERIFIED, _) if is_this => {
-                Some(Err(format!("it is {} the image", status.state)))
+                Some(Err(format!("the device accepted the invalid image (update state: {})", status.state)))
             }
-            // One that could not read the version says 0.
+            // A device that could not read the version reports 0.
             (UpdateState::REFUSED, Some(why)) if is_this || status.version == 0 => Some(self.refused(why)),
             _ => None,
         }
     }
 
-    /// Whether the device refused for what is wrong with the image.
+    /// Checks that the device refused the image for the right reason.
     fn refused(&self, why: Refusal) -> Outcome {
         let todo = match why {
             Refusal::UNSIGNED | Refusal::OTHER_MAKER | Refusal::ALTERED if !self.signed => None,
             Refusal::NOT_NEWER | Refusal::ROLLED_BACK if self.signed => None,
-            // What a device says that takes no images at all; earlier ones say that it is for other hardware, which it is not.
+            // A device without update support reports `NO_MAKER`. Older firmware reports `OTHER_HARDWARE` instead,
+            // although the hardware matches.
             Refusal::NO_MAKER | Refusal::OTHER_HARDWARE => {
                 return Ok(NO_UPDATES.into());
             }
-            Refusal::BATTERY => Some("charge it"),
-            Refusal::BUSY => Some("wait until what it runs is confirmed"),
+            Refusal::BATTERY => Some("charge the device"),
+            Refusal::BUSY => Some("wait until the running firmware is confirmed"),
             Refusal::FLASH => Some("have its flash serviced"),
             Refusal::UNSIGNED | Refusal::OTHER_MAKER | Refusal::ALTERED => {
-                Some("give --old-image a file that its own maker signed")
+                Some("give --old-image a file signed by the device's manufacturer")
             }
-            _ if self.signed => Some("it has to compare versions"),
-            _ => Some("it has to check the signature first"),
+            _ if self.signed => Some("make the firmware compare versions"),
+            _ => Some("make the firmware check the signature first"),
         };
         match todo {
-            // What follows is advice for who made the image.
+            // Drop the text after the semicolon, which is advice for the image's author.
             None => {
-                Ok(format!("rightly refused: it {}", why.to_string().split(';').next().unwrap_or_default()))
+                Ok(format!("correctly refused: the image {}", why.to_string().split(';').next().unwrap_or_default()))
             }
             Some(todo) => {
-                Err(format!("not proven: it refused, but because the image {why}; {todo}, and check again"))
+                Err(format!("not proven: the device refused only because the image {why}; {todo}, and check again"))
             }
         }
     }
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_unsigned_image_is_right_in_all_but_its_signature() {
+    fn unsigned_image_is_valid_except_for_its_signature() {
         let offer = Offer::of(None, &runs(7)).unwrap();
         let header = Header::parse(&offer.wire().header).unwrap();
         assert!(header.version() > 7 && header.hardware() == "sim");
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_refusal_for_what_is_wrong_counts() {
+    fn only_a_refusal_for_the_right_reason_passes() {
         let unsigned = Offer::of(None, &runs(7)).unwrap();
         let old = Offer::of(Some(&signed(6)), &runs(7)).unwrap();
         for why in [Refusal::BATTERY, Refusal::BUSY, Refusal::FLASH, Refusal::TOO_LARGE] {
@@ -163,13 +165,13 @@ mod tests {
         assert!(passes(&unsigned, Refusal::UNSIGNED) && !passes(&unsigned, Refusal::NOT_NEWER));
         assert_eq!(
             unsigned.refused(Refusal::NO_MAKER).unwrap(),
-            "it takes no updates at all, so signatures and versions were not tried"
+            "the device accepts no updates, so its signature and version checks were not tested"
         );
         assert!(passes(&old, Refusal::NOT_NEWER) && !passes(&old, Refusal::OTHER_MAKER));
     }
 
     #[test]
-    fn what_is_told_of_another_update_is_not_held_against_a_device() {
+    fn status_of_another_update_is_ignored() {
         let offer = Offer::of(Some(&signed(6)), &runs(7)).unwrap();
         for state in
             [UpdateState::TRYING, UpdateState::CONFIRMED, UpdateState::RECEIVING, UpdateState::VERIFIED]
@@ -182,14 +184,14 @@ mod tests {
     }
 
     #[test]
-    fn an_image_that_would_prove_nothing_is_not_offered() {
+    fn newer_or_foreign_old_image_is_not_offered() {
         assert!(Offer::of(Some(&signed(8)), &runs(7)).unwrap_err().contains("give an older one"));
         let other = Firmware { hardware: "other".parse().unwrap(), ..runs(7) };
-        assert!(Offer::of(Some(&signed(6)), &other).unwrap_err().contains("give one of its own"));
+        assert!(Offer::of(Some(&signed(6)), &other).unwrap_err().contains("use an image for its hardware"));
     }
 
     #[test]
-    fn a_file_that_is_no_image_is_refused_by_name() {
+    fn invalid_image_error_names_the_file() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("old.img");
         std::fs::write(&file, [signed(6).bytes().as_slice(), b"bod"].concat()).unwrap();

@@ -1,8 +1,8 @@
-//! `maker check-device` and `gateway check-device`: plays one good gateway and many bad ones to a wearable and tells how it took
-//! them. For makers, who run it against their own firmware. It needs no data folder; its keys live as long as it runs.
+//! `maker check-device` and `gateway check-device`: lets manufacturers test a wearable against one correct gateway and
+//! many faulty ones. It needs no data directory and uses temporary keys.
 //!
-//! `cases` is the list of gateways, `bench` the good one with a memory of every sample, `image` what is offered and how it may be
-//! refused, `talk` one connection. After each bad gateway the good one comes back and looks whether a sample is missing.
+//! `cases` lists the test cases, `bench` is the correct gateway, `image` tests firmware offers and `talk` wraps a
+//! connection. After each fault, the correct gateway checks that no sample was lost.
 
 mod bench;
 mod cases;
@@ -31,46 +31,46 @@ use self::{
     cases::Case,
 };
 
-/// How to check a device.
+/// Options for testing a device.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Open the device's pairing window and give it the code, or type its code here with --code. Then leave it alone:\n\
-                  it has to find back by itself after every bad gateway, and every sample has to arrive.\n\
-                  Exit code 0: passed; 1: failed; 69: no device came."
+    after_help = "Open the device's pairing window and give it the code, or pass its own code with --code. Then leave it running:\n\
+                  it must reconnect automatically after every faulty gateway, and every sample must arrive.\n\
+                  Exit status 0: passed; 1: failed; 69: no device connected."
 )]
 pub struct CheckArgs {
-    /// Where the device finds the gateway; port 0 takes a free one.
+    /// Address to listen on for the device; port 0 picks a free port.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7301")]
     listen: SocketAddr,
-    /// The code that the device shows [default: a new one, shown here].
+    /// Pairing code shown by the device [default: generate and print a new one].
     #[arg(long)]
     code: Option<PairingCode>,
-    /// Only these, by name; several with commas between them. The good one is always played.
+    /// Run only these test cases, separated by commas. The case `good` always runs.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = Case::named)]
     only: Vec<Case>,
-    /// An image that the maker signed, of the version that the device runs or an older one, to be refused [default: one that
-    /// is newer and not signed].
+    /// Signed firmware image, no newer than the device's, that the device must refuse [default: a newer, unsigned
+    /// image].
     #[arg(long, value_name = "FILE")]
     old_image: Option<PathBuf>,
-    /// Longest wait for the device to come (back).
+    /// How long to wait for the device to connect or reconnect.
     #[arg(long, default_value = "90s", value_parser = parse_duration)]
     wait: Duration,
-    /// Print JSON: a line with address and code, one for each gateway as it is done, one with the verdict.
+    /// Print JSON lines: the address and code, each test case's result, and the verdict.
     #[arg(long)]
     json: bool,
 }
 
-/// How the device took one gateway.
+/// The result of one test case.
 #[derive(Debug, Serialize)]
 struct Row {
     name: &'static str,
-    /// What it did.
+    /// The gateway's behaviour in the test case.
     gateway: &'static str,
-    /// What a device must do.
+    /// The behaviour required of the device.
     device_must: &'static str,
-    /// Whether it did.
+    /// Whether the device behaved as required.
     passed: bool,
-    /// What was seen.
+    /// The observed behaviour.
     seen: String,
 }
 
@@ -81,20 +81,20 @@ impl Row {
     }
 }
 
-/// What `--json` prints last.
+/// The summary that `--json` prints as its last line.
 #[derive(Debug, Serialize)]
 struct Verdict {
-    /// What the device said of itself.
+    /// The name and firmware that the device reported.
     device: Option<String>,
-    /// Gateways that it took well.
+    /// Number of test cases passed.
     passed: usize,
-    /// Gateways that it did not.
+    /// Number of test cases failed.
     failed: usize,
-    /// Gateways that were left out, because it was gone or not paired.
+    /// Number of test cases skipped because the device did not pair or reconnect.
     not_played: usize,
 }
 
-/// What `--json` prints first.
+/// The address and pairing code that `--json` prints as its first line.
 #[derive(Debug, Serialize)]
 struct Listening {
     listening: SocketAddr,
@@ -102,10 +102,10 @@ struct Listening {
 }
 
 impl CheckArgs {
-    /// Plays all gateways to the first device that comes.
+    /// Runs the test cases against the first device that connects.
     ///
     /// # Errors
-    /// A [`Stop`]: the address is taken, the image cannot be read, or no device came.
+    /// Returns a [`Stop`] if the address is in use, the image cannot be read, or no device connects.
     pub fn carry_out(self) -> BoxedHere<'static, Result<Exit, Stop>> {
         Box::pin(self.play())
     }
@@ -130,7 +130,7 @@ impl CheckArgs {
             let outcome = case.play(&mut bench).await;
             if *case == Case::Good && bench.no_show() {
                 self.tell("no device\n")?;
-                let said = format!("no device came in {} s", self.wait.as_secs());
+                let said = format!("no device connected within {} s", self.wait.as_secs());
                 self.tell_json(&Row::of(*case, Err(said.clone())))?;
                 self.tell_json(&Verdict { device: None, passed: 0, failed: 1, not_played: all - 1 })?;
                 return Err(Stop::new(Exit::Unavailable, said));
@@ -140,7 +140,7 @@ impl CheckArgs {
             self.tell_json(&row)?;
             let passed = row.passed;
             rows.push(row);
-            // Without a pairing or a device there is nothing to play the others with.
+            // The remaining cases need a paired, reachable device.
             if (*case == Case::Good && !passed) || bench.is_gone {
                 break;
             }
@@ -150,7 +150,7 @@ impl CheckArgs {
 
     fn introduce(&self, address: SocketAddr, bench: &Bench) -> Result<(), Stop> {
         let code = bench.code().to_string();
-        self.tell(&format!("Waiting for a wearable on {address}. Pair it with the code {code}.\nAfter some of the gateways a device waits a minute: all of them take several minutes.\n\n"))?;
+        self.tell(&format!("Waiting for a wearable on {address}. Pair it with the code {code}.\nThe full check takes several minutes, because a device backs off for a minute after some faults.\n\n"))?;
         self.tell_json(&Listening { listening: address, code })
     }
 
@@ -184,8 +184,8 @@ impl CheckArgs {
         }
         if bench.is_gone && not_played > 0 {
             self.tell(&format!(
-                "\nThe device is gone, so the check ends here, with {not_played} not played. Keep it running and measuring \
-                 throughout; if it only takes longer to come back, raise --wait.\n"
+                "\nThe device did not reconnect, so the check stopped with {not_played} cases not run. Keep it running and \
+                 measuring throughout; if it needs longer to reconnect, raise --wait.\n"
             ))?;
         }
         self.tell_json(&Verdict { device, passed, failed: failed.len(), not_played })?;

@@ -1,5 +1,5 @@
-//! One connection with the device under test: what it says as events, and every frame to it in our hands, so that it can be
-//! altered, repeated or kept. Owns the socket and its time limits; judges nothing.
+//! A connection to the device under test. It turns input into events and lets tests alter, repeat or withhold outgoing
+//! frames. It handles the socket and timeouts but evaluates nothing.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -17,24 +17,24 @@ use tokio::{
     net::TcpStream,
 };
 
-/// What came, or did not.
+/// The result of waiting for the device.
 #[derive(Debug)]
 pub(super) enum Heard {
-    /// Something of the conversation.
+    /// A protocol event.
     Event(Event),
     /// The device closed the connection.
     HungUp,
-    /// Nothing in the time given.
+    /// Nothing arrived before the timeout.
     Nothing,
 }
 
-/// A connection.
+/// A connection to the device under test.
 #[derive(Debug)]
 pub(super) struct Talk {
     stream: TcpStream,
     clock: Clock,
     pub(super) endpoint: GatewayEndpoint,
-    /// Frames that were made and not sent yet.
+    /// Frames generated but not yet sent.
     frames: VecDeque<Vec<u8>>,
     hung_up: bool,
 }
@@ -49,7 +49,7 @@ impl Talk {
         self.clock.now()
     }
 
-    /// The next event; what the endpoint wants to say is sent meanwhile.
+    /// Waits up to `limit` for the next event, sending the endpoint's pending frames meanwhile.
     pub(super) async fn hear(&mut self, limit: Duration) -> Heard {
         let until = self.now().mono + limit;
         loop {
@@ -83,7 +83,7 @@ impl Talk {
         }
     }
 
-    /// Frames that the endpoint has made and that are not sent, the oldest first: the caller sends them, or not.
+    /// Removes and returns the unsent frames, oldest first, for the caller to send or discard.
     pub(super) fn take_frames(&mut self) -> Vec<Vec<u8>> {
         self.collect();
         self.frames.drain(..).collect()
@@ -93,7 +93,7 @@ impl Talk {
         self.frames.extend(std::iter::from_fn(|| self.endpoint.poll_transmit()));
     }
 
-    /// Sends these bytes as they are.
+    /// Writes raw bytes to the socket.
     pub(super) async fn send(&mut self, bytes: &[u8]) {
         self.hung_up |= self.stream.write_all(bytes).await.is_err();
     }
@@ -104,12 +104,12 @@ impl Talk {
         }
     }
 
-    /// Says something in the session.
+    /// Queues a session message for the device.
     pub(super) fn say(&mut self, message: &FromGateway<'_>) -> Result<(), Fault> {
         self.endpoint.say(message, self.now())
     }
 
-    /// Ends the session as a gateway does that restarts.
+    /// Closes the session as a restarting gateway would.
     pub(super) async fn farewell(mut self) {
         self.endpoint.disconnect(Farewell::Shutdown, self.now());
         self.flush().await;
