@@ -1,7 +1,8 @@
-//! For makers of devices: their keys, firmware images that only they can sign, and a device's identity with its manifest and
-//! label. `maker check-device` is the crate `check_device`, which knows no simulator.
+//! Tools for device manufacturers: signing keys, signed firmware images, and device identities with manifests and
+//! labels. `maker check-device` is in the crate `check_device`, which does not depend on the simulator.
 //!
-//! The programs `wearable` and `gateway` have the same verbs.
+//! The `wearable` and `gateway` programs offer the same commands.
 
-// Both paths are released, and this crate depends on the simulator, so the code has to be there.
+// Both crates' paths are released API. This crate depends on the simulator, so the code must live there and be
+// re-exported here.
 pub use wearable::{factory, firmware, maker as key};

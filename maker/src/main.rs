@@ -1,4 +1,4 @@
-//! The program `maker`.
+//! The `maker` command-line program for device manufacturers.
 
 use std::{io, process::ExitCode};
 
@@ -14,21 +14,21 @@ use maker::{
     firmware::{self, FirmwareArgs},
 };
 
-/// For makers of devices: sign firmware, make a device's identity, and check how it takes good and bad gateways
+/// For device manufacturers: sign firmware, create device identities, and test devices against faulty gateways
 #[derive(Debug, Parser)]
 #[command(
     version,
-    after_help = "From a key to a device and its update:\n  \
+    after_help = "Create a key, a device and a firmware update:\n  \
                   maker firmware keygen --out maker\n  \
                   maker factory --serial SN-000123 --key maker --label label.svg\n  \
                   maker firmware sign app.bin --key maker --hardware vitalward-sim --version 2 --out v2.img"
 )]
 enum Verb {
-    /// Sign firmware images and check them
+    /// Sign and verify firmware images
     Firmware(FirmwareArgs),
-    /// Make a device's identity, its signed manifest and its label
+    /// Create a device's identity, signed manifest and label
     Factory(FactoryArgs),
-    /// Play one good gateway and many bad ones to a wearable, and tell how it took them
+    /// Test a wearable against one correct gateway and many faulty ones
     CheckDevice(CheckArgs),
 }
 

@@ -1,5 +1,5 @@
-//! A maker's way from a key to a device with a label, as it is typed.
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may stop")]
+//! Tests the manufacturer's commands, from generating a key to creating a labelled device.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests may panic")]
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
@@ -11,14 +11,15 @@ use maker::{
 };
 use serde_json::Value;
 
-/// The maker's verbs, behind whichever program's name.
+/// The manufacturer's commands, parsed under any program name.
 #[derive(Parser)]
 enum Verb {
     Firmware(FirmwareArgs),
     Factory(FactoryArgs),
 }
 
-/// Types a line with files in `folder` (`@` in front of a name), and gives what was printed, or the exit and the sentence.
+/// Runs a command line in which `@name` is a file in `folder`. Returns its output, or its exit status and error
+/// message.
 fn type_in(folder: &Path, line: &str) -> Result<String, (Exit, String)> {
     let place = |word: &str| match word.strip_prefix('@') {
         Some(name) => folder.join(name).display().to_string(),
@@ -50,7 +51,7 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
-fn an_image_is_signed_and_checked() {
+fn signed_image_verifies_only_if_unaltered() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     fs::write(at.join("built.bin"), [7; 5_000]).unwrap();
@@ -94,7 +95,7 @@ fn an_image_is_signed_and_checked() {
 }
 
 #[test]
-fn keys_are_not_mixed_up_and_nothing_is_written_over() {
+fn wrong_keys_and_overwrites_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     fs::write(at.join("built.bin"), b"body").unwrap();
@@ -103,12 +104,12 @@ fn keys_are_not_mixed_up_and_nothing_is_written_over() {
     refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "is not written over");
     fs::remove_file(at.join("maker")).unwrap();
     refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "maker.pub exists");
-    assert!(!at.join("maker").exists(), "no key without its other half");
-    // A link to nowhere: it does not exist, and nothing can be written there.
+    assert!(!at.join("maker").exists(), "no private key may remain without its public key");
+    // A dangling symlink appears not to exist, but writing to it fails.
     fs::remove_file(at.join("maker.pub")).unwrap();
     std::os::unix::fs::symlink(at.join("nowhere/x"), at.join("maker.pub")).unwrap();
     refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "maker.pub");
-    assert!(!at.join("maker").exists(), "no key without its other half");
+    assert!(!at.join("maker").exists(), "no private key may remain without its public key");
     fs::remove_file(at.join("maker.pub")).unwrap();
     type_in(at, "wearable firmware keygen --out @maker").unwrap();
     fs::remove_file(at.join("maker")).unwrap();
@@ -147,7 +148,7 @@ fn keys_are_not_mixed_up_and_nothing_is_written_over() {
 }
 
 #[test]
-fn keys_and_manifests_that_another_editor_saved_are_read() {
+fn keys_and_manifests_accept_bom_crlf_and_utf16() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     fs::write(at.join("built.bin"), b"body").unwrap();
@@ -175,7 +176,7 @@ fn keys_and_manifests_that_another_editor_saved_are_read() {
     }
 }
 
-/// A QR code of a label, read as a camera does.
+/// Renders one of a label's QR codes and decodes it as a scanner would.
 fn scan(svg: &str, which: usize) -> String {
     const PIXELS: usize = 4;
     let path = svg.split("<path d=\"").nth(1 + which).unwrap().split_once('"').unwrap().0;
@@ -197,7 +198,7 @@ fn scan(svg: &str, which: usize) -> String {
 }
 
 #[test]
-fn a_device_is_made_with_a_manifest_and_a_label() {
+fn factory_creates_a_device_with_manifest_and_label() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     type_in(at, "wearable firmware keygen --out @maker").unwrap();
@@ -240,7 +241,7 @@ fn a_device_is_made_with_a_manifest_and_a_label() {
     assert_ne!(hotspot("device2").expose(), own.expose());
     assert_ne!(other["device"], made["device"]);
     for id in [id, other["device"].as_str().unwrap()] {
-        assert!(&id[13..15] == "-4" && "89ab".contains(&id[19..20]), "no UUID of version 4: {id}");
+        assert!(&id[13..15] == "-4" && "89ab".contains(&id[19..20]), "not a version 4 UUID: {id}");
     }
     assert_ne!(
         fs::read(at.join("device2/storage-key")).unwrap(),
@@ -249,14 +250,14 @@ fn a_device_is_made_with_a_manifest_and_a_label() {
 }
 
 #[test]
-fn a_making_that_fails_or_is_cut_off_leaves_no_device_and_can_be_done_again() {
+fn failed_device_creation_can_be_retried() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     type_in(at, "wearable firmware keygen --out @maker").unwrap();
     let make = "wearable factory --serial SN-7 --key @maker --label @out.svg --manifest @none/out.json --data-dir @device";
     refused(at, make, Exit::Usage, "cannot write");
     assert!(!at.join("out.svg").exists() && !at.join("device").exists());
-    // Power went when half of it was there.
+    // Simulate a power cut that left the device directory half written.
     fs::write(at.join("device.making/device-id"), "half").unwrap();
     fs::remove_file(at.join("device.making/storage-key")).unwrap();
     let said = type_in(at, &make.replace("none/", "")).unwrap();
@@ -267,7 +268,7 @@ fn a_making_that_fails_or_is_cut_off_leaves_no_device_and_can_be_done_again() {
 }
 
 #[test]
-fn a_devices_folder_may_be_typed_with_a_slash_at_its_end_and_must_have_a_name() {
+fn data_dir_needs_a_name_and_allows_a_trailing_slash() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     type_in(at, "wearable firmware keygen --out @maker").unwrap();
@@ -280,7 +281,7 @@ fn a_devices_folder_may_be_typed_with_a_slash_at_its_end_and_must_have_a_name() 
 }
 
 #[test]
-fn a_real_devices_label_has_no_mark_of_simulation() {
+fn real_device_label_is_not_marked_simulated() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     type_in(at, "wearable firmware keygen --out @maker").unwrap();
@@ -295,7 +296,7 @@ fn a_real_devices_label_has_no_mark_of_simulation() {
 }
 
 #[test]
-fn a_manifest_that_the_maker_did_not_sign_so_is_refused() {
+fn altered_or_foreign_manifest_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     for maker in ["maker", "second"] {
@@ -337,7 +338,7 @@ fn a_manifest_that_the_maker_did_not_sign_so_is_refused() {
 }
 
 #[test]
-fn mistakes_are_refused() {
+fn invalid_arguments_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     for (line, part) in [
         ("wearable factory --serial 42 --key @m --label @l.svg", "SN-"),
