@@ -1,4 +1,5 @@
-// Node-RED as a dashboard alone: whoever reached its editor could run programs on this machine.
+// Node-RED serves only the dashboard. Its editor is disabled because it would let any visitor run programs on this
+// machine.
 "use strict";
 
 module.exports = {
