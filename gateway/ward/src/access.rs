@@ -1,4 +1,4 @@
-//! Who was given which patient. What somebody may then see or do is `api::access`'s.
+//! Care teams: which staff members have access to which patients. `api::access` decides what they may see or do.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -29,9 +29,9 @@ use crate::{
     state::directory::{EmergencyAccess, Tie},
 };
 
-/// For how long an access lasts that is taken in an emergency.
+/// How long emergency access to a patient lasts.
 const EMERGENCY: Duration = Duration::from_secs(3_600);
-/// A reason has at least so many characters: more than a key that is pressed to get on.
+/// Minimum length of an emergency access reason, in characters, so that a single keystroke is not accepted.
 const REASON: usize = 8;
 
 impl AccessService<'_> {
@@ -41,24 +41,24 @@ impl AccessService<'_> {
         state.directory.tie(by, patient, is_called, self.ward.now().wall)
     }
 
-    /// Whether anybody was given a patient.
+    /// Whether access to any patient is restricted to a care team.
     pub fn is_divided(self) -> bool {
         self.ward.state().directory.restricted().next().is_some()
     }
 
-    /// Whose an alarm is that stands.
+    /// Returns the patient of an open alarm.
     pub fn whose_alarm(self, number: u64) -> Option<PatientId> {
         self.ward.state().monitor.alarm(number)?.patient.clone()
     }
 
-    /// Who wears a device that is in session.
+    /// Returns the admitted patient who wears a device, if the device is connected.
     pub fn wearer(self, device: DeviceId) -> Option<PatientId> {
         let state = self.ward.state();
         state.sessions.get(&ClientId::Wearable(device))?;
         state.devices.wearer(device).filter(|patient| state.directory.contains(patient)).cloned()
     }
 
-    /// Of all who are here, and of those who have left and are not the whole ward's.
+    /// Lists who has access to each admitted patient, and to each discharged patient whose access is still restricted.
     pub fn access_list(self) -> Vec<AccessView> {
         let all: BTreeSet<PatientId> = {
             let directory = &self.ward.state().directory;
@@ -75,7 +75,7 @@ impl AccessService<'_> {
     /// is granted access in the same transaction.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn grant(
         self,
         name: &str,
@@ -109,10 +109,10 @@ impl AccessService<'_> {
         Ok(self.access_view(patient))
     }
 
-    /// A patient is the whole ward's again.
+    /// Removes a patient's access restriction, so that all ward staff have access again.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn open_access(self, patient: &PatientId, by: &Actor) -> Result<AccessView, StaffError> {
         let (id, by) = (patient.clone(), by.clone());
         let changed = self.ward.personnel().change_staff(move |ledger, _| {
@@ -127,11 +127,13 @@ impl AccessService<'_> {
         Ok(self.access_view(patient))
     }
 
-    /// Somebody takes access for an hour. Grant, journal and the word to the patient are one commit; a disk that takes nothing
-    /// keeps nobody from a patient, and gets them later.
+    /// Gives the caller emergency access to a patient for one hour.
+    ///
+    /// The grant, its journal event and the notice to the patient are stored in one transaction. If the write fails,
+    /// access is granted anyway and the write is retried later.
     ///
     /// # Errors
-    /// [`ConsultError`].
+    /// See [`ConsultError`] for the possible causes.
     pub async fn take_emergency_access(
         self,
         patient: &PatientId,
@@ -184,7 +186,7 @@ impl AccessService<'_> {
         self.ward.personnel().load_staff().await
     }
 
-    /// Keeps, and tells the patient of, what was taken while the disk took nothing.
+    /// Stores the emergency access grants whose writes failed earlier, and notifies the patients.
     pub(crate) async fn write_emergencies(self) {
         let waiting = self.ward.state().directory.pending_emergencies();
         for taken in waiting {
@@ -196,7 +198,7 @@ impl AccessService<'_> {
     }
 }
 
-/// What the journal calls a member of the staff, or the token `token 3`.
+/// Resolves a staff member's name, or a token reference such as `token 3`, to the name used in the journal.
 fn holder(ledger: &WriteTx<'_>, name: &str) -> Result<String, StaffError> {
     let number =
         key(name.trim()).strip_prefix("token ").and_then(|rest| rest.split(' ').next()?.parse().ok());

@@ -1,5 +1,5 @@
-//! Who comes and goes: from a code or a claim to a session, and what its end leaves behind. A proof is judged elsewhere; here is
-//! what must be true in the store when it is answered.
+//! Client enrolment, login and disconnection. The handshake verifies the client's identity; this module makes the store
+//! and session changes that must precede the reply.
 
 use std::{sync::Arc, time::Duration};
 
@@ -46,33 +46,34 @@ use crate::{
     },
 };
 
-/// Longest that a login waits for the disk; the client gives up after 10 s.
+/// Maximum time that a login waits for its commit. The client times out after 10 s.
 const COMMIT_LIMIT: Duration = Duration::from_secs(2);
-/// Unread alerts that are looked at after a full login; they leave room in its queue for those that it has missed.
+/// Maximum number of unread alerts considered for resending after a full login. The limit leaves room in the client's
+/// queue for the alerts that it missed.
 const SENT_AGAIN: u32 = 16;
 
-/// How a client came.
+/// Details of the connection on which a client logs in.
 #[derive(Debug, Clone)]
 pub struct Arrival {
     pub source: String,
-    /// What TLS agreed on.
+    /// Whether TLS negotiated a post-quantum key exchange.
     pub post_quantum: bool,
-    /// When its connection was accepted.
+    /// When the connection was accepted.
     pub connected: Monotonic,
-    /// The token that it resumed with.
+    /// The hash of the resumption token, if the client is resuming a session.
     pub token: Option<[u8; 32]>,
-    /// Whether it comes with the keys of a pairing that no login has confirmed yet.
+    /// Whether this is the client's first login after pairing.
     pub is_first: bool,
-    /// The certificate that it showed in TLS.
+    /// The client certificate presented in the TLS handshake.
     pub certificate: Option<Box<Certificate>>,
-    /// The number of the gateway's login key that it asked for; a resumption names none.
+    /// The number of the gateway login key that the client requested. `None` for a resumed session.
     pub login_key: Option<u64>,
-    /// That of the certificate which it was shown, and whether it asked by name.
+    /// The number of the TLS certificate served to the client, and whether the client requested it by name (SNI).
     pub tls_key: Option<(u64, bool)>,
 }
 
 impl Arrival {
-    /// What its client has pinned, where it had pinned `before`.
+    /// Returns the gateway keys that the client has pinned, using `before` for any that this login does not reveal.
     fn pins(&self, before: Pins, takes_keys: bool) -> Pins {
         Pins {
             login: self.login_key.unwrap_or(before.login),
@@ -82,15 +83,15 @@ impl Arrival {
     }
 }
 
-/// A client that is in: what its connection needs while it lasts. Dropping it ends the session in the roster, if nothing else did.
+/// The state that a logged-in client's connection needs. Dropping it removes the session from the roster.
 #[derive(Debug)]
 pub struct Admitted {
     pub client: ClientId,
     pub receipt_key: Option<VerifyingKey>,
-    /// The keys by which it knows this gateway.
+    /// The gateway keys that this client has pinned.
     pub gateway: Arc<GatewayIdentity>,
     pub patient: PatientId,
-    /// When it was first paired for that patient.
+    /// When the client was first paired for this patient.
     pub paired: UnixMillis,
     pub session_id: SessionId,
     pub queue: mpsc::Receiver<Box<Outbound>>,
@@ -98,7 +99,7 @@ pub struct Admitted {
     _seat: SessionGuard,
 }
 
-/// A session's place in the roster: whatever becomes of its connection, none is left there without one.
+/// Removes a session from the roster when dropped, so that no session outlives its connection.
 #[derive(Debug)]
 pub(crate) struct SessionGuard {
     pub(crate) ward: Arc<Ward>,
@@ -116,13 +117,13 @@ impl Drop for SessionGuard {
         let now = self.ward.now().mono;
         let was_left_behind = self.ward.state().sessions.release(&self.of.client, self.of.session, now);
         if was_left_behind {
-            let end = SessionEnd::Lost("its login was given up".into());
+            let end = SessionEnd::Lost("the login was abandoned".into());
             self.ward.happened(disconnected(&self.of, &end));
         }
     }
 }
 
-/// What a client that is in is given at once.
+/// The session and resumption token issued to a client at login.
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
 pub struct Welcome {
     pub session: Session,
@@ -131,8 +132,7 @@ pub struct Welcome {
 }
 
 impl SessionService<'_> {
-    /// The binding with which a client of this id and key may log in: the active one, or the one that waits for its
-    /// first login.
+    /// Returns the pairing to check a login against: the pending one if its key matches, otherwise the active one.
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
@@ -148,7 +148,7 @@ impl SessionService<'_> {
         read.await.map_err(Fault::from)
     }
 
-    /// What a token stands for.
+    /// Looks up a valid session resumption token by its hash.
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
@@ -165,7 +165,7 @@ impl SessionService<'_> {
         }))
     }
 
-    /// Spends a guess of an open offer, committed when this returns.
+    /// Uses up one attempt of a pairing code, and commits the new count before returning.
     ///
     /// # Errors
     /// [`Fault::DeniedCodeUnknown`], [`Fault::LocalStorage`].
@@ -175,12 +175,13 @@ impl SessionService<'_> {
         offer.ok_or(Fault::DeniedCodeUnknown)
     }
 
-    /// Keeps a client that knew the code of `offer` as pending until its first login, and returns who it is and what it is granted.
+    /// Stores a client that proved its pairing code as pending until its first login. Returns the client's id and the
+    /// gateway keys for it to pin.
     ///
     /// # Errors
-    /// [`Fault::DeniedCodeForAnother`], [`Fault::DeniedPairedElsewhere`], [`Fault::LocalStorage`]. If another client is being paired
-    /// with the code, or was meanwhile: [`Mistake::CodeUsed`]; for a patient's computer, which may be the same one after its link broke,
-    /// [`Fault::DeniedBusy`], so that it tries again.
+    /// [`Fault::DeniedCodeForAnother`], [`Fault::DeniedPairedElsewhere`], [`Fault::LocalStorage`]. If another client
+    /// has used the code, a wearable gets [`Mistake::CodeUsed`]. A patient client gets [`Fault::DeniedBusy`] and
+    /// retries, because the other client may be its own interrupted attempt.
     pub async fn enrol(
         self,
         enrolment: &Enrolment,
@@ -230,15 +231,18 @@ impl SessionService<'_> {
         }
     }
 
-    /// Takes a verified client in: uses up the token that it resumed with, confirms a first login, keeps its next token, all
-    /// in one commit, and lets it into the roster. What it missed is queued for it. Only then may its login be answered.
+    /// Opens a session for a verified client. Call this before replying to the login.
     ///
-    /// A disk that does not take that in time keeps nobody out who is paired: a full login needs nothing of it, and the token that
-    /// it gives is then worth nothing. A resumption becomes a full login, and a first login waits.
+    /// One transaction consumes the resumption token, confirms a first login and stores the next token. The client then
+    /// joins the roster, and the alerts that it missed are queued.
+    ///
+    /// A slow or failing disk does not lock out paired clients: a full login still succeeds, but its new token is
+    /// invalid. A resumption falls back to a full login, and a first login waits for the disk.
     ///
     /// # Errors
-    /// [`Fault::DeniedToken`] if the token was used or its client was revoked meanwhile, or the disk does not say so;
-    /// [`Fault::DeniedUnknown`] if another client was revoked, [`Fault::DeniedOvertaken`], [`Fault::LocalStorage`].
+    /// [`Fault::DeniedToken`] if a resuming client's token was already used, was revoked or could not be marked as
+    /// used; [`Fault::DeniedUnknown`] for a full login by a revoked client; [`Fault::DeniedOvertaken`],
+    /// [`Fault::LocalStorage`].
     pub async fn admit(
         self,
         established: Established,
@@ -246,7 +250,7 @@ impl SessionService<'_> {
     ) -> Result<(Admitted, Welcome), Fault> {
         let Established { client, session, suite, wrap, resume, key, resumed, .. } = established;
         let abilities = session.peer().clone();
-        // A patient's session has it from TLS, a wearable's from its own key exchange.
+        // Patient sessions get post-quantum protection from TLS, and wearable sessions from their own key exchange.
         let post_quantum = arrival.post_quantum || suite.is_post_quantum();
         if self.ward.state().sessions.is_revoked(&client, key) {
             return Err(Fault::DeniedUnknown);
@@ -314,7 +318,7 @@ impl SessionService<'_> {
                 state.directory.set_paired(patient, true);
             }
             if first_login {
-                // A computer that was replaced may be in other hands: out before the newcomer is in.
+                // The replaced computer may have been stolen, so expel it before the new one joins.
                 state.expel(&client);
             }
             state.sessions.open(&client, key, handle, Some(wrap), now.mono)?;
@@ -330,7 +334,7 @@ impl SessionService<'_> {
         self.refuse_if_ended_meanwhile(&client, key).await?;
         if first_login {
             self.ward.provisioning().load_revoked(&client).await;
-            // Whoever is paired is a patient here; the store has entered them.
+            // Pairing also admits the patient in the store, so reload the patient's record.
             self.ward.admissions().refresh(&patient).await.map_err(|_| Fault::LocalStorage)?;
             if let ClientId::Wearable(device) = client {
                 self.ward.with_alarms(|state, now| state.assign_source(&patient, device, name, now));
@@ -361,11 +365,11 @@ impl SessionService<'_> {
         Ok((admitted, Welcome { session, token, token_expires }))
     }
 
-    /// A computer without its token may be a new one, or put back from a copy: an emergency that it once opened, and nobody has read,
-    /// would be on no screen. One that still has it does not show it again.
+    /// Resends unread emergency alerts after a full login. The computer may be new or restored from a backup, and so
+    /// lack an alert that was delivered earlier. A client that still has the alert ignores the duplicate.
     async fn send_unread(self, patient: &PatientId) {
         let (id, now) = (patient.clone(), self.ward.now().wall);
-        // The ward names who has not read it, also if this fails.
+        // If this read fails, the alert's report still lists the patient as not having read it.
         let unread =
             self.ward.store.read(move |view| view.unread(&id, now, SENT_AGAIN)).await.unwrap_or_default();
         let state = self.ward.state();
@@ -376,18 +380,19 @@ impl SessionService<'_> {
         }
     }
 
-    /// A revocation or replacement that was committed after the login was, but looked into the roster before the client
-    /// was in it, is carried out here. Nothing of its queue has been sent yet.
+    /// Rejects a client that was revoked or replaced between its login's commit and its entry into the roster. The
+    /// revocation found no session to end, and no queued message has been sent yet.
     pub(crate) async fn refuse_if_ended_meanwhile(self, client: &ClientId, key: KeyId) -> Result<(), Fault> {
         let id = client.clone();
-        // First: what is written down meanwhile would be in neither.
+        // Check pending revocations before the store; in the other order, one committed in between would be missed.
         let is_revoked = self.ward.state().sessions.is_revoked(client, key);
         let stored = self.ward.store.read(move |view| view.client(&id)).await?;
         let is_paired = !is_revoked && stored.is_some_and(|stored| stored.key_id == key);
         if is_paired { Ok(()) } else { Err(Fault::DeniedUnknown) }
     }
 
-    /// Keeps what a login leaves behind, as far as the disk takes it in time. Whose it is, and whether it is the first one.
+    /// Stores a login, tolerating a slow or failing disk where possible. Returns the client and whether this is its
+    /// first login.
     async fn keep_login(
         self,
         record: TokenRecord,
@@ -422,7 +427,7 @@ impl SessionService<'_> {
         Ok((known, false))
     }
 
-    /// All that a login leaves in the store, in one transaction; with a first login, that the client is paired.
+    /// Stores all of a login's changes in one transaction. A first login also confirms the pairing.
     async fn commit_login(
         self,
         record: TokenRecord,
@@ -448,11 +453,11 @@ impl SessionService<'_> {
                     begin_intervals(ledger, id, now)?;
                 }
             }
-            // It may have been replaced or revoked while its proof was being checked.
+            // The client may have been replaced or revoked while its login was being verified.
             let enrolled = ledger.client(id)?.filter(|client| client.key_id == key);
             let enrolled = enrolled.ok_or(StoreError::UnknownClient)?;
             let pins = arrival.pins(enrolled.pins, record.abilities.takes(Opcode::Keys));
-            // It may have taken newer keys meanwhile, and only a full login tells.
+            // Force a full login: only that reveals whether the client has switched to the newer gateway keys.
             if resumed_with.is_some() && pins.takes_keys && pins.login != newest {
                 return Err(StoreError::TokenSpent);
             }
@@ -460,7 +465,7 @@ impl SessionService<'_> {
                 ledger.pin(id, key, pins)?;
             }
             ledger.seen(id, Some(record.suite), now)?;
-            // One token at a time: a RESUME that somebody held back must not displace a newer session.
+            // Allow one token per client, so that a RESUME delayed by an attacker cannot displace a newer session.
             ledger.delete_tokens(id)?;
             ledger.save_token(&token_hash(&token), &record, now)?;
             if first_login {
@@ -477,7 +482,7 @@ impl SessionService<'_> {
         committed.await
     }
 
-    /// A session is over.
+    /// Closes a session and records the disconnection in the journal.
     pub async fn leave(self, admitted: &LeavingSession, reason: &SessionEnd) {
         let now = self.ward.now();
         let deliberate = !matches!(reason, SessionEnd::Lost(_));
@@ -490,12 +495,12 @@ impl SessionService<'_> {
             (current, state.sessions.get(&admitted.client).is_some())
         };
         self.ward.monitoring().check_patients(std::slice::from_ref(&admitted.patient));
-        // Who was displaced is in session.
+        // A client displaced by its own newer session is still connected, so report no disconnection.
         let is_told = was_current || !matches!(reason, SessionEnd::ByWard(Farewell::Displaced));
         let end = is_told.then(|| disconnected(admitted, reason));
         end.iter().for_each(|end| self.ward.publish(end.clone()));
         let (id, noted_end) = (admitted.client.clone(), end.clone());
-        // The token of a newer session is not this one's to take.
+        // If the client has already reconnected, the stored token belongs to the new session and must stay.
         let ends_resumption = !is_back
             && matches!(
                 reason,
@@ -512,7 +517,7 @@ impl SessionService<'_> {
             noted_end.iter().try_for_each(|end| ledger.note(end, now.wall))
         });
         if let Err(error) = noted.await {
-            tracing::warn!(%error, "the end of a session could not be noted with its token");
+            tracing::warn!(%error, "cannot store the end of a session; the journal event will be retried");
             end.into_iter().for_each(|end| self.ward.note_later(end));
             if ends_resumption {
                 self.ward.state().sessions.reject_token(&admitted.client, true);
@@ -521,8 +526,9 @@ impl SessionService<'_> {
     }
 }
 
-/// What a wearable was set to for one patient, here or at another gateway, is not carried over to the next: a new pairing begins with
-/// the default, or as the one that it replaces. The device, which may have kept other intervals, is told so after each login.
+/// Resets a newly paired wearable's sampling and upload intervals to those of the wearable that it replaces, or to the
+/// default. Intervals chosen for a previous patient, here or at another gateway, must not carry over. The device
+/// receives the stored intervals after each login.
 fn begin_intervals(ledger: &WriteTx<'_>, client: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
     let ClientId::Wearable(device) = client else { return Ok(()) };
     let before = ledger.settings(*device)?.unwrap_or(Settings::LIVE);

@@ -1,6 +1,7 @@
-//! An emergency alert from the doctor's word to the last receipt: recorded, then sealed once and sent, then counted. An
-//! absent patient gets it after the next login; a missing receipt makes the ward send again. It waits for no disk: what that does
-//! not take at once is written later, from `unwritten`.
+//! Sends alerts to patients and collects their receipts.
+//!
+//! An alert is stored, encrypted once and sent. Offline patients receive it at their next login, and it is resent if no
+//! receipt arrives. If the disk is slow or failing, the alert is sent anyway and stored later.
 
 mod report;
 
@@ -26,58 +27,58 @@ use crate::{
     },
 };
 
-/// Receipts that wait for one commit.
+/// Maximum number of receipts in the store's write queue at one time.
 pub(crate) const RECEIPTS_AT_ONCE: usize = 512;
-/// What the doctor asks for.
+/// A request to send an alert to patients.
 #[derive(Debug, Clone)]
 pub struct AlertRequest {
-    /// What people will read.
+    /// The text shown to patients.
     pub text: String,
-    /// Whether it is an emergency or a message.
+    /// Whether the alert is an emergency or an announcement.
     pub kind: AlertKind,
-    /// Whom it is for; `None`: the whole ward.
+    /// The recipients, or `None` for the whole ward.
     pub to: Option<BTreeSet<PatientId>>,
-    /// How long it matters.
+    /// How long the alert stays valid.
     pub expires_in: Duration,
-    /// The alert that it calls off.
+    /// The earlier alert that this one cancels.
     pub cancels: Option<AlertId>,
-    /// Who asked.
+    /// The user or program that requested the alert.
     pub by: Actor,
 }
 
-/// Why an alert was not raised.
+/// An error from sending or looking up an alert.
 #[derive(Debug, Error)]
 pub enum AlertError {
     /// The text is empty or too long.
-    #[error("an alert's text has 1 to {} bytes", protocol::alert::MAX_ALERT_TEXT)]
+    #[error("the alert text must be 1 to {} bytes long", protocol::alert::MAX_ALERT_TEXT)]
     Text,
-    /// There are no such patients.
-    #[error("no patients here: {}; `gateway patient list` lists them", .0.join(", "))]
+    /// These recipients are not patients of this ward.
+    #[error("unknown patients: {}; `gateway patient list` lists the admitted patients", .0.join(", "))]
     Unknown(Vec<String>),
     /// There is no such alert.
     #[error("there is no alert {0}; `gateway alerts` lists them")]
     NoSuchAlert(AlertId),
-    /// What is recorded of alerts cannot be read.
-    #[error("the record of alerts cannot be read: {0}")]
+    /// The stored alerts cannot be read.
+    #[error("cannot read the stored alerts: {0}")]
     Store(#[from] StoreError),
-    /// It could not be sealed.
-    #[error("the alert could not be sealed")]
+    /// The alert could not be encrypted or signed.
+    #[error("cannot encrypt or sign the alert")]
     Seal,
-    /// No id begins as it was typed.
+    /// No alert id starts with the given prefix.
     #[error("no alert or drill has an id that begins with {0}; `gateway alerts` lists them")]
     NotFound(String),
-    /// Several do.
-    #[error("type more of the id; it may be: {}", .0.join(", "))]
+    /// More than one alert id starts with the given prefix.
+    #[error("several alerts match; type more of the id: {}", .0.join(", "))]
     Several(Vec<String>),
-    /// Nothing can be proved of it yet.
+    /// The alert or its receipts are not stored yet, so no delivery proof can be created.
     #[error(
-        "the gateway's disk does not have all of this alert yet; try again when `gateway alerts` does not say so any more"
+        "this alert or its receipts are not stored yet; check `gateway alerts` and try again later"
     )]
     NotRecorded,
 }
 
 impl AlertError {
-    /// The cause in a word, for programs.
+    /// The machine-readable error code.
     pub const fn code(&self) -> &'static str {
         self.kind().as_str()
     }
@@ -94,23 +95,23 @@ impl AlertError {
     }
 }
 
-/// Whom an alert is for, and the least number that it may have.
+/// An alert's resolved recipients and its lowest permitted sequence number.
 pub(crate) struct Addressed {
     audience: Audience,
     pub(crate) recipients: BTreeSet<PatientId>,
-    /// Those without a computer.
+    /// Addressed patients who have no paired computer.
     pub(crate) without: BTreeSet<PatientId>,
-    /// Above those that the disk has.
+    /// A sequence number higher than that of every stored alert.
     sequence: u64,
 }
 
 impl BroadcastService<'_> {
-    /// Raises an alert: recorded with its recipients, sealed once, queued for every member; the others get it when
-    /// they come. Where the disk does not take it, it goes out all the same and is recorded later. Returns its id as soon as
-    /// that is done; [`Self::await_receipts`] waits for the proof.
+    /// Stores an alert, queues it for all connected recipients and returns its id. Offline recipients receive it at
+    /// their next login. If the write fails, the alert is sent anyway and stored later. Use [`Self::await_receipts`] to
+    /// wait for delivery.
     ///
     /// # Errors
-    /// [`AlertError`]; then nothing was sent.
+    /// Returns [`AlertError`] if nothing was sent.
     pub async fn raise_alert(self, request: AlertRequest) -> Result<AlertId, AlertError> {
         let AlertRequest { text, kind, to, expires_in, cancels, by } = request;
         if text.trim().is_empty() {
@@ -135,18 +136,18 @@ impl BroadcastService<'_> {
         };
         let alert = Arc::new(draft.sign(self.ward.keyring().alert_key()).map_err(|_| AlertError::Text)?);
         let raised = Raised { alert, recipients, without, by: Some(by) };
-        // A record that is late may still be made: it is made once.
+        // A write that times out may still commit. Retrying is safe because `record` is idempotent.
         let recorded = tokio::time::timeout(DISK_LIMIT, self.record(raised.clone())).await;
         let is_recorded = matches!(recorded, Ok(Ok(())));
         if !is_recorded {
-            tracing::error!(alert = %id, ?recorded, "an alert is sent before it is recorded");
+            tracing::error!(alert = %id, ?recorded, "sending an alert that could not be stored yet");
             self.ward.state().broadcasts.queue(raised.clone());
         }
         self.send(raised, is_recorded)?;
         Ok(id)
     }
 
-    /// Whom an alert concerns.
+    /// Resolves the recipients of an alert.
     pub(crate) async fn address(
         self,
         to: Option<BTreeSet<PatientId>>,
@@ -167,13 +168,13 @@ impl BroadcastService<'_> {
             unanswered => {
                 tracing::error!(
                     ?unanswered,
-                    "the disk does not say who is paired; what was known last counts"
+                    "cannot read the paired patients; using the cached list"
                 );
-                // Above every number that was ever drawn.
+                // The current time in milliseconds exceeds every sequence number used so far.
                 (state.directory.paired().clone(), None, now.0)
             }
         };
-        // Who logs in for the first time at this moment may not have been there for the disk.
+        // The read may have missed a patient whose first login is completing right now.
         paired.extend(state.sessions.roster().patients().map(|(patient, _)| patient.clone()));
         for revoked in state.sessions.revoked_patients() {
             paired.remove(revoked);
@@ -182,10 +183,10 @@ impl BroadcastService<'_> {
         let all = || paired.iter().chain(state.directory.people().keys()).cloned().collect::<BTreeSet<_>>();
         let (audience, concerned) = match (to, cancels) {
             (Some(chosen), _) => (Audience::Selected, chosen),
-            // Calling off concerns those whom the alert concerned, and nobody else may hear of it.
+            // A cancellation goes only to the recipients of the original alert.
             (None, Some(id)) => match (cancelled, state.broadcasts.pending().alert(id)) {
                 (Some((alert, progress)), _) => {
-                    // Who lost the computer since cannot hear of it.
+                    // Skip patients whose computer has since been unpaired.
                     let concerned = progress.recipients.into_iter();
                     let concerned =
                         concerned.filter(|recipient| recipient.is_paired || !recipient.had_computer);
@@ -197,7 +198,7 @@ impl BroadcastService<'_> {
             },
             (None, None) => (Audience::Ward, all()),
         };
-        // Who was discharged since need not be told that it is over.
+        // Patients discharged since the original alert do not need its cancellation.
         let concerned = if cancels.is_some() { &concerned & &all() } else { concerned };
         let unknown: Vec<String> = concerned.difference(&all()).map(ToString::to_string).collect();
         if !unknown.is_empty() {
@@ -207,14 +208,15 @@ impl BroadcastService<'_> {
         Ok(Addressed { audience, recipients, without, sequence: next })
     }
 
-    /// Records an alert, unless that was done.
+    /// Stores an alert, unless it is already stored.
     async fn record(self, Raised { alert, recipients, without, by }: Raised) -> Result<(), StoreError> {
         let recorded = self.ward.store.write_here(move |ledger| {
             let id = alert.id();
             if ledger.alert(id)?.is_some() {
                 return Ok(());
             }
-            // Who has no computer yet gets it with the first one; so does who was admitted while the disk was slow.
+            // Include patients who have no computer yet, or were admitted while this write was pending. They receive
+            // the alert when they connect.
             let mut concerned = &recipients | &without;
             if alert.audience() == Audience::Ward && alert.cancels().is_none() {
                 concerned.extend(ledger.present_patients()?);
@@ -225,20 +227,20 @@ impl BroadcastService<'_> {
         recorded.await
     }
 
-    /// Learns who is paired, for the case that the disk does not say so when it matters.
+    /// Caches the paired patients, so that an alert can be addressed even if the store cannot be read.
     pub(crate) async fn load_paired(self) {
         if let Ok(paired) = self.ward.store.read(|view| view.paired_patients()).await {
             self.ward.state().directory.load_paired(paired);
         }
     }
 
-    /// Writes what the disk did not take at its time, as far as it does now.
+    /// Retries the pending writes of revocations, alerts and receipts.
     pub async fn write_pending(self) {
         let revocations = self.ward.state().sessions.revocations();
         for revoked in revocations {
             match self.ward.pairing().write_revocation(revoked.clone()).await {
                 Err(error) if error.is_of_the_disk() => return,
-                Err(error) => tracing::error!(%error, "a revocation cannot be recorded"),
+                Err(error) => tracing::error!(%error, "cannot store a revocation"),
                 Ok(()) => self.ward.state().sessions.revocation_is_written(&revoked),
             }
         }
@@ -246,7 +248,7 @@ impl BroadcastService<'_> {
         for raised in alerts {
             let id = raised.alert.id();
             if self.record(raised).await.is_ok() {
-                tracing::info!(alert = %id, "an alert that was sent before is recorded");
+                tracing::info!(alert = %id, "stored a pending alert that had already been sent");
                 self.ward.state().broadcasts.pending_mut().is_written(id);
             }
         }
@@ -257,7 +259,7 @@ impl BroadcastService<'_> {
         let recorded = self.ward.store.write(move |ledger| {
             for (patient, received) in &receipts {
                 match record_receipt(ledger, patient, received) {
-                    // Another content, or nobody's: as if it had come now, that is worth nothing.
+                    // Discard a receipt for an unknown alert or for different content, as would be done on arrival.
                     Ok(_) | Err(StoreError::UnknownAlert | StoreError::OtherContent) => {}
                     Err(error) => return Err(error),
                 }
@@ -286,13 +288,13 @@ impl BroadcastService<'_> {
         Ok(())
     }
 
-    /// Queues for a patient that came in what it missed.
+    /// Queues the alerts that a patient missed while offline.
     ///
     /// # Errors
-    /// [`Fault::LocalStorage`]: then it must not stay in session as if it had missed nothing.
+    /// [`Fault::LocalStorage`]. The caller must then end the session, or the patient would not receive these alerts.
     pub(crate) async fn catch_up(self, patient: &PatientId) -> Result<(), Fault> {
         let (id, now) = (patient.clone(), self.ward.now());
-        // First: what is written down meanwhile would be in neither.
+        // Read pending alerts before the store; in the other order, one committed in between would be missed.
         let unwritten = self.ward.state().broadcasts.pending().undelivered(patient, now.wall);
         let missed = self.ward.store.read(move |view| view.undelivered(&id, now.wall)).await?;
         let State { broadcasts, sessions, .. } = &mut *self.ward.state();
@@ -301,7 +303,7 @@ impl BroadcastService<'_> {
         Ok(())
     }
 
-    /// Stores a receipt if it is the patient's.
+    /// Verifies the patient's signature on a receipt and stores the receipt.
     ///
     /// # Errors
     /// [`Fault::DeniedProof`], [`Fault::LocalStorage`].
@@ -324,7 +326,7 @@ impl BroadcastService<'_> {
             let is_unwritten = unwritten.map(|raised| raised.alert.content_hash() == receipt.content_hash());
             (broadcasts.hear(alert, &patient, now.mono), is_unwritten)
         };
-        // It was delivered before this start, or long ago.
+        // Use the wall clock if the alert is no longer tracked in memory, for example after a restart.
         let after_ms = millis(after.unwrap_or_else(|| now.wall.since(alert.made())));
         let happening = JournalEvent::Receipt { alert, patient: patient.clone(), stage, after_ms };
         let received = Received { receipt, at: now.wall, happenings: vec![happening.clone()] };
@@ -337,7 +339,7 @@ impl BroadcastService<'_> {
                     let _place = self.ward.receipts.acquire().await;
                     self.ward.store.write(move |ledger| record_receipt(ledger, &id, &received)).await
                 };
-                // It may still be written; then it was written once.
+                // A write that times out may still commit. The retry does not store the receipt twice.
                 while_committing(self.ward.store.commits(), stored).await.unwrap_or(Err(StoreError::Reserved))
             }
         };
@@ -346,8 +348,8 @@ impl BroadcastService<'_> {
             Err(error) if error.is_of_the_disk() => {
                 self.ward.state().broadcasts.pending_mut().receive(patient.clone(), received)
             }
-            // Somebody who came into the ward between recording and sending, or whom a cancellation reached who had
-            // not been meant by the alert: nothing is expected of it. Or it was a message of their conversation.
+            // The receipt may be for a conversation message that was sent as an alert. Otherwise it is ignored: the
+            // patient joined between storing and sending, or received the cancellation of an alert meant for others.
             Err(StoreError::UnknownAlert) => {
                 self.ward.messaging().take_notice_receipt(&patient, alert, stage).await;
                 return Ok(());
@@ -361,14 +363,14 @@ impl BroadcastService<'_> {
         Ok(())
     }
 
-    /// Keeps why a patient's program gives no receipt, for the report.
+    /// Records a patient client's reason for sending no receipt, for the delivery report.
     pub fn take_no_receipt(self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
         let State { broadcasts, sessions, .. } = &mut *self.ward.state();
         broadcasts.explain(sessions.roster_mut(), patient, alert, why);
     }
 }
 
-/// That an alert was raised, before it is sent.
+/// Builds the journal event for an alert that has not been sent yet.
 fn raised(alert: &Alert, recipients: usize, by: Option<Actor>) -> JournalEvent {
     JournalEvent::Alert {
         alert: alert.id(),
@@ -394,10 +396,10 @@ fn record_receipt(
     }
     Ok(outcome)
 }
-/// The same, as people type it.
+/// The default lifetime of an emergency alert, in command-line syntax.
 pub const LIFE_TYPED: &str = "24h";
-/// The same, as people type it.
+/// The default lifetime of an announcement, in command-line syntax.
 pub const MESSAGE_LIFE_TYPED: &str = "7d";
 
-/// A time limit that no alert exceeds, so that no client has forgotten its id by then: 30 days.
+/// Maximum lifetime of an alert: 30 days, so that it expires before clients forget its id.
 pub const LONGEST_LIFE: Duration = Duration::from_secs(30 * 24 * 3_600);

@@ -1,4 +1,4 @@
-//! What people are told of alarms, and what they answer: "I take it", "somebody else, please", "no sound", "other limits".
+//! Alarm lists and staff responses: accepting, escalating and silencing alarms, and changing their limits.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,24 +18,24 @@ use thiserror::Error;
 
 use crate::{pairing::PeopleError, services::MonitoringService};
 
-/// Why an alarm was not answered, or limits were not changed.
+/// An error from responding to an alarm or changing alarm settings.
 #[derive(Debug, Error)]
 pub enum AlarmError {
-    /// It is over, or somebody else has it.
+    /// The alarm has ended, or another staff member has accepted it.
     #[error(transparent)]
     NotTaken(#[from] NotTaken),
-    /// Where people work who have names, an alarm is taken by one of them.
-    #[error("say who takes it: --as NAME; gateway staff lists who works here")]
+    /// The ward has registered clinical staff, so the response must name one of them.
+    #[error("name the staff member who is responding with --as NAME; gateway staff lists the staff")]
     Nameless,
-    /// Who is not asked shows that it is they.
-    #[error("{0} is not asked now, and so needs the PIN to take it: --as {0:?}")]
+    /// The alarm is not currently calling this staff member, so they must enter their PIN.
+    #[error("this alarm is not currently calling {0}, so a PIN is required to respond: --as {0:?}")]
     NotAsked(String),
-    /// Times that make no sense.
+    /// The escalation times are out of order or out of range.
     #[error(
-        "the next person is asked first, then all, then it is said that nobody answers; each within an hour, and a question waits at most 7 days"
+        "escalation times must be in order (next person, all staff, unanswered) and at most 1 hour each; a patient's question may wait at most 7 days"
     )]
     Times,
-    /// Limits that make no sense.
+    /// The alarm limits are invalid.
     #[error(transparent)]
     Senseless(#[from] Senseless),
     /// There is no such patient, or the store failed.
@@ -49,7 +49,7 @@ pub enum AlarmError {
 }
 
 impl AlarmError {
-    /// The cause in a word, for programs.
+    /// The machine-readable error code.
     #[must_use]
     pub const fn code(&self) -> &'static str {
         self.kind().as_str()
@@ -67,7 +67,7 @@ impl AlarmError {
     }
 }
 
-/// All that the store has of an alarm.
+/// A stored alarm with its ECG strip, and whether it came from an observation entered in error.
 pub(crate) struct Whole {
     episode: Episode,
     is_mistake: bool,
@@ -85,13 +85,13 @@ impl Whole {
 }
 
 impl MonitoringService<'_> {
-    /// All alarms that there are, the most urgent first; among equals a stopped heart, then the oldest.
+    /// Returns all open alarms, highest priority first. Within a priority, asystole comes first, then the oldest.
     #[must_use]
     pub fn alarms(self) -> Vec<AlarmView> {
         self.ward.read_monitor(|monitor, cx| monitor.alarm_views(cx, self.ward.now()))
     }
 
-    /// The same for screens, with what they do and show besides.
+    /// Returns the open alarms together with the sound, silence and staff details that alarm screens need.
     pub fn alarm_list(self) -> AlarmList {
         let (alarms, now) = (self.alarms(), self.ward.now().mono);
         let staff =
@@ -107,10 +107,10 @@ impl MonitoringService<'_> {
         }
     }
 
-    /// Up to `limit` alarms that there are or ever were, the newest first; of one patient, if one is said.
+    /// Returns up to `limit` open and past alarms, newest first, optionally for one patient.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn past_alarms(
         self,
         patient: Option<PatientId>,
@@ -134,10 +134,10 @@ impl MonitoringService<'_> {
         Ok(episodes.into_iter().map(view).collect())
     }
 
-    /// All that there is to tell of an alarm.
+    /// Returns an alarm with its history and ECG strip.
     ///
     /// # Errors
-    /// [`AlarmError::NotTaken`] if there never was one with this number; [`AlarmError::People`].
+    /// [`AlarmError::NotTaken`] if no alarm has this number; [`AlarmError::People`].
     pub async fn alarm(self, number: u64) -> Result<EpisodeView, AlarmError> {
         self.ward.await_journal().await;
         let read = move |view: &ReadTx<'_>| view.alarm(number)?.map(|one| Whole::read(view, one)).transpose();
@@ -158,13 +158,14 @@ impl MonitoringService<'_> {
         }
     }
 
-    /// Who answers: a member of the staff who has shown that it is they, or who is asked at this moment.
+    /// Returns the name under which a response to an alarm is recorded: that of the signed-in clinician, or `name` if
+    /// the alarm is currently calling that person.
     fn answers(self, number: u64, by: &Actor, name: Option<&str>) -> Result<String, AlarmError> {
         let now = self.ward.now().mono;
         let state = self.ward.state();
         let all = state.directory.clinicians();
         let own = by.to_string();
-        // A token is nobody who could come.
+        // An API token cannot attend a patient, so it responds in its own name only if the ward has no clinical staff.
         if all.contains(&own) || all.is_empty() && name.is_none() {
             return Ok(own);
         }
@@ -178,16 +179,16 @@ impl MonitoringService<'_> {
         let standing = alarm.call.standing(&on_duty, &all, &state.monitor.times(), now);
         let is_asked = |name: &String| match &standing {
             Standing::Asked { who } | Standing::Taken { by: who } => who == name,
-            // A slip in the list must not give it to somebody who is at home.
+            // Picking the wrong name from a list must not assign the alarm to a person who is off duty.
             Standing::Everybody {} | Standing::Unanswered {} => on_duty.is_empty() || on_duty.contains(name),
         };
         member.filter(|name| is_asked(name)).cloned().ok_or_else(|| AlarmError::NotAsked(typed.to_owned()))
     }
 
-    /// Somebody says "I take it". It counts at once, and is on the disk as soon as that is possible.
+    /// Accepts an alarm. The acceptance takes effect immediately and is stored as soon as possible.
     ///
     /// # Errors
-    /// [`AlarmError`].
+    /// See [`AlarmError`] for the possible causes.
     pub async fn take_alarm(
         self,
         number: u64,
@@ -200,10 +201,10 @@ impl MonitoringService<'_> {
         Ok(view)
     }
 
-    /// Somebody passes an alarm on, or gives it back.
+    /// Escalates an alarm to the next person, or releases an alarm that the caller had accepted.
     ///
     /// # Errors
-    /// [`AlarmError`].
+    /// See [`AlarmError`] for the possible causes.
     pub async fn pass_alarm(
         self,
         number: u64,
@@ -219,14 +220,14 @@ impl MonitoringService<'_> {
         Ok(state.monitor.alarm_view(state.context(), alarm, now))
     }
 
-    /// No sound for a while; for how long.
+    /// Silences alarm sounds temporarily and returns the duration that was applied.
     pub fn silence(self, time: Duration, by: &Actor) -> Duration {
         let time = self.ward.with_alarms(|state, now| state.monitor.silence(time, now.mono));
         self.ward.happened(JournalEvent::Silenced { seconds: time.as_secs(), by: by.clone() });
         time
     }
 
-    /// Changes the limits of a patient: those of signs that are named, or all by a profile.
+    /// Changes a patient's alarm limits, for individual vital signs or by applying a profile.
     ///
     /// # Errors
     /// [`AlarmError::Senseless`], [`AlarmError::People`].
@@ -272,13 +273,13 @@ impl MonitoringService<'_> {
         Ok(reminders)
     }
 
-    /// After which times alarms go on.
+    /// Returns the alarm escalation times.
     #[must_use]
     pub fn alarm_times(self) -> Times {
         self.ward.state().monitor.times()
     }
 
-    /// Changes them.
+    /// Changes the alarm escalation times.
     ///
     /// # Errors
     /// [`AlarmError::Times`], [`AlarmError::People`].

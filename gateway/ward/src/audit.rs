@@ -1,5 +1,5 @@
-//! The ward's part in the audit: it journals who reads, proves its journal to patients, hears what they hold against it, and lets
-//! segments go.
+//! Auditing: logs reads of patient data, proves the journal's integrity to patient clients, records their disputes, and
+//! archives old rows.
 
 use std::time::Duration;
 
@@ -29,36 +29,37 @@ use tokio::time::timeout;
 
 use crate::{journal::DISK_LIMIT, services::AuditService, state::audit::Reading};
 
-/// How often it is looked whether the tree has all rows.
+/// How often to check that the journal's Merkle tree covers all rows.
 const LOOKED: Duration = Duration::from_secs(60);
-/// Rows that a reader gets at once at most.
+/// Maximum number of rows returned to a reader per request.
 const PAGE: u32 = 1_000;
 
-/// Why rows stay on the disk.
+/// The reason why journal rows could not be archived.
 #[derive(Debug, Error)]
 pub enum ArchiveError {
-    #[error("the file is not of this journal; export it again")]
+    #[error("the file does not match this journal; export it again")]
     Another,
-    #[error("{} did not follow the journal that far yet (gateway follow, MQTT, a webhook or the centre); wait for that, or add --even-unread, with which they never get these rows", .0.join(", ").replace('\t', " "))]
+    #[error("these readers have not received all of the rows yet: {} (gateway follow, MQTT, a webhook or the central server); wait for them, or add --even-unread, and they will never receive these rows", .0.join(", ").replace('\t', " "))]
     Unread(Vec<String>),
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
 impl AuditService<'_> {
-    /// Journals that somebody was shown something. It waits for no disk.
+    /// Logs a read of patient data in the journal, without waiting for the write.
     pub fn was_read(self, patient: Option<PatientId>, what: Shown, by: &Actor) {
         if !self.reads_again(patient.clone(), Reading::Data(what), by) {
             self.ward.happened(JournalEvent::Read { patient, what, by: by.clone() });
         }
     }
 
-    /// Whether the journal has this reading already, of the last hour. If not, the caller writes it there.
+    /// Whether the same read was already logged within the last hour. If not, the caller must log it.
     pub(crate) fn reads_again(self, patient: Option<PatientId>, what: Reading, by: &Actor) -> bool {
         self.ward.state().audit.reads_again(patient, what, by, self.ward.now().mono)
     }
 
-    /// Answers a patient's program, which trusts this alert key. What the disk cannot give now it asks for again; its session is needed for emergencies.
+    /// Handles a patient client's audit request, signing the reply with the alert key that the client trusts. A store
+    /// error gives no reply, and the client retries; the session stays open because emergency alerts need it.
     ///
     /// # Errors
     /// [`Fault::PeerMalformed`].
@@ -87,25 +88,27 @@ impl AuditService<'_> {
                 });
                 page.await
             }
-            // Its receipts and calls wait behind this. What the disk takes late is written all the same.
+            // Limit the wait, because the client's receipts and calls for help queue behind this request. A slow write
+            // still completes.
             Request::Show(head) => {
                 timeout(DISK_LIMIT, self.hear_head(patient, head)).await.unwrap_or(Ok(())).map(|()| None)
             }
         };
         let reply =
-            reply.inspect_err(|error| tracing::warn!(%error, "a patient waits for a proof of the journal"));
+            reply.inspect_err(|error| tracing::warn!(%error, "cannot answer a patient client's request for a journal proof"));
         Ok(reply.ok().flatten().map(|reply| wire::encode(&reply)))
     }
 
-    /// The gateway believes its own signature and its own tree, not the patient.
+    /// Checks a signed tree head that a patient client presents as evidence of a rewritten journal. Records a dispute
+    /// only if this gateway signed the head and its own Merkle tree contradicts it.
     async fn hear_head(self, patient: PatientId, head: Head) -> Result<(), StoreError> {
         let keyring = self.ward.keyring();
         let Some(key) = signer(&head, self.ward.identity.gateway, &keyring.verifiers()).cloned() else {
-            let fault = Fault::DeniedProof("signature of a head of AUDIT");
+            let fault = Fault::DeniedProof("signature of the tree head in AUDIT");
             self.ward.sessions().refused("its session", Some(&ClientId::Patient(patient)), &fault);
             return Ok(());
         };
-        // A key that was retired may have been stolen.
+        // Ignore heads signed with a retired key, which may have been stolen.
         if !keyring.served_logins().any(|login| login.key.alerts.verifying_key() == key) {
             return Ok(());
         }
@@ -141,10 +144,10 @@ impl AuditService<'_> {
         Ok(())
     }
 
-    /// Lets the rows up to `last` leave the disk, for somebody who has them in a file with this root.
+    /// Deletes the journal rows up to `last`, provided that `root`, the Merkle root of the caller's export, matches.
     ///
     /// # Errors
-    /// [`ArchiveError`] names the cause.
+    /// See [`ArchiveError`] for the possible causes.
     pub async fn archive(
         self,
         last: u64,
@@ -170,7 +173,7 @@ impl AuditService<'_> {
         Ok(self.in_parts(|ledger| ledger.drop_archived()).await?)
     }
 
-    /// Takes the past into the tree, and ends a removal that was cut off; never returns.
+    /// Periodically adds missing journal rows to the Merkle tree and finishes interrupted archiving. Never returns.
     pub(crate) async fn run_tree_upkeep(self) {
         let mut tick = tokio::time::interval(LOOKED);
         loop {
@@ -178,7 +181,7 @@ impl AuditService<'_> {
             let now = self.ward.now().mono;
             self.ward.state().audit.expire(now);
             if let Err(error) = self.tend_tree().await {
-                tracing::warn!(%error, "the tree of the journal waits");
+                tracing::warn!(%error, "cannot update the journal's Merkle tree; will retry");
             }
         }
     }
@@ -199,7 +202,8 @@ impl AuditService<'_> {
         Ok(())
     }
 
-    /// Does a job until it has nothing left to do. Half of the time is the ward's.
+    /// Repeats a write job until it is finished. Pauses after each step for as long as the step took, so that other
+    /// writes get half of the time.
     async fn in_parts(self, job: fn(&WriteTx<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
         loop {
             let began = self.ward.now().mono;
@@ -213,16 +217,16 @@ impl AuditService<'_> {
     /// The last `limit` rows of the journal, the newest first.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn journal(self, limit: u32) -> Result<Vec<EntryView>, StoreError> {
         let entries = self.ward.store.list(move |view| view.last_of_journal(limit)).await?;
         Ok(entries.into_iter().map(EntryView::new).collect())
     }
 
-    /// Whether the journal is what was written.
+    /// Verifies the journal's hash chain.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn verify_journal(self) -> Result<JournalProof, StoreError> {
         let mut chain = Chain::default();
         loop {
@@ -238,11 +242,11 @@ impl AuditService<'_> {
         Ok(JournalProof { rows: chain.n, hash: hex::encode(chain.hash), broken_at: None })
     }
 
-    /// What comes in a stream after `done`, or after what the reader had dealt with when it last said so; where there is nothing
-    /// yet, the next within `wait`.
+    /// Returns a stream's rows after position `done`, or after the reader's stored position if `done` is `None`. If
+    /// there are none yet, waits up to `wait` for new rows.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn follow(
         self,
         reader: String,
@@ -256,7 +260,7 @@ impl AuditService<'_> {
                 match self.ward.store.write(move |ledger| ledger.advance(&reader, stream, done)).await {
                     // The reader tracks its own position. If it restarts, it receives some rows again.
                     Err(error) if error.is_of_the_disk() => {
-                        tracing::warn!(%error, "how far a reader is could not be kept");
+                        tracing::warn!(%error, "cannot store a reader's position");
                     }
                     kept => kept?,
                 }

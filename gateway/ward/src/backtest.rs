@@ -1,5 +1,6 @@
-//! What other limits would have changed: what is stored is heard once more, by the limits as they are and by others, through the judge of
-//! every sample that comes ([`Alarms::hear`]). It changes nothing, and holds up nobody: the store is asked for an hour at a time.
+//! Previews alarm limits by replaying stored samples against the current and the proposed limits, with the same rules
+//! as live monitoring ([`Alarms::hear`]). It changes nothing, and reads one hour at a time so that other queries are
+//! not blocked.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,23 +25,24 @@ use tokio::{
 
 use crate::{answering::AlarmError, pairing::PeopleError, services::MonitoringService};
 
-/// Longest time that is rehearsed: 31 days, and the hour that a large ward may take.
+/// Longest period that can be backtested: 31 days, plus the hour that a run on a large ward may take.
 const LONGEST: Duration = Duration::from_secs(31 * 86_400 + 3_600);
-/// Patients that are heard at once, whoever asks: all processors of a small machine, which lets what comes now go between.
+/// Maximum number of patients backtested concurrently, across all requests. Two can use all of a small machine's
+/// processors while still letting live samples through.
 const AT_ONCE: usize = 2;
 
 static PLACES: Semaphore = Semaphore::const_new(AT_ONCE);
 
-/// Whose samples are heard, and by which limits.
+/// The patient and the alarm limits to backtest.
 #[derive(Debug, Clone)]
 pub struct Bed {
-    /// Whose.
+    /// The patient whose samples are replayed.
     pub patient: PatientId,
-    /// As they are, and as they might be.
+    /// The current limits, then the proposed limits.
     pub limits: [Limits; 2],
 }
 
-/// A patient's signs by some limits.
+/// The alarm state of one patient's replay under one set of limits.
 struct Course {
     watch: Watch,
     alarms: Alarms,
@@ -53,9 +55,9 @@ impl Course {
         Self { watch: Watch::new(limits), alarms: Alarms::default(), felt: None, spells: Vec::new() }
     }
 
-    /// Hears a sample when it came; for how long a body was felt since the one before.
+    /// Evaluates a sample as of its arrival time. Returns how long the patient was monitored since the previous sample.
     fn hear(&mut self, heard: &Heard<'_>, now: Now) -> Duration {
-        // The ward looks once a second; only what stands can have changed.
+        // Emulate the ward's once-a-second check, which can only affect alarms that are already open.
         if self.alarms.iter().next().is_some() {
             let lost = self.felt.map(|felt| felt + OUT_OF_SIGHT + Duration::from_secs(1));
             if let Some(lost) = lost.filter(|lost| *lost < now.mono) {
@@ -76,7 +78,7 @@ impl Course {
         self.settle(now);
     }
 
-    /// Somebody takes each alarm at once, so that it ends with its cause.
+    /// Accepts each alarm immediately, so that it ends when its condition does, and collects the ended episodes.
     fn settle(&mut self, now: Now) {
         if !self.alarms.has_news() {
             return;
@@ -87,7 +89,7 @@ impl Course {
             self.alarms.take(number, "", now).ok();
         }
         for Change { alarm, step } in self.alarms.take_changes() {
-            // A reopened alarm continues its spell.
+            // A reopened alarm continues its earlier episode.
             if step == Some(Step::Began {}) && alarm.recurrences > 0 {
                 self.spells
                     .retain(|spell| (spell.condition, spell.began) != (alarm.condition, alarm.began.wall));
@@ -105,21 +107,21 @@ impl Course {
     }
 }
 
-/// Whether limits decide it. Hearts that stop and patients whom nobody monitors are alarms by any.
+/// Whether a condition depends on alarm limits. Asystole and loss of monitoring, for example, do not.
 const fn is_by_limits(condition: Condition) -> bool {
     matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_))
 }
 
-/// How often a device sent, as its samples came.
+/// Estimates a device's upload interval from the arrival times of its samples.
 #[derive(Debug, Clone, Copy, Default)]
 struct Pace {
     last: Option<UnixMillis>,
-    /// Between the last three times. After an outage one of them is long.
+    /// The last two intervals between uploads. The shorter one is used, because an outage lengthens the other.
     gaps: [Duration; 2],
 }
 
 impl Pace {
-    /// How old values may grow, where a device does not send once a second.
+    /// Records an arrival time, and returns the age at which values become stale at the estimated upload interval.
     fn limit(&mut self, received: UnixMillis) -> Duration {
         let gap = self.last.replace(received).map_or(Duration::ZERO, |last| received.since(last));
         if !gap.is_zero() {
@@ -132,7 +134,7 @@ impl Pace {
     }
 }
 
-/// Both, through the same samples.
+/// Replays the same samples under the current and the proposed limits.
 struct Both {
     bed: Bed,
     paces: BTreeMap<DeviceId, Pace>,
@@ -144,7 +146,7 @@ struct Both {
 impl Both {
     fn hear(&mut self, came: &Came<'_>) {
         let Self { bed, paces, courses: [now, then], measured, .. } = self;
-        // Nobody sets the clock back in a rehearsal.
+        // Replay time never goes backwards, even if the wall clock did.
         self.now = self.now.max(Monotonic(came.received.0));
         let time = Now { wall: UnixMillis(self.now.0), mono: self.now };
         let Came { device, sample, taken, received, .. } = *came;
@@ -155,10 +157,10 @@ impl Both {
     }
 }
 
-/// Hears what is stored of a patient since a time.
+/// Replays a patient's stored samples from `since` onwards under both sets of limits.
 ///
 /// # Errors
-/// Those of `ReadTx::came_after` and `Stretch::read`.
+/// Returns errors from `ReadTx::came_after` and `Stretch::read`.
 pub async fn rehearse(store: &Store, bed: Bed, since: UnixMillis) -> Result<Rehearsed, StoreError> {
     let _place = PLACES.acquire().await;
     let patient = bed.patient.clone();
@@ -179,7 +181,8 @@ pub async fn rehearse(store: &Store, bed: Bed, since: UnixMillis) -> Result<Rehe
 }
 
 impl MonitoringService<'_> {
-    /// What a change of limits would have done to the alarms of these patients, or of all, each with their own limits.
+    /// Reports how a change of limits would have affected past alarms. The change is applied to each patient's own
+    /// limits. An empty `patients` selects all patients.
     ///
     /// # Errors
     /// [`AlarmError::Senseless`], [`AlarmError::People`].

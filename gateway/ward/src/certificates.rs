@@ -1,4 +1,4 @@
-//! Devices' certificates over their life: who must show one, which are revoked, and the next one before the last ends.
+//! Device certificates: verification at login, revocation, and renewal before expiry.
 
 use std::time::Duration;
 
@@ -30,14 +30,14 @@ use crate::{
     state::sessions::Renewal,
 };
 
-/// How soon a device in session is asked again that has not taken its next certificate.
+/// Delay before retrying a certificate renewal that a connected device has not completed.
 const RENEW_AGAIN: Duration = Duration::from_secs(3_600);
 
 impl ProvisioningService<'_> {
-    /// Reads the authority, which the first start makes, and the revocation list.
+    /// Loads the certificate authority and the revocation list. Creates the authority on the first start.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn load_authority(self) -> Result<(), ProvisionError> {
         let key = SigningKey::generate(&mut system_rng());
         self.ward.store.write(move |ledger| ledger.found_authority(&key)).await?;
@@ -45,17 +45,17 @@ impl ProvisioningService<'_> {
         Ok(self.tend_certificates().await?)
     }
 
-    /// The number of the authority that signs today.
+    /// The number of the certificate authority that signs new certificates.
     fn newest_authority(self) -> u64 {
         self.ward.keyring().authorities.last().map_or(0, |newest| newest.n)
     }
 
-    /// A certificate that is good, or ended within the grace, was good then.
+    /// The current time minus the grace period. Certificates that were still valid then are accepted.
     fn grace_began(self) -> UnixMillis {
         UnixMillis(self.ward.now().wall.0.saturating_sub(GRACE.as_secs() * 1_000))
     }
 
-    /// Checks chain, end and revocation list of a certificate that somebody shows in TLS.
+    /// Checks the chain, expiry and revocation status of a TLS client certificate.
     ///
     /// # Errors
     /// If the certificate is not valid for this gateway.
@@ -69,11 +69,11 @@ impl ProvisioningService<'_> {
         Ok(certificate)
     }
 
-    /// Refuses the login of a provisioned client without a good certificate. A computer has `shown` its own in TLS; a wearable's is
-    /// of the key that it has just proved. Whether it is provisioned.
+    /// Rejects the login of a provisioned client that has no valid certificate, and returns whether the client is
+    /// provisioned. A computer presents its certificate in TLS (`shown`); a wearable's is looked up by its login key.
     ///
     /// # Errors
-    /// [`Fault`] names the cause.
+    /// See [`Fault`] for the possible causes.
     pub async fn require_certificate(
         self,
         client: &ClientId,
@@ -89,12 +89,13 @@ impl ProvisioningService<'_> {
         let is_good = match (client, shown.filter(|shown| shown.client == *client && shown.login == login)) {
             (ClientId::Wearable(_), _) => good.any(|issued| issued.expires >= self.grace_began()),
             (ClientId::Patient(_), None) => {
-                return Err(Fault::DeniedProof("a provisioned computer came without its certificate"));
+                return Err(Fault::DeniedProof("a provisioned computer connected without its certificate"));
             }
             (ClientId::Patient(_), Some(shown)) => {
                 match own.iter().find(|issued| issued.serial == shown.serial) {
                     Some(issued) => issued.stage != Stage::Revoked,
-                    // Issued after the backup from which this gateway came back, or given up before its device spoke of it.
+                    // The certificate is not in the store: it was issued after the backup that this gateway was
+                    // restored from, or discarded before the device confirmed it.
                     None => {
                         good.all(|issued| issued.stage == Stage::Issued || issued.expires <= shown.expires)
                     }
@@ -106,11 +107,11 @@ impl ProvisioningService<'_> {
             .ok_or(Fault::DeniedProof("its certificate is expired or revoked; provision it again"))
     }
 
-    /// A provisioned client is in: the certificate that it showed is installed, even if its word of that was lost, and one that is
-    /// due is renewed.
+    /// After a provisioned client's login, marks the certificate that it presented as installed, in case its
+    /// confirmation was lost, and starts a renewal if one is due.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn check_certificate(
         self,
         client: &ClientId,
@@ -141,15 +142,15 @@ impl ProvisioningService<'_> {
         own.find(|issued| issued.stage == Stage::Installed).ok_or(ProvisionError::NoCertificate)
     }
 
-    /// Puts on the list at once what was revoked of a client.
+    /// Adds a client's revoked certificates to the in-memory revocation list.
     pub(crate) async fn load_revoked(self, client: &ClientId) {
-        // What cannot be read now is there within a minute.
+        // If this read fails, the periodic reload updates the revocation list within a minute.
         let own = self.certificates_of(client).await.unwrap_or_default();
         let revoked = own.iter().filter(|issued| issued.stage == Stage::Revoked);
         self.ward.state().sessions.revoke_certificates(revoked.map(|issued| issued.serial));
     }
 
-    /// Renews what is due, counts what is about to end, and forgets what is long over.
+    /// Renews certificates that are due, counts those about to expire, and deletes those past the grace period.
     pub(crate) async fn tend_certificates(self) -> Result<(), StoreError> {
         let (now, over, newest) = (self.ward.now(), self.grace_began(), self.newest_authority());
         let read = self.ward.store.read(move |view| {
@@ -168,7 +169,7 @@ impl ProvisioningService<'_> {
         }
         for Issued { client, .. } in due {
             if let Err(error) = self.renew(&client, None).await {
-                tracing::warn!(%client, %error, "its certificate is not renewed");
+                tracing::warn!(%client, %error, "cannot renew the client's certificate");
             }
         }
         self.ward.store.write(move |ledger| ledger.forget_certificates(over)).await
@@ -190,7 +191,7 @@ impl ProvisioningService<'_> {
         self.send_certificate(client, &key).await
     }
 
-    /// The old one stays good until the device has this one.
+    /// Issues and sends a new certificate. The old one stays valid until the device has installed the new one.
     async fn send_certificate(self, client: &ClientId, key: &VerifyingKey) -> Result<(), ProvisionError> {
         let Issued { login, origin, .. } = self.installed(client).await?;
         let keyring = self.ward.keyring();
@@ -221,10 +222,10 @@ impl ProvisioningService<'_> {
         Ok(())
     }
 
-    /// Takes what a client says to an order. What nobody asked for is dropped, and nothing here ends a session.
+    /// Handles a client's response to a provisioning command. Ignores unsolicited responses and never ends the session.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn take_answer(self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
         match decode(body) {
             Some(Answer::Erasing) => self.confirm_erasing(client),
@@ -240,10 +241,10 @@ impl ProvisioningService<'_> {
         Ok(())
     }
 
-    /// Gives a device in session its next certificate now, and waits until it has it.
+    /// Renews a connected device's certificate now and waits until the device has installed it.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn rotate_certificate(self, name: &str, by: &Actor) -> Result<CertificateView, ProvisionError> {
         let device = self.find_device(name).await?;
         self.installed(&device.id).await?;
@@ -257,7 +258,7 @@ impl ProvisioningService<'_> {
     /// Certificates that are in use or revoked, by device.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn certificates(self) -> Result<Vec<CertificateView>, StoreError> {
         let all = self.ward.store.list(|view| view.issued_certificates()).await?;
         let mut all: Vec<_> = all.iter().rev().map(|issued| view(issued, self.ward.now().wall)).collect();

@@ -1,4 +1,4 @@
-//! Where people are told of alarms away from a screen, and how those ways stand, as `bridge::channels` tells it.
+//! Staff members' notification channels for alarms, and the channel status that the integrations report.
 
 use alarms::Step;
 use gateway_model::{
@@ -24,10 +24,11 @@ impl NotificationService<'_> {
         self.ward.state().directory.staff().contacts.clone()
     }
 
-    /// Somebody is told there from now on, in the place of where they were by that kind. A chat is one person's.
+    /// Sets a staff member's address for a notification channel, replacing any earlier address of that kind. A Telegram
+    /// chat belongs to one person, so it is removed from any other member.
     ///
     /// # Errors
-    /// [`StaffError`] names the cause.
+    /// See [`StaffError`] for the possible causes.
     pub async fn add_contact(
         self,
         name: &str,
@@ -58,10 +59,10 @@ impl NotificationService<'_> {
         Ok(())
     }
 
-    /// Whether there was one.
+    /// Removes a staff member's notification address and returns whether it existed.
     ///
     /// # Errors
-    /// [`StaffError`] names the cause.
+    /// See [`StaffError`] for the possible causes.
     pub async fn remove_contact(self, name: &str, kind: ChannelKind, by: &Actor) -> Result<bool, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.ward.personnel().change_staff(move |ledger, _| {
@@ -74,12 +75,13 @@ impl NotificationService<'_> {
         removed.await
     }
 
-    /// The alarms that call, the most urgent first; `None`: this copy is not the gateway, and calls nobody.
+    /// Returns the alarms that staff must be notified of, most urgent first. Returns `None` if this gateway is not the
+    /// active primary and must send no notifications.
     pub fn calls(self) -> Option<Vec<Calling>> {
         self.ward.read_monitor(|monitor, cx| monitor.calls(cx, self.ward.now()))
     }
 
-    /// A channel has confirmed an alarm, or `why` not.
+    /// Records in an alarm's history that a notification was delivered, or `why` it failed.
     pub fn record_notification(self, alarm: u64, who: &str, channel: ChannelKind, why: Option<String>) {
         let (who, channel) = (who.to_owned(), channel.to_string());
         let step = match why {
@@ -89,7 +91,7 @@ impl NotificationService<'_> {
         self.ward.with_alarms(|state, now| state.monitor.note(alarm, step, now));
     }
 
-    /// A channel has confirmed something, or has this trouble.
+    /// Records a notification channel's latest result: an error message, or `None` for success.
     pub fn report_channel(self, channel: &str, trouble: Option<String>) {
         self.ward.report_health(|health| health.set_channel(channel, trouble, self.ward.now()));
     }

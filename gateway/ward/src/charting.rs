@@ -1,4 +1,4 @@
-//! Observations that are kept: their list, the chart that they give after a start, and withdrawing one that was a mistake.
+//! Stored observations: listing them, rebuilding the charts at start-up, and withdrawing entries made in error.
 
 use alarms::Latch;
 use gateway_model::{
@@ -16,7 +16,7 @@ use protocol::{id::PatientId, time::UnixMillis};
 use crate::{pairing::PeopleError, services::ObservationService};
 
 impl ObservationService<'_> {
-    /// Reads what was observed last of those who are here.
+    /// Loads the latest observations of all admitted patients.
     pub(crate) async fn load_observations(self) -> Result<(), StoreError> {
         let now = self.ward.now();
         let admission = |person: &Person| (person.patient.clone(), person.admitted);
@@ -31,7 +31,7 @@ impl ObservationService<'_> {
         Ok(())
     }
 
-    /// What was observed of a patient since they are here, the newest first.
+    /// Returns a patient's observations since admission, newest first.
     ///
     /// # Errors
     /// [`PeopleError::Store`].
@@ -54,7 +54,8 @@ impl ObservationService<'_> {
         self.ward.admissions().known(patient).map_or(UnixMillis(0), |person| person.admitted)
     }
 
-    /// An observation was entered by mistake. It stays in the record, marked, and counts no more.
+    /// Withdraws an observation that was entered in error. It stays in the record, marked as withdrawn, and no longer
+    /// affects scores.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Observation`], [`PeopleError::Store`].

@@ -60,7 +60,7 @@ macro_rules! forward {
     };
     (@method [$($async:ident $await:ident)?] $service:ident $name:ident($($argument:ident: $type:ty),*) $result:ty) => {
         /// # Errors
-        /// As the service's method.
+        /// Fails if the service method that it forwards to fails.
         #[deprecated = concat!("use `ward.", stringify!($service), "().", stringify!($name), "`")]
         pub $($async)? fn $name(&self, $($argument: $type),*) -> $result {
             self.$service().$name($($argument),*)$(.$await)?

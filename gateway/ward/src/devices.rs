@@ -1,4 +1,4 @@
-//! Wearables and patients' computers as a technician sees them: how each is connected, orders to it, and its reset.
+//! Device management for technicians: lists, commands and resets for wearables and patients' computers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,15 +32,15 @@ use crate::{
     state::sessions::{Link, Sessions, roster::Outbound},
 };
 
-/// Longest wait for a device in session to answer.
+/// Maximum time to wait for a connected device to respond.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(8);
 
-/// What verbs call a client.
+/// The name that identifies a client in commands: its assigned name, or else its id.
 pub fn name_of(client: &EnrolledClient) -> String {
     client.name.as_ref().map_or_else(|| client.id.to_string(), ToString::to_string)
 }
 
-/// The same in a sentence.
+/// Describes a client for use in a sentence, such as "P001's computer".
 pub fn described(client: &EnrolledClient) -> String {
     match client.id {
         ClientId::Patient(_) => format!("{}'s computer", client.patient),
@@ -49,10 +49,10 @@ pub fn described(client: &EnrolledClient) -> String {
 }
 
 impl ProvisioningService<'_> {
-    /// A patient's computer by their id, else a wearable by its name or the start of its UUID.
+    /// Finds a computer by its patient's id, or else a wearable by its name or UUID prefix.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn find_device(self, name: &str) -> Result<EnrolledClient, ProvisionError> {
         for kind in [ClientKind::Patient, ClientKind::Wearable] {
             match self.ward.pairing().find(kind, name).await {
@@ -64,8 +64,10 @@ impl ProvisioningService<'_> {
         Err(ProvisionError::NoDevice(name.to_owned()))
     }
 
+    /// Sends a provisioning command to a connected device.
+    ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// Fails if the device is not connected or does not support commands.
     pub fn order(self, client: &ClientId, order: &Order) -> Result<(), ProvisionError> {
         let mut state = self.ward.state();
         link_for_orders(&mut state.sessions, client)?;
@@ -73,10 +75,10 @@ impl ProvisioningService<'_> {
         Ok(())
     }
 
-    /// Revokes a device and its certificates. It keeps what it has not sent.
+    /// Revokes a device and its certificates. The device retains its unsent data.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn reset_device(
         self,
         name: &str,
@@ -86,7 +88,7 @@ impl ProvisioningService<'_> {
         let device = self.find_device(name).await?;
         if !confirmed {
             let said = format!(
-                "This revokes {} until it is provisioned again. No alarm says that it is missing. If it is lost, revoke it as lost instead: under Devices, or with gateway revoke --lost.",
+                "This revokes {} until it is provisioned again. No alarm will report it as missing. If it is lost, revoke it as lost instead: under Devices, or with gateway revoke --lost.",
                 described(&device)
             );
             return Err(ProvisionError::Unconfirmed(said));
@@ -95,10 +97,11 @@ impl ProvisioningService<'_> {
         Ok(ResetView { name: name_of(&device), erased_samples: None })
     }
 
-    /// Tells a device in session to erase all that it keeps, and revokes it. Unconfirmed, it says what would be lost.
+    /// Orders a connected device to erase all its data, then revokes it. Unless `confirmed` is set, only returns an
+    /// error describing what would be lost.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn factory_reset(
         self,
         name: &str,
@@ -120,7 +123,7 @@ impl ProvisioningService<'_> {
             };
             return Err(ProvisionError::Unconfirmed(format!("This erases {}: {lost}.", described(&device))));
         }
-        // First: a device may erase itself and not be heard.
+        // Log the reset before ordering it, because the device may erase itself without its confirmation arriving.
         let (client, patient) = (device.id.clone(), Some(device.patient.clone()));
         self.ward.note_now(JournalEvent::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
         let (tell, told) = oneshot::channel();
@@ -134,12 +137,13 @@ impl ProvisioningService<'_> {
 
     pub(crate) fn confirm_erasing(self, client: &ClientId) {
         if let Some(waiting) = self.ward.state().sessions.link_mut(client).erasing.take() {
-            // They may have given up.
+            // The requester may have timed out.
             waiting.send(()).ok();
         }
     }
 
-    /// Asks the device: it does not tell by itself when that number changes, but answers its settings with its status.
+    /// Queries a device's number of unsent samples. The device does not report changes to it, so this resends the
+    /// settings, which triggers a status reply.
     async fn unsent_samples(self, client: &ClientId) -> Result<u64, ProvisionError> {
         let (tell, told) = oneshot::channel();
         link_for_orders(&mut self.ward.state().sessions, client)?.unsent = Some(tell);
@@ -148,10 +152,11 @@ impl ProvisioningService<'_> {
         answered(told).await
     }
 
-    /// The devices of those who are patients here, however they were paired; then codes that wait, and devices that only a manifest names.
+    /// Lists admitted patients' devices, however they were paired; then open pairing codes; then devices known only
+    /// from a manifest.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn devices(self) -> Result<Vec<DeviceView>, StoreError> {
         let now = self.ward.now().wall;
         let read = self.ward.store.list(move |view| {
@@ -161,7 +166,7 @@ impl ProvisioningService<'_> {
         let newest: BTreeMap<_, _> =
             issued.iter().map(|issued| ((&issued.client, issued.login), issued)).collect();
         clients.retain(|client| !client.only_sends());
-        // Of a client's bindings the one that works tells how it stands.
+        // If a client has several pairings, show the active one, or else the pending one.
         clients.sort_by_cached_key(|client| {
             (client.id.clone(), client.standing != Standing::Active, client.standing != Standing::Pending)
         });
@@ -170,7 +175,7 @@ impl ProvisioningService<'_> {
         for client in clients {
             let issued = newest.get(&(&client.id, client.key_id));
             let certificate = issued.map(|issued| certificates::view(issued, now));
-            // For each one anew: an alarm does not wait for a list.
+            // Lock once per client, so that a long list does not delay alarms.
             let state = self.ward.state();
             let how_far = match client.standing {
                 Standing::Active => Provisioning::Provisioned,
@@ -227,7 +232,7 @@ async fn answered<T>(told: oneshot::Receiver<T>) -> Result<T, ProvisionError> {
     timeout(ANSWER_LIMIT, told).await.ok().and_then(Result::ok).ok_or(ProvisionError::NoAnswer)
 }
 
-/// A device that was never here.
+/// The view of a device that has never connected.
 fn unknown(name: String, kind: ClientKind, state: Provisioning) -> DeviceView {
     DeviceView {
         id: String::new(),
@@ -248,7 +253,7 @@ fn unknown(name: String, kind: ClientKind, state: Provisioning) -> DeviceView {
     }
 }
 
-/// The link of a connected client that accepts orders.
+/// Returns the link of a connected client that accepts provisioning commands.
 pub(crate) fn link_for_orders<'a>(
     sessions: &'a mut Sessions,
     client: &ClientId,

@@ -1,4 +1,4 @@
-//! Erases the record of a patient who has left: who may be erased, and what the ward forgets with the store.
+//! Erases a discharged patient's record from the store and from memory, after checking that erasure is allowed.
 
 use gateway_model::{
     actor::Actor,
@@ -13,19 +13,19 @@ use thiserror::Error;
 
 use crate::{pairing::PeopleError, services::RecordService};
 
-/// Why a patient was not erased.
+/// The reason why a patient's record could not be erased.
 #[derive(Debug, Error)]
 pub enum EraseError {
-    /// Somebody watches over them, and their devices send.
+    /// The patient is still admitted.
     #[error(
-        "{0} is a patient here; only who has left can be erased. First reset their devices, while they can still connect (gateway provision factory-reset DEVICE), then: gateway patient discharge {0}"
+        "{0} is still admitted; only a discharged patient's record can be erased. First reset their devices, while they can still connect (gateway provision factory-reset DEVICE), then: gateway patient discharge {0}"
     )]
     Here(PatientId),
-    /// Somebody wanted their record kept.
-    #[error("the record of {0} is on hold. If it need not be kept any more: gateway hold {0} --release")]
+    /// The patient's record is under a retention hold.
+    #[error("the record of {0} is on hold. If it is no longer needed, release the hold: gateway hold {0} --release")]
     OnHold(PatientId),
-    /// An alarm outlasts their stay, such as a call for help.
-    #[error("an alarm about {0} is still open; somebody has to see to it first: gateway alarms")]
+    /// An alarm, such as a call for help, is still open after the patient's discharge.
+    #[error("an alarm about {0} is still open; resolve it first: gateway alarms")]
     Alarm(PatientId),
     /// There is no such patient, or the store failed.
     #[error(transparent)]
@@ -38,7 +38,7 @@ impl From<StoreError> for EraseError {
     }
 }
 
-/// Who may be erased.
+/// Returns the patient if their record may be erased.
 fn erasable(view: &ReadTx<'_>, patient: &PatientId) -> Result<Person, EraseError> {
     let person = view.person(patient)?.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
     if person.discharged.is_none() {
@@ -52,10 +52,10 @@ fn erasable(view: &ReadTx<'_>, patient: &PatientId) -> Result<Person, EraseError
 }
 
 impl RecordService<'_> {
-    /// What erasing a patient would take; of one who was erased, how that stands.
+    /// Returns what erasing a patient's record would delete, or the erasure's progress if it is already erased.
     ///
     /// # Errors
-    /// [`EraseError`].
+    /// See [`EraseError`] for the possible causes.
     pub async fn erasure(self, patient: &PatientId) -> Result<ErasureView, EraseError> {
         let id = patient.clone();
         let read = self.ward.store.list(move |view| {
@@ -75,12 +75,14 @@ impl RecordService<'_> {
         Ok(view)
     }
 
-    /// Erases a patient, all or nothing, unless that was done before; then wipes what it leaves. Gives what went.
+    /// Erases a patient's record atomically, unless it is already erased, then wipes the residual data. Returns the
+    /// amounts deleted.
     ///
     /// # Errors
-    /// [`EraseError`], and nothing was erased.
+    /// Returns [`EraseError`] if nothing was erased.
     pub async fn erase(self, patient: &PatientId, by: &Actor) -> Result<Amounts, EraseError> {
-        // What waits for the disk must not bring anything back. An alarm may end while it is looked at.
+        // Flush pending writes so that they cannot recreate erased data. The journal is flushed again below, because
+        // an alarm may end during the check.
         self.ward.broadcasts().write_pending().await;
         self.ward.grants().write_emergencies().await;
         self.ward.write_journal().await?;
@@ -105,7 +107,7 @@ impl RecordService<'_> {
         Ok(amounts)
     }
 
-    /// Name, values and score left the memory at the discharge.
+    /// Removes an erased patient's remaining state from memory. Discharge already removed the name, values and score.
     async fn forget(self, patient: &PatientId) {
         {
             let mut state = self.ward.state();
@@ -113,18 +115,18 @@ impl RecordService<'_> {
             state.sessions.forget(patient);
         }
         if let Err(error) = self.ward.personnel().load_staff().await {
-            tracing::warn!(%error, "who was given an erased patient is known until the next start");
+            tracing::warn!(%error, "cannot reload the staff; an erased patient's access grants stay in memory until the next start");
         }
     }
 
-    /// Finishes erasures, also those that a crash cut off.
+    /// Wipes the residual data of erasures, including those interrupted by a crash.
     pub(crate) async fn wipe(self) {
         match self.ward.store.wipe().await {
             Ok(true) => {}
             Ok(false) => {
-                tracing::warn!("what was erased is still in the database's log, which is being read");
+                tracing::warn!("erased data remains in the database's write-ahead log because a reader is using it");
             }
-            Err(error) => tracing::warn!(%error, "leftovers of what was erased are not wiped yet"),
+            Err(error) => tracing::warn!(%error, "cannot wipe the residual data of an erasure yet"),
         }
     }
 }

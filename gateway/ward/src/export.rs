@@ -1,4 +1,5 @@
-//! Reads a patient's record for an export, a part at a time: however long it is, only one part is in memory. The journal has it first.
+//! Exports a patient's record in parts, holding only one part in memory. The export is logged in the journal before any
+//! data is returned.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
@@ -24,28 +25,28 @@ use protocol::{
 
 use crate::{answering::Whole, consultation::message_view, pairing::PeopleError, services::RecordService};
 
-/// Samples of a part, some 2 MB at most; and files that are opened for one.
+/// Maximum number of samples per export part (about 2 MB). `FILES` limits the sample files opened per part.
 const SAMPLES: usize = 10_000;
 const FILES: usize = 100;
-/// With so many no further file is begun: one that is cut is read twice.
+/// Once a part has this many samples, no further file is opened, because a file split across parts is read twice.
 const ENOUGH: usize = 3_000;
-/// Messages of a part.
+/// Maximum number of messages per export part.
 const MESSAGES: u64 = 200;
-/// Bytes of a file in a part: a multiple of three, so that pieces in base64 can be joined.
+/// Attachment bytes per export part. A multiple of three, so that the base64 chunks can be concatenated.
 const PIECE: u32 = 24 * CHUNK;
 
-/// What somebody gets of a record.
+/// Selects what to export from a patient's record.
 #[derive(Debug, Clone)]
 pub struct Wanted {
     pub patient: PatientId,
     pub span: Span,
-    /// Whether they may read the conversation.
+    /// Whether the caller may read the patient's conversation.
     pub conversation: bool,
-    /// Whether their format has room for its files.
+    /// Whether the export format can include attachments.
     pub files: bool,
 }
 
-/// An export that has begun.
+/// An export in progress.
 #[derive(Debug)]
 pub struct Export {
     pub wanted: Wanted,
@@ -53,7 +54,7 @@ pub struct Export {
     walk: Walk,
 }
 
-/// What is read next, each after the last that was.
+/// The export's position: the section being read and the last item read from it.
 #[derive(Debug, Clone, Copy)]
 enum Next {
     Events(u64),
@@ -73,10 +74,10 @@ impl Export {
 }
 
 impl RecordService<'_> {
-    /// Journals an export, and gives its first part.
+    /// Logs an export in the journal and returns its first part.
     ///
     /// # Errors
-    /// [`PeopleError::NoPatient`], [`PeopleError::Store`]: nothing leaves that the journal cannot tell of.
+    /// [`PeopleError::NoPatient`], [`PeopleError::Store`]. Nothing is exported if the journal write fails.
     pub async fn export(self, wanted: Wanted, by: &Actor) -> Result<(Export, Part), PeopleError> {
         self.ward.await_journal().await;
         let Wanted { patient, span, conversation, .. } = wanted.clone();
@@ -113,12 +114,12 @@ impl RecordService<'_> {
             entries.push(left_out("the conversation", format!("{by} may not read it")));
         }
         entries.extend(journal_since.map(|since| {
-            let why = format!("until {} they are in the files of gateway audit export", rfc3339(since));
+            let why = format!("entries before {} were archived to the files written by gateway audit export", rfc3339(since));
             left_out("any stays, earlier limits and gaps", why)
         }));
         if was_here {
             let at = time::exactly(&rfc3339(restored));
-            let why = format!("at {at} the gateway was restored from a copy, which was older");
+            let why = format!("at {at} the gateway was restored from an older copy");
             entries.push(left_out("perhaps the last entries before a failure", why));
         }
         entries.extend(had.into_iter().map(|Had { client, name, since, until }| Entry::Device {
@@ -130,10 +131,10 @@ impl RecordService<'_> {
         Ok((Export { wanted, next: Next::Events(0), walk }, Part::new(entries, &[])))
     }
 
-    /// The next part.
+    /// Returns the next part of an export.
     ///
     /// # Errors
-    /// The store's; [`StoreError::Erased`] if the patient was meanwhile.
+    /// Fails if the store fails, or with [`StoreError::Erased`] if the record was erased during the export.
     pub async fn export_more(self, export: &mut Export) -> Result<Part, StoreError> {
         let (wanted, next) = (export.wanted.clone(), export.next);
         let (part, next) = match next {
@@ -145,7 +146,7 @@ impl RecordService<'_> {
             }
         };
         export.next = next;
-        // What an erasure has cut short must not look whole.
+        // An export truncated by a concurrent erasure must fail instead of appearing complete.
         let patient = export.wanted.patient.clone();
         self.ward.store.list(move |view| view.refuse_if_erased(&patient)).await?;
         Ok(part)
@@ -172,8 +173,8 @@ fn damaged(what: String, why: &str) -> Entry {
     Entry::LeftOut { what, why: why.into(), damaged: true }
 }
 
-/// The next samples. Files are opened beside the store, so that other lists do not wait.
-/// A file that is damaged is an entry.
+/// Reads the next samples to export. Files are decoded off the store's threads, so that other queries do not wait. A
+/// corrupt file is reported as an entry in the export.
 async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
     let (mut entries, mut packed, mut count) = (Vec::new(), Vec::new(), 0);
     for _ in 0..FILES {
@@ -201,7 +202,7 @@ async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
     Ok(Part::new(entries, &packed))
 }
 
-/// The next of what the store alone knows.
+/// Reads the next entries of an export section that needs only the store.
 fn entries(view: &ReadTx<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, Next), StoreError> {
     let Wanted { patient, span, .. } = wanted;
     Ok(match next {
@@ -246,7 +247,7 @@ fn entries(view: &ReadTx<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>
     })
 }
 
-/// The next messages, up to one whose file follows. Nobody has read them by that.
+/// Reads the next messages to export, stopping after one whose attachment must follow. Does not mark them as read.
 fn messages(view: &ReadTx<'_>, wanted: &Wanted, after: u64) -> Result<(Vec<Entry>, Next), StoreError> {
     let mut entries = Vec::new();
     for number in after + 1..=after + MESSAGES {
@@ -260,7 +261,7 @@ fn messages(view: &ReadTx<'_>, wanted: &Wanted, after: u64) -> Result<(Vec<Entry
         if has_file && wanted.files {
             return Ok((entries, Next::File { message: number, id: message.entry.content().id, offset: 0 }));
         } else if has_file {
-            let why = "a table has no room for them; html and jsonl have".into();
+            let why = "this format cannot include them; use html or jsonl".into();
             entries.push(Entry::LeftOut { what: "files of messages".into(), why, damaged: false });
         }
     }

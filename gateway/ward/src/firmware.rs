@@ -31,7 +31,7 @@ use crate::{
 };
 
 impl UpdateService<'_> {
-    /// What a wearable that runs this may be offered.
+    /// Returns the newest firmware update available to a wearable that is running `runs`.
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
@@ -48,13 +48,13 @@ impl UpdateService<'_> {
         Ok(newer.or(tried))
     }
 
-    /// How far a wearable is with an image.
+    /// Records a wearable's firmware update progress.
     pub fn take_firmware_status(self, device: DeviceId, update: FirmwareStatus) {
         let now = self.ward.now().mono;
         self.ward.state().devices.entry(device, now).update.hear(Some(update), now);
     }
 
-    /// Tells of updates what is due; how one ended is written down first.
+    /// Publishes the firmware progress events that are due. An update's final result is stored before it is published.
     pub(crate) async fn publish_updates(self, now: Monotonic) {
         let mut news: Vec<(DeviceId, Vec<FirmwareStatus>)> = {
             let mut state = self.ward.state();
@@ -69,7 +69,7 @@ impl UpdateService<'_> {
                 ends.into_iter().try_for_each(|(id, end)| ledger.note_update(id, &updated(id, end), now))
             });
             if let Err(error) = noted.await {
-                tracing::warn!(%error, "the ends of updates could not be noted; they will be");
+                tracing::warn!(%error, "cannot store the results of firmware updates; will retry");
                 news.retain(|(_, news)| !news.iter().any(is_end));
             }
         }
@@ -81,7 +81,7 @@ impl UpdateService<'_> {
         }
     }
 
-    /// Offers images again to those in session that could not take them at their time.
+    /// Repeats firmware offers to connected wearables that could not accept them earlier.
     pub(crate) async fn offer_again(self, now: Monotonic) {
         let due: Vec<(DeviceId, Firmware)> = {
             let State { sessions, devices, .. } = &mut *self.ward.state();
@@ -94,18 +94,19 @@ impl UpdateService<'_> {
         self.offer(due).await;
     }
 
-    /// Offers each the newest that there is for it.
+    /// Offers each device the newest firmware image available to it.
     async fn offer(self, devices: Vec<(DeviceId, Firmware)>) {
         for (device, runs) in devices {
             match self.firmware_offer(device, runs).await {
                 Ok(Some(offer)) => drop(self.ward.devices().instruct(device, Instruction::Offer(offer))),
                 Ok(None) => {}
-                Err(error) => tracing::warn!(%error, "an image could not be offered again"),
+                Err(error) => tracing::warn!(%error, "cannot repeat a firmware offer"),
             }
         }
     }
 
-    /// A piece of an image that may be offered to the wearable; an empty one of any other.
+    /// Returns the requested chunk of a firmware image, or an empty chunk if the image is not available to this
+    /// wearable.
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
@@ -127,9 +128,11 @@ impl UpdateService<'_> {
         Ok(Instruction::Chunk(FirmwareChunk { image, offset, bytes: bytes? }))
     }
 
-    /// Publishes an image: kept, then offered to the wearables that it fits and whose version is lower. If `only` names some, it
-    /// is offered to them alone, beside those named for it before, until the gateway ends. Without the maker's key only its form and
-    /// its digest are judged; each device judges the signature.
+    /// Stores a firmware image and offers it to the wearables with matching hardware and a lower version.
+    ///
+    /// A non-empty `only` starts a trial: until the gateway stops, the image is offered only to those wearables and any
+    /// named for it earlier. Without the manufacturer's key, only the format and digest are checked here; each device
+    /// verifies the signature itself.
     ///
     /// # Errors
     /// [`WearableError::Image`], [`WearableError::ForAll`], [`WearableError::People`].
@@ -182,7 +185,7 @@ impl UpdateService<'_> {
             } else {
                 tried.map(Trial::offer).filter(|_| for_all.is_none())
             };
-            // Whom a newer image is offered has heard of that.
+            // Skip devices for which a newer image exists: they have already received that offer.
             if let Some(offer) = offer.filter(|offer| offer.image == published.image) {
                 state.sessions.instruct(device, Instruction::Offer(offer));
             }
@@ -190,7 +193,8 @@ impl UpdateService<'_> {
         Ok(image_view(&published, &named, &kept))
     }
 
-    /// Writes down that an image is published. Of one that is only tried the store keeps nothing but that its number is taken.
+    /// Stores a published firmware image and its journal event. For a trial image, the store only reserves the image
+    /// number.
     async fn keep_image(
         self,
         header: Header,
@@ -221,7 +225,7 @@ impl UpdateService<'_> {
         Ok(kept.await?)
     }
 
-    /// The published images, then those that are tried.
+    /// Lists the published firmware images, followed by the trial images.
     ///
     /// # Errors
     /// [`WearableError::People`].
@@ -233,7 +237,7 @@ impl UpdateService<'_> {
             .collect())
     }
 
-    /// Offers an image no more. A device that is fetching it is told at its next piece.
+    /// Withdraws a firmware image. A device that is downloading it finds out when it requests the next chunk.
     ///
     /// # Errors
     /// [`WearableError::NoSuchImage`], [`WearableError::People`].
@@ -249,7 +253,7 @@ impl UpdateService<'_> {
         if !withdrawn.await? {
             return Err(WearableError::NoSuchImage(image));
         }
-        // An older one may have waited behind it.
+        // With this image withdrawn, an older one may now be the newest available, so repeat the offers.
         let was_offered = |(id, device): (&DeviceId, &Device)| {
             let (runs, gone) = (device.firmware()?, gone.as_ref()?);
             let is_for_it = gone.only.is_empty() || gone.only.contains(&id.to_string());

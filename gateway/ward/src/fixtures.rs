@@ -45,7 +45,7 @@ pub fn ward(folder: &Path) -> Arc<Ward> {
 }
 
 impl Ward {
-    /// Keeps the store's lists busy until what is returned is dropped.
+    /// Blocks the store's list queries until the returned sender is dropped.
     pub async fn hold_lists(&self) -> std::sync::mpsc::Sender<()> {
         let (hold, held) = std::sync::mpsc::channel::<()>();
         let (begin, begun) = tokio::sync::oneshot::channel();
@@ -53,7 +53,7 @@ impl Ward {
         tokio::spawn(async move {
             let job = move |_: &gateway_store::ReadTx<'_>| {
                 begin.send(()).unwrap();
-                // Ends when the other end is dropped.
+                // Blocks until the sender is dropped.
                 assert!(held.recv().is_err());
                 Ok(())
             };
@@ -64,7 +64,7 @@ impl Ward {
     }
 }
 
-/// Keeps the store busy with one write until what is returned is dropped.
+/// Blocks the store's writer until the returned sender is dropped.
 pub async fn hold_disk(ward: &Ward) -> std::sync::mpsc::Sender<()> {
     let (hold, held) = std::sync::mpsc::channel();
     let (begin, begun) = tokio::sync::oneshot::channel();
@@ -72,7 +72,7 @@ pub async fn hold_disk(ward: &Ward) -> std::sync::mpsc::Sender<()> {
     tokio::spawn(async move {
         let job = move |_: &WriteTx<'_>| {
             begin.send(()).unwrap();
-            // Ends when the other end is dropped.
+            // Blocks until the sender is dropped.
             assert!(held.recv().is_err());
             Ok(())
         };
@@ -95,14 +95,14 @@ pub(crate) fn offer(code: &str) -> Offer {
     }
 }
 
-/// A code for a client of P001.
+/// Creates a pairing code for a client of patient P001.
 pub async fn open_offer(ward: &Ward, code: &str, kind: ClientKind) {
     let now = ward.now().wall;
     let offer = Offer { kind, created: now, expires: now + OFFER_LIFETIME, ..offer(code) };
     ward.store.write(move |ledger| ledger.create_offer(&offer)).await.unwrap();
 }
 
-/// Pairs the device with a new key, as far as its first login.
+/// Pairs the test wearable with a new key, leaving it pending until its first login.
 pub async fn pair(ward: &Ward, code: &str) -> ClientIdentity {
     pair_for(ward, code, "P001").await
 }
@@ -125,7 +125,7 @@ pub(crate) async fn pair_as(ward: &Ward, code: &str, patient: &str, id: ClientId
     ClientIdentity { id, login, receipts: None }
 }
 
-/// On the connection that was accepted at that time.
+/// Returns the details of a test connection accepted at monotonic time `connected`.
 pub(crate) fn here(connected: u64) -> Arrival {
     Arrival {
         source: "here".into(),
@@ -139,7 +139,7 @@ pub(crate) fn here(connected: u64) -> Arrival {
     }
 }
 
-/// A login with a good proof, checked against the binding of this moment.
+/// Runs a valid login handshake and verifies it against the client's current pairing.
 pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
     let body = |frame: &[u8]| {
         let mut reader = FrameReader::new(frame.len());
@@ -158,14 +158,14 @@ pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
     claimed.verify(Some(&enrolled.pinned().unwrap()), now).unwrap().0
 }
 
-/// A wearable in session.
+/// Pairs a wearable and opens its session.
 pub async fn admitted(ward: &Arc<Ward>, code: &str) -> Admitted {
     let client = pair(ward, code).await;
     let established = proved(ward, client).await;
     ward.sessions().admit(established, here(1)).await.unwrap().0
 }
 
-/// A ward whose store knows who it is, as after a start.
+/// Returns a ward that has a stored gateway identity and has completed start-up.
 pub(crate) async fn started(folder: &Path) -> Arc<Ward> {
     let ward = ward(folder);
     let identity = new_identity(&"D001".parse().unwrap()).unwrap();
@@ -184,7 +184,7 @@ pub(crate) fn by() -> Actor {
     Actor::program("a test")
 }
 
-/// Seconds since a local midnight.
+/// A manually advanced test clock, in seconds since a fixed local midnight.
 #[derive(Debug, Default)]
 struct Time(AtomicU64);
 
@@ -237,7 +237,7 @@ impl Clinic {
         self.ward.personnel().follow_rotas().await;
     }
 
-    /// Raises the alarm, or ends its cause.
+    /// Raises the test alarm with this priority, or clears its condition if `None`.
     pub fn find(&self, priority: Option<Priority>) {
         self.ward.with_alarms(|state, now| {
             state.monitor.alarms_mut().find(None, Condition::Help, priority.map(Finding::of), now);

@@ -1,4 +1,4 @@
-//! Gathers what the next shift has to know; `web::handover` puts it on paper.
+//! Collects the data for the shift handover report.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use protocol::time::UnixMillis;
 
 use crate::{Ward, pairing::PeopleError, snapshot::AT_ONCE};
 
-/// Points that are drawn.
+/// Number of points in each trend chart.
 const POINTS: u64 = 400;
 
-/// The page, of the patients that are seen.
+/// Renders the handover report for the patients that the caller may see.
 ///
 /// # Errors
-/// The store's; a time that is too long.
+/// Fails if the store fails or the period is too long.
 pub async fn page(
     ward: &Ward,
     is_seen: impl Fn(&str) -> bool,
@@ -39,7 +39,7 @@ pub async fn page(
     all.retain(|patient| is_seen(patient.as_str()));
     for patient in all.chunks(AT_ONCE).flat_map(|some| ward.overview().beds_of(&paired, some, false)) {
         let Ok(id) = patient.id.parse() else { continue };
-        // What cannot be read of one must not keep back what is to be said of the others.
+        // A read error for one patient must not prevent the report for the others.
         let trend =
             ward.records().trend(&id, since, until, step).await.map(|trend| translated(trend, language));
         let person = ward.admissions().known(&id);
@@ -79,7 +79,7 @@ pub async fn page(
         let is_simulated = last.iter().any(|sample| sample.simulated);
         left.push(Left { person, is_simulated, alarms: ward.records().called_since(&id, since).await? });
     }
-    // Whoever has not heard that an emergency is over may still act on it.
+    // Include cancellations: a patient who has not read one may still be acting on the emergency alert.
     let is_emergency = |alert: &&AlertReport| {
         let earlier = alerts.iter().find(|earlier| alert.cancels.as_ref() == Some(&earlier.alert));
         earlier.unwrap_or(alert).kind == AlertKind::Emergency
@@ -92,7 +92,8 @@ pub async fn page(
     Ok(written.await.map_err(|_| StoreError::Closed)?)
 }
 
-/// Of all observations, the newest first: those since then, and each older one that is the last to tell of a sign, however overdue that is.
+/// Filters observations (newest first) for the handover. Retains those made from `since` onwards, and the latest
+/// observation of each vital sign, however old.
 fn still_told(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<ObservedView> {
     let mut untold = Part::ALL.to_vec();
     observed.retain(|one| {
@@ -103,7 +104,7 @@ fn still_told(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<Observe
     observed
 }
 
-/// What a patient should still read, or be told.
+/// Returns the texts of the alerts that a patient has yet to read.
 fn unread(alerts: &[AlertReport], patient: &str, now: UnixMillis) -> Vec<String> {
     let is_open = |alert: &&AlertReport| alert.awaited(now).any(|(id, _)| id == patient);
     alerts.iter().filter(is_open).map(|alert| alert.text.clone()).collect()

@@ -14,18 +14,18 @@ use crate::{Ward, state::health::Health};
 
 #[derive(Debug, Default)]
 pub struct ReplicaStatus {
-    /// Absent if there is no replica.
+    /// The replica's address, or `None` if there is no replica.
     pub address: Option<String>,
     pub whole_until: Option<UnixMillis>,
     pub trouble: Option<String>,
     pub copying: Option<SecondProgress>,
     pub lacks: Vec<String>,
-    /// The state that was last journalled.
+    /// Whether the replica was in sync according to the last journal event.
     pub reported_in_sync: Option<bool>,
 }
 
 impl ReplicaStatus {
-    /// The replica has every commit up to this time.
+    /// Records that the replica has every commit up to this time.
     pub fn confirm(&mut self, time: UnixMillis) {
         (self.whole_until, self.copying, self.trouble) = (Some(time), None, None);
     }

@@ -1,5 +1,6 @@
-//! Two copies of this gateway at once: it was restored on another machine, and the old one was switched on again. Clients follow the
-//! copy with the latest life and show that life to the other, which then is the gateway no more.
+//! Handles two copies of a gateway running at once, for example when the old machine restarts after a restore
+//! elsewhere. Clients follow the copy with the newest incarnation and present that incarnation to the other copy, which
+//! then stops serving.
 
 use crypto::identity::SigningKey;
 use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent};
@@ -9,18 +10,19 @@ use protocol::{error::Fault, life::Life, time::UnixMillis};
 use crate::services::FailoverService;
 
 impl FailoverService<'_> {
-    /// What clients that trust this alert key are told of the life that this gateway lives.
+    /// Returns this gateway's incarnation, signed for clients that trust this alert key.
     pub fn life(self, key: &SigningKey) -> Life {
         let own = self.own_life();
         if own > UnixMillis(0) { Life::sign(own, key) } else { Life::default() }
     }
 
-    /// Since when another copy is the gateway, if one is.
+    /// When another copy superseded this gateway, if one has.
     pub fn replaced_since(self) -> Option<UnixMillis> {
         self.ward.state().sessions.lives().replaced_since()
     }
 
-    /// A client shows a life of this gateway. If it is a later one than is lived here, nobody is served any more.
+    /// Handles a signed incarnation presented by a client. If it is newer than this gateway's, this gateway stops
+    /// serving clients.
     ///
     /// # Errors
     /// [`Fault::DeniedProof`] if this gateway's keys have not signed it.
@@ -34,12 +36,12 @@ impl FailoverService<'_> {
         Ok(())
     }
 
-    /// When the life began that is lived here.
+    /// When this gateway's current incarnation began.
     pub fn own_life(self) -> UnixMillis {
         self.ward.state().sessions.lives().own
     }
 
-    /// Another copy has proved that it lives a life which began then.
+    /// Steps down as primary if another copy's verified incarnation, started at `began`, is newer than this one's.
     pub async fn yield_to(self, began: UnixMillis) {
         if !self.ward.state().sessions.yield_to(began) {
             return;
@@ -48,15 +50,15 @@ impl FailoverService<'_> {
         self.ward.publish(replaced.clone());
         let kept = self.ward.record(&replaced, self.ward.now().wall, move |ledger| ledger.hear_life(began));
         if let Err(error) = kept.await {
-            tracing::warn!(%error, "that this gateway is an old copy could not be kept; after a restart clients say it again");
+            tracing::warn!(%error, "cannot store that this gateway is superseded; clients will report it again after a restart");
             self.ward.note_later(replaced);
         }
     }
 
-    /// Makes this copy the one that clients follow. Returns since when it is, RFC 3339.
+    /// Starts a new incarnation, making this copy the primary. Returns the start time in RFC 3339 format.
     ///
     /// # Errors
-    /// The store's; then nothing has changed.
+    /// Fails without changing anything if the write fails.
     pub async fn begin_life(self, by: &Actor) -> Result<String, StoreError> {
         let (took_over, now) = (JournalEvent::TookOver { by: by.clone() }, self.ward.now().wall);
         let began = self.ward.record(&took_over, now, move |ledger| ledger.begin_life(now)).await?;

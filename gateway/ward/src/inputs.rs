@@ -107,7 +107,7 @@ impl Feed {
         delay: Duration,
         own_rows: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Clone + Send + 'static,
     ) -> Result<(), Fault> {
-        // A hash chain would only prove what this gateway says itself.
+        // Leave the hash chain empty: the gateway would compute it itself, so it would prove nothing about the source.
         let batch = |samples: &[Sample]| VitalsBatch { previous: [0; 32], samples: samples.into() };
         let batches = Arc::new(samples.chunks(MAX_SAMPLES).map(batch).collect());
         let ward = &self.seat.ward;
@@ -126,7 +126,7 @@ impl Feed {
     pub fn ended(&self) -> Option<SessionEnd> {
         Some(match self.end.get()? {
             End::Farewell(farewell) => SessionEnd::ByWard(*farewell),
-            End::NotReading => SessionEnd::Lost("it was asked for too much at once".into()),
+            End::NotReading => SessionEnd::Lost("the device's request queue overflowed".into()),
         })
     }
 
@@ -191,7 +191,7 @@ impl InputService<'_> {
         source: &str,
         cadence: Cadence,
     ) -> Result<Option<Feed>, Fault> {
-        // Held across the read, which may miss the last samples of an earlier session.
+        // Hold the sequence counter across the read, which may miss an earlier session's last samples.
         let _pending = self.ward.state().devices.get(&device).and_then(Device::pending_counter);
         let read = self.ward.store.read(move |view| {
             Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?, view.wearers_of(device)?))

@@ -1,5 +1,6 @@
-//! What happened reaches whoever watches at once, and the journal in the transaction of what it tells. What goes with no other
-//! change, or was done while the disk took nothing, waits here and is written as soon as that works.
+//! Writes and publishes journal events. An event is normally stored in the same transaction as the change that it
+//! describes. Standalone events, and those whose write failed, are published immediately and queued for a background
+//! writer.
 
 use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
@@ -10,22 +11,23 @@ use tokio::{sync::watch, time::timeout};
 
 use crate::{Ward, state::journal::Queued};
 
-/// How soon a disk that takes nothing is tried again.
+/// Delay before retrying a failed journal write.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Longest wait for the disk, of what must not wait for it.
+/// Maximum time that an urgent operation waits for the disk before continuing without it.
 pub(crate) const DISK_LIMIT: Duration = Duration::from_millis(400);
 
 impl Ward {
-    /// Something happened that goes with no other change.
+    /// Publishes a standalone event and queues it for the journal.
     pub fn happened(&self, happening: JournalEvent) {
         self.publish(happening.clone());
         self.note_later(happening);
     }
 
-    /// The same for a step that is not taken unless it is written down.
+    /// Commits a standalone event, then publishes it. Use this for actions that must not proceed unless they are
+    /// logged.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn note_now(&self, happening: JournalEvent) -> Result<(), StoreError> {
         self.commit(happening, self.now().wall, |_| Ok(())).await
     }
@@ -68,14 +70,14 @@ impl Ward {
         Ok(event.await?.map(|event| self.publish(event)).is_some())
     }
 
-    /// The disk did not take it together with what it tells; whoever watches was told.
+    /// Queues an event for the background journal writer, without publishing it.
     pub(crate) fn note_later(&self, happening: JournalEvent) {
         let now = self.now().wall;
         self.state().journal.note(now, happening);
         self.events.wake_writer();
     }
 
-    /// Writes what waits, now and whenever something does; never returns.
+    /// Writes queued journal events as they arrive. Never returns.
     pub(crate) async fn run_journal(&self) {
         loop {
             if self.write_journal().await.is_err() {
@@ -86,12 +88,12 @@ impl Ward {
         }
     }
 
-    /// Writes all that waits, in order.
+    /// Writes all queued events, alarms and ECG strips, in order.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn write_journal(&self) -> Result<(), StoreError> {
-        // What one writes, another must not write again.
+        // Serialise writers so that no batch is written twice.
         let _alone = self.events.writing.lock().await;
         loop {
             let Some(batch) = self.state().journal.next_batch() else {
@@ -124,8 +126,8 @@ impl Ward {
     }
 }
 
-/// Waits for a write as long as the disk goes on committing: ten thousand receipts at once make a long queue, not a disk that fails.
-/// `None`: nothing was committed for `DISK_LIMIT`.
+/// Waits for a write for as long as the store keeps committing, so that a long queue (such as 10,000 receipts) is not
+/// mistaken for a disk failure. Returns `None` if nothing was committed for `DISK_LIMIT`.
 pub(crate) async fn while_committing<T>(
     mut commits: watch::Receiver<()>,
     write: impl Future<Output = T>,
@@ -148,7 +150,8 @@ impl Queued {
         Ok(found.iter().any(|entry| entry.time == self.at && entry.happening == self.happening))
     }
 
-    /// Writes it once, whether the queue or the transaction of its samples comes first.
+    /// Writes the event unless it is already stored. Both the background writer and a sample transaction may try to
+    /// write it.
     pub(crate) fn write(&self, ledger: &WriteTx<'_>) -> Result<(), StoreError> {
         if !self.is_stored(ledger)? {
             ledger.note_late(&self.happening, self.at)?;

@@ -1,5 +1,7 @@
-//! The gateway's keys, old and new, as a value: which one answers whom, and which are served no more. An old key is served for as long as a
-//! client may have pinned it: from the oldest that a client showed last, since it may have taken a later one and not come back yet.
+//! An immutable snapshot of the gateway's current and old keys, which selects the key to use for each client.
+//!
+//! All keys from the oldest one that any client last used are served, because a client may have accepted a later key
+//! without reconnecting yet.
 
 use std::sync::Arc;
 
@@ -24,47 +26,49 @@ use provision::certificate::Authority;
 use rustls::{crypto::aws_lc_rs, pki_types::PrivatePkcs8KeyDer, sign::CertifiedKey};
 use sha2::{Digest, Sha256};
 
-/// One of a row of keys.
+/// A key with its position in the rotation sequence.
 #[derive(Debug)]
 pub struct Numbered<T> {
     pub n: u64,
-    /// `None`: at the first start.
+    /// When the key was created, or `None` for a key created at the gateway's first start.
     pub(crate) made: Option<UnixMillis>,
     pub key: T,
 }
 
-/// Login keys, and the alert key that goes with them: who logs in has shown which alert key they trust.
+/// The gateway's login keys and their matching alert key. The login key that a client uses shows which alert key it
+/// trusts.
 pub(crate) type Identity = Arc<Numbered<Arc<GatewayIdentity>>>;
 
-/// A certificate of the patients' port.
+/// A TLS certificate and key for the port that patient clients connect to.
 #[derive(Debug)]
 pub struct TlsKey {
-    /// What patients pin.
+    /// The SHA-256 hash of the public key, which patient clients pin.
     pub(crate) spki: [u8; 32],
     name: String,
     pub certified: Arc<CertifiedKey>,
 }
 
-/// The keys by which a client in session knows this gateway.
+/// The gateway keys that a connected client has pinned.
 #[derive(Debug, Clone)]
 pub(crate) struct Trusted {
     pub(crate) identity: Arc<GatewayIdentity>,
-    /// The id of its alert key.
+    /// The id of the alert key that the client trusts.
     pub(crate) signer: KeyId,
     pub(crate) pins: Pins,
 }
 
-/// The lowest numbers that clients have pinned.
+/// For each kind of gateway key, the number of the oldest key that a client still pins.
 #[derive(Debug, Clone, Copy, Default)]
 struct Oldest {
     login: u64,
     tls: u64,
-    /// Of programs that ask for no certificate by name. TLS cannot tell them apart, so all of them have this one.
+    /// The TLS key for clients that do not request a certificate by name (SNI). They cannot be distinguished during the
+    /// handshake, so they all share this key.
     unnamed: u64,
     authority: u64,
 }
 
-/// Each row the oldest first.
+/// All of the gateway's keys. Each list is ordered oldest first.
 #[derive(Debug)]
 pub struct Keyring {
     pub(crate) newest: Identity,
@@ -84,7 +88,7 @@ fn copy(key: &SigningKey) -> SigningKey {
 }
 
 impl Keyring {
-    /// With the first login and alert keys alone.
+    /// Creates a keyring with only the gateway's original login and alert keys.
     pub(crate) fn first(identity: &Arc<GatewayIdentity>) -> Self {
         let newest = Arc::new(Numbered { n: 0, made: None, key: Arc::clone(identity) });
         Self {
@@ -97,7 +101,8 @@ impl Keyring {
         }
     }
 
-    /// With all that are kept, for these clients; `authority`: the oldest that has signed a certificate in use.
+    /// Builds a keyring from the stored keys and the clients' pins. `authority` is the oldest certificate authority
+    /// with a certificate still in use.
     pub(crate) fn of(
         first: &Arc<GatewayIdentity>,
         kept: &[OwnKey],
@@ -133,7 +138,7 @@ impl Keyring {
         Ok(ring)
     }
 
-    /// The login keys of these two seeds with the newest alert key.
+    /// Builds a gateway identity from two login key seeds and the newest alert key.
     fn identity_of(&self, seeds: &[u8], tls_spki: [u8; 32]) -> Result<GatewayIdentity, StoreError> {
         let (patients, wearables) = seeds.split_first_chunk().ok_or_else(|| damaged("it is too short"))?;
         let wearables = Secret::<crypto::purpose::Ed25519Key>::new(wearables.try_into().map_err(damaged)?);
@@ -148,43 +153,43 @@ impl Keyring {
         })
     }
 
-    /// What signs from now on.
+    /// The current key for signing alerts.
     pub fn alert_key(&self) -> &SigningKey {
         &self.newest.key.alerts
     }
 
-    /// Every alert key that there ever was, the newest first.
+    /// All current and past alert keys, newest first.
     pub fn alert_keys(&self) -> impl Iterator<Item = &SigningKey> {
         self.alerts.iter().rev().map(|alert| &alert.key)
     }
 
-    /// The alert key of this id.
+    /// Finds an alert key by its id.
     pub(crate) fn signer(&self, id: KeyId) -> Option<&SigningKey> {
         self.alert_keys().find(|key| key_id(&key.verifying_key()) == id)
     }
 
-    /// The public halves of [`Self::alert_keys`].
+    /// The public keys of [`Self::alert_keys`].
     pub(crate) fn verifiers(&self) -> Vec<VerifyingKey> {
         self.alert_keys().map(SigningKey::verifying_key).collect()
     }
 
-    /// Those with which somebody may still log in, the newest first.
+    /// The login keys that clients may still use, newest first.
     pub fn served_logins(&self) -> impl Iterator<Item = &Identity> {
         let oldest = self.oldest.login.min(self.newest.n);
         self.logins.iter().rev().filter(move |login| login.n >= oldest)
     }
 
-    /// Likewise.
+    /// The TLS keys that clients may still use, newest first.
     pub(crate) fn served_tls(&self) -> impl Iterator<Item = &Numbered<TlsKey>> {
         served(&self.tls, self.oldest.tls)
     }
 
-    /// Likewise.
+    /// The certificate authorities that are still trusted, newest first.
     pub(crate) fn served_authorities(&self) -> impl Iterator<Item = &Numbered<Authority>> {
         served(&self.authorities, self.oldest.authority)
     }
 
-    /// The certificate for who asks by this name (SNI), and whether the name is one of ours.
+    /// Selects the TLS certificate for a server name (SNI). Also returns whether the name has Vitalward's own suffix.
     pub fn tls_for(&self, name: Option<&str>) -> Option<(&Numbered<TlsKey>, bool)> {
         let name = name.filter(|name| name.ends_with(NAME_ENDS));
         let asked = self.served_tls().find(|tls| match name {
@@ -194,7 +199,8 @@ impl Keyring {
         Some((asked.or_else(|| self.tls.last())?, name.is_some()))
     }
 
-    /// What a client is given that pairs now, over the certificate of this number; without one, over the newest.
+    /// Returns the keys for a newly paired client to pin. `tls` is the number of the certificate used for pairing, and
+    /// defaults to the newest.
     pub(crate) fn to_grant(&self, tls: Option<u64>) -> Result<(GatewayIdentity, Pins), StoreError> {
         let tls = self.tls.iter().find(|key| Some(key.n) == tls).or_else(|| self.tls.last());
         let GatewayIdentity { patient_login, wearable_login, tls_spki, .. } = &*self.newest.key;
@@ -208,19 +214,19 @@ impl Keyring {
         Trusted { identity: Arc::clone(&login.key), signer: key_id(&login.key.alerts.verifying_key()), pins }
     }
 
-    /// Whether there are newer keys than a client of this kind has.
+    /// Whether the gateway has newer keys than the client has pinned.
     pub(crate) fn is_behind(&self, kind: ClientKind, pins: Pins) -> bool {
         let has_older_tls = self.tls.last().is_some_and(|newest| pins.tls != newest.n);
         pins.login != self.newest.n || kind == ClientKind::Patient && has_older_tls
     }
 
-    /// The newest of all, as a client of this kind pins them.
+    /// The newest gateway keys, in the form that a client of this kind pins.
     pub(crate) fn pinned(&self, kind: ClientKind) -> PinnedGateway {
         let pinned = self.newest.key.pinned(kind);
         PinnedGateway { tls_spki: self.tls.last().map_or(pinned.tls_spki, |tls| tls.key.spki), ..pinned }
     }
 
-    /// The number of the authority that has signed a device's certificate.
+    /// The number of the certificate authority that signed a device's certificate.
     pub(crate) fn issuer_of(&self, certificate: &[u8]) -> u64 {
         let mut all = self.authorities.iter().rev();
         all.find(|authority| authority.key.root().verify(certificate, UnixMillis(0)).is_ok())
@@ -228,7 +234,7 @@ impl Keyring {
     }
 }
 
-/// Both login keys as they are kept.
+/// Serialises the patient and wearable login keys for storage.
 pub(crate) fn seeds(patients: &LoginKey, wearables: &LoginKey) -> zeroize::Zeroizing<Vec<u8>> {
     [&patients.to_secret().expose()[..], wearables.to_secret().expose()].concat().into()
 }
@@ -245,7 +251,7 @@ impl TlsKey {
         let certified = CertifiedKey::from_der(vec![certificate], secret, &aws_lc_rs::default_provider())
             .map_err(damaged)?;
         let spki =
-            Sha256::digest(certified.key.public_key().ok_or_else(|| damaged("no public half"))?).into();
+            Sha256::digest(certified.key.public_key().ok_or_else(|| damaged("its public key is missing"))?).into();
         Ok(Self { spki, name: server_name(Some(&spki)), certified: Arc::new(certified) })
     }
 }

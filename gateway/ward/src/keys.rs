@@ -1,5 +1,5 @@
-//! Rotating the gateway's own keys: a new one is kept beside the old, handed to the clients that take it, and the list names those who
-//! still have an old one. Which key answers whom is in `keyring`.
+//! Rotates the gateway's own keys. A new key is stored alongside the old one and sent to the clients that support
+//! rotation; the key list names clients that still use an old key. `keyring` selects the key for each client.
 
 use std::sync::{Arc, PoisonError};
 
@@ -32,10 +32,11 @@ use crate::{
     services::KeyService,
 };
 
-/// Clients that are handed new keys each second. Each then logs in fully, and is out of reach for that moment.
+/// Maximum number of clients that are sent new keys per second. Each then repeats its full login and is briefly
+/// unreachable.
 const HANDED_AT_ONCE: usize = 50;
 
-/// Those who may log in.
+/// Returns the clients that may log in, and therefore pin gateway keys.
 fn pinning(view: &ReadTx<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
     let mut clients = view.clients()?;
     clients.retain(|client| !client.only_sends() && !matches!(client.standing, Standing::Revoked(_)));
@@ -43,7 +44,7 @@ fn pinning(view: &ReadTx<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
 }
 
 impl KeyService<'_> {
-    /// Reads the keys, and which of them clients still have; during a rotation it leaves that to its end.
+    /// Reloads the keyring and the clients' pins. Does nothing during a rotation, which reloads them when it finishes.
     pub(crate) async fn load_keys(self) -> Result<(), StoreError> {
         match self.ward.rotating.try_lock() {
             Ok(_alone) => self.read_keys().await,
@@ -63,11 +64,11 @@ impl KeyService<'_> {
         Ok(())
     }
 
-    /// Makes new keys of these names. No client hears of them before `backed_up` is done: a gateway that came back without them would be
-    /// a stranger to all.
+    /// Rotates the named keys. Clients receive the new keys only after `backed_up` completes, because they would reject
+    /// a gateway restored from a backup without those keys.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn rotate_own_keys<T>(
         self,
         names: &[KeyName],
@@ -75,7 +76,8 @@ impl KeyService<'_> {
         backed_up: impl Future<Output = T>,
     ) -> Result<T, StoreError> {
         let _alone = self.ward.rotating.lock().await;
-        // Only by its login key does a client show which alert key it has.
+        // Rotating the alert key also rotates the login key, which is the only indication of the alert key that a
+        // client trusts.
         let is_wanted = |name: &KeyName| {
             names.contains(name) || *name == KeyName::Login && names.contains(&KeyName::Alert)
         };
@@ -108,7 +110,8 @@ impl KeyService<'_> {
         Ok(backed_up)
     }
 
-    /// Empty for those that are made and kept where they are used: their row says when that was.
+    /// Generates new key material. It is empty for keys that are generated and stored elsewhere; their row only records
+    /// the rotation time.
     fn fresh_key(self, name: KeyName) -> Result<KeyMaterial, StoreError> {
         let (doctor, rng) = (&self.ward.identity.doctor, &mut system_rng());
         let secret = match name {
@@ -131,7 +134,7 @@ impl KeyService<'_> {
         Ok(KeyMaterial { secret, certificate: None })
     }
 
-    /// Hands the newest keys to some more of the clients in session that take them; once in a session.
+    /// Sends the newest keys to the next batch of connected clients that support rotation, at most once per session.
     pub(crate) fn hand_over_keys(self) {
         let keyring = self.ward.keyring();
         let next = |client: &ClientId, present: &crate::keyring::Trusted| {
@@ -141,10 +144,10 @@ impl KeyService<'_> {
         self.ward.state().sessions.roster_mut().hand_over(HANDED_AT_ONCE, next);
     }
 
-    /// Login, alert and TLS keys and the devices' authority, each the newest first.
+    /// Lists the login, alert, TLS and certificate authority keys, newest first within each kind.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn own_keys(self) -> Result<Vec<OwnKeyView>, StoreError> {
         self.load_keys().await?;
         let read = self.ward.store.list(|view| Ok((pinning(view)?, view.issued_certificates()?)));
@@ -194,7 +197,7 @@ fn start_of(hash: &[u8; 32]) -> KeyId {
     KeyId::from_bytes(hash.first_chunk().copied().unwrap_or_default())
 }
 
-/// The first of a name is the newest. Who has that need not be named.
+/// Appends a key to the list. The first key of each kind is the current one; its clients are counted but not named.
 fn list<T>(
     all: &mut Vec<OwnKeyView>,
     name: KeyName,

@@ -96,7 +96,8 @@ use self::{
 };
 use crate::state::journal::EventBus;
 
-/// How often grace, resends and rekeys are looked at. Merges idle-time rekeys only; no alert waits for it.
+/// How often grace periods, resends and group key changes are checked. This only batches idle-time key changes; alerts
+/// never wait for a tick.
 const TICK: Duration = Duration::from_millis(250);
 
 /// One doctor's ward.
@@ -105,36 +106,38 @@ pub struct Ward {
     this: Weak<Self>,
     identity: Arc<GatewayIdentity>,
     keyring: RwLock<Arc<Keyring>>,
-    /// Held while that is read from the disk, and from making a key until it may be used.
+    /// Held while the keyring is loaded, and from generating a key until it may be used.
     rotating: tokio::sync::Mutex<()>,
     store: Store,
     clock: Clock,
     events: Arc<EventBus>,
-    /// Held from keeping a wearable's settings, or an image, until they are on their way: what is kept last is told last.
+    /// Held from storing a wearable's settings or a firmware image until they are queued for sending, so that devices
+    /// receive changes in the order stored.
     setting: tokio::sync::Mutex<()>,
-    /// Held while what is known of people is brought up to date with the disk.
+    /// Held while cached patient, staff or device data is reloaded from the store.
     refreshing: tokio::sync::Mutex<()>,
     profile: OnceLock<Profile>,
     /// The patient whose one-year trend has been requested but not yet computed.
     year_wanted: Mutex<Option<PatientId>>,
     legacy: Mutex<Legacy>,
     hospital: Mutex<Hospital>,
-    /// Held from numbering a hospital's readings until they are stored.
+    /// Held from numbering MQTT monitor readings until they are stored.
     taking: tokio::sync::Mutex<()>,
-    /// Held while its devices are given sessions.
+    /// Held while MQTT monitors are reloaded or their sessions are opened.
     seating: tokio::sync::Mutex<()>,
-    /// Places in the store's queue: the next emergency must not wait behind ten thousand receipts of the last.
+    /// Limits the receipts in the store's write queue, so that a new emergency alert does not wait behind thousands of
+    /// receipts for the previous one.
     receipts: tokio::sync::Semaphore,
     replica: Mutex<health::ReplicaStatus>,
     state: Arc<Mutex<State>>,
 }
 
 impl Ward {
-    /// A ward with nobody in session.
+    /// Creates a ward with no connected clients.
     #[must_use]
     pub fn new(identity: Arc<GatewayIdentity>, store: Store, clock: Clock) -> Arc<Self> {
         let now = clock.now();
-        // Wall-clock milliseconds: above the generation of any earlier start.
+        // Use wall-clock milliseconds as the group key generation, so that it exceeds that of any earlier run.
         let roster = Roster::new(identity.gateway, now.wall.0, now.mono, &mut system_rng());
         let state = State::new(roster);
         Arc::new_cyclic(|this| Self {
@@ -160,13 +163,13 @@ impl Ward {
         })
     }
 
-    /// Who this gateway is, with its first keys. What signs today is in its keyring.
+    /// The gateway's identity and original keys. The current keys are in the keyring.
     #[must_use]
     pub fn identity(&self) -> &GatewayIdentity {
         &self.identity
     }
 
-    /// Before anybody is heard.
+    /// Sets the deployment profile. Call this before accepting any input.
     pub fn run_for(&self, profile: Profile) {
         self.profile.set(profile).ok();
     }
@@ -187,25 +190,25 @@ impl Ward {
         &self.store
     }
 
-    /// What happens from now on.
+    /// Subscribes to all future ward events.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<WardEvent> {
         self.events.subscribe()
     }
 
-    /// What happens from now on, without samples and signals.
+    /// Subscribes to future journal events, which exclude samples and waveforms.
     pub fn happenings(&self) -> broadcast::Receiver<JournalEvent> {
         self.events.subscribe_to_journal()
     }
 
-    /// Waits for something that happens after this call.
+    /// Waits for the first matching journal event published after this call.
     pub fn next_happening(&self, mut is_it: impl FnMut(&JournalEvent) -> bool) -> impl Future<Output = ()> {
         let mut happenings = self.happenings();
-        // The ward outlives this wait, so the only error is that some were missed.
+        // The ward outlives this wait, so the receiver can only fail by lagging.
         async move { while !happenings.recv().await.is_ok_and(|happening| is_it(&happening)) {} }
     }
 
-    /// Tells whoever watches.
+    /// Publishes an event to all subscribers.
     pub fn publish(&self, event: impl Into<WardEvent>) {
         self.events.publish(event);
     }
@@ -214,7 +217,7 @@ impl Ward {
         self.clock.now()
     }
 
-    /// What was done that the disk does not have.
+    /// Summarises the events, alerts, receipts and revocations that have not been stored yet.
     pub fn unrecorded(&self) -> Left {
         let state = self.state();
         let revoked = state.sessions.revocations();
@@ -234,7 +237,7 @@ impl Ward {
         lock(&self.state)
     }
 
-    /// Changes something about alarms, and tells what came of it.
+    /// Changes the ward's state and publishes the resulting alarm changes.
     pub(crate) fn with_alarms<T>(&self, change: impl FnOnce(&mut State, Now) -> T) -> T {
         let now = self.now();
         let mut state = self.state();
@@ -243,7 +246,7 @@ impl Ward {
         done
     }
 
-    /// Lets go of the ward, and tells what is new of alarms, if anything is.
+    /// Publishes any pending alarm changes and releases the ward's lock.
     pub(crate) fn publish_alarms(&self, mut state: MutexGuard<'_, State>) {
         if state.monitor.alarms().has_news() {
             state.settle(None, self.now());
@@ -270,7 +273,7 @@ impl Ward {
         read(&state.monitor, state.context())
     }
 
-    /// How the storage is, and where it is damaged, if that is known.
+    /// Returns the store's health and the location of any known corruption.
     fn storage(&self) -> (StoreHealth, Option<String>) {
         let damaged = match &*self.store.integrity().borrow() {
             Integrity::Damaged(place) => Some(place.clone()),
@@ -283,7 +286,7 @@ impl Ward {
         (health, damaged)
     }
 
-    /// The gateway's keys as they are now.
+    /// Returns a snapshot of the gateway's keys.
     pub fn keyring(&self) -> Arc<Keyring> {
         Arc::clone(&self.keyring.read().unwrap_or_else(PoisonError::into_inner))
     }

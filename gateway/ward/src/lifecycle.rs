@@ -18,8 +18,8 @@ use crate::{
 const OWN_VITALS_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Ward {
-    /// Takes over what the last run could not record, and which life of the gateway this is. Who was revoked then is so from the first
-    /// login on, and nobody is let in if this is an old copy.
+    /// Loads the ward's state at start-up, including the incarnation and the revocations that the previous run could
+    /// not store. Those revocations apply from the first login, and a superseded gateway accepts no clients.
     ///
     /// # Errors
     /// [`PeopleError::Store`].
@@ -34,11 +34,11 @@ impl Ward {
         self.legacy().load_legacy().await?;
         self.mqtt().load_monitors().await?;
         self.broadcasts().load_paired().await;
-        // What still counts of an observation depends on what the patient wears.
+        // Load device assignments first: which observations still count depends on the patient's devices.
         self.overview().paired().await?;
         self.observations().load_observations().await?;
         self.state().sessions.set_lives(lives);
-        // With whom they are depends on who is here.
+        // Load alarms last: their owners and escalation depend on the loaded staff and patients.
         self.monitoring().load_alarms().await?;
         if let Some(since) = lives.replaced_since() {
             tracing::error!("{}", replaced(&rfc3339(since)));
@@ -54,7 +54,7 @@ impl Ward {
         Ok(())
     }
 
-    /// Keeps grace periods, resends and rekeys going, and writes down what is due, until dropped; never returns.
+    /// Runs the ward's timers, background writes and maintenance until dropped. Never returns.
     pub async fn run(&self) {
         tokio::join!(
             self.run_timers(),
@@ -66,7 +66,8 @@ impl Ward {
         );
     }
 
-    /// Waits for nothing but the clock: a disk that is slow must not keep anybody in the group.
+    /// Runs the periodic work that needs no I/O, so that a slow disk cannot delay removing a client from the broadcast
+    /// group.
     async fn run_timers(&self) {
         let mut tick = tokio::time::interval(TICK);
         let mut second = tokio::time::interval(Duration::from_secs(1));
@@ -89,7 +90,7 @@ impl Ward {
     async fn run_writes(&self) {
         let mut tick = tokio::time::interval(TICK);
         let mut second = tokio::time::interval(Duration::from_secs(1));
-        // The first at once.
+        // The first tick fires immediately.
         let mut minute = tokio::time::interval(Duration::from_secs(60));
         let (mut health, mut integrity) = (self.store.health(), self.store.integrity());
         loop {
@@ -126,7 +127,7 @@ impl Ward {
         let now = self.now();
         self.broadcasts().load_paired().await;
         if let Err(error) = self.overview().paired().await {
-            tracing::warn!(%error, "who wears what could not be read");
+            tracing::warn!(%error, "cannot read the device assignments");
         }
         let count = self.state().refusals.take_untold();
         if count > 0 {
@@ -134,17 +135,17 @@ impl Ward {
         }
         self.updates().offer_again(now.mono).await;
         if let Err(error) = self.keys().load_keys().await {
-            tracing::warn!(%error, "which keys clients still have could not be read");
+            tracing::warn!(%error, "cannot reload the gateway's keys");
         }
         if let Err(error) = self.provisioning().tend_certificates().await {
-            tracing::warn!(%error, "certificates could not be looked after");
+            tracing::warn!(%error, "certificate maintenance failed");
         }
         if let Err(error) = self.store.write(move |ledger| ledger.give_up_drafts(now.wall)).await {
-            tracing::warn!(%error, "files that were never sent could not be deleted");
+            tracing::warn!(%error, "cannot delete attachments that were never sent");
         }
         let closed = self.store.write(move |ledger| ledger.close_expired_offers(now.wall)).await;
         if let Err(error) = closed {
-            tracing::warn!(%error, "expired offers could not be closed");
+            tracing::warn!(%error, "cannot close expired pairing codes");
         }
     }
 
@@ -160,7 +161,7 @@ impl Ward {
         self.devices().find_overdue(now.mono);
     }
 
-    /// Ends all sessions because this program ends; clients reconnect by themselves.
+    /// Ends all sessions for shutdown. Clients reconnect automatically.
     pub fn shut_down(&self, by: Option<Actor>) -> usize {
         self.happened(JournalEvent::Stopping { by });
         self.state().sessions.stop();

@@ -1,5 +1,5 @@
-//! Watching over patients. What devices tell and what is missing becomes [`alarms`]; they are told at once, kept as soon as
-//! the disk takes them, and answered by people (`answering`). What is judged here is judged whatever the disk does.
+//! Patient monitoring. Abnormal or missing readings raise [`alarms`], which are published immediately and stored as
+//! soon as possible. Evaluation continues even if the disk fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,22 +21,23 @@ use crate::{
     },
 };
 
-/// A round yields about this often at most, so that a busy runtime cannot stretch it far.
+/// Approximate maximum number of times that a check of all patients yields, so that a busy runtime cannot delay it
+/// much.
 const SLICES: usize = 20;
-/// Closed alarms that are loaded at a start, so that a returning condition continues its episode.
+/// Number of closed alarms loaded at start-up, so that a recurring condition continues its episode.
 const RECENT: u32 = 1_000;
-/// A patient's alarms that are searched at a start for one that covers their last spot reading.
+/// Number of a patient's past alarms searched at start-up for one that covers their last spot reading.
 const RECENT_OF_PATIENT: u32 = 50;
 
 impl MonitoringService<'_> {
-    /// Looks at every patient, and at the gateway itself.
+    /// Evaluates the alarm conditions of every patient and of the gateway itself.
     pub fn check_all(self) {
         let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
         patients.chunks(AT_ONCE).for_each(|some| self.check_patients(some));
         self.check_ward();
     }
 
-    /// The same in slices, so that arriving samples do not wait for the whole round.
+    /// Evaluates all alarm conditions, yielding between groups of patients so that incoming samples are not delayed.
     pub(crate) async fn check_all_in_slices(self) {
         let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
         for (index, slice) in patients.chunks(AT_ONCE.max(patients.len() / SLICES)).enumerate() {
@@ -61,12 +62,12 @@ impl MonitoringService<'_> {
         });
     }
 
-    /// This is a backup that is only looked at.
+    /// Switches the ward to viewing a backup, which disables monitoring.
     pub fn become_viewer(self) {
         self.ward.state().sessions.become_viewer();
     }
 
-    /// Looks at some patients. A copy that is not the gateway watches over nobody.
+    /// Evaluates these patients' alarm conditions. Does nothing on a superseded gateway or a backup viewer.
     pub(crate) fn check_patients(self, patients: &[PatientId]) {
         let now = self.ward.now();
         let mut state = self.ward.state();
@@ -80,7 +81,7 @@ impl MonitoringService<'_> {
         self.ward.publish_alarms(state);
     }
 
-    /// Reads what stood when the gateway ended.
+    /// Restores the alarms and monitoring state from the previous run.
     pub(crate) async fn load_alarms(self) -> Result<(), StoreError> {
         let read = self.ward.store.read(|view| Ok((view.active_alarms()?, view.alarm_times()?)));
         let ((alarms, last), times) = read.await?;
@@ -105,18 +106,18 @@ impl MonitoringService<'_> {
         Ok(())
     }
 
-    /// Whether a patient has called for help, and nobody has taken that.
+    /// Whether a patient has a call for help that no staff member has accepted.
     pub fn has_unanswered_call(self, patient: &PatientId) -> bool {
         let state = self.ward.state();
         let call = state.monitor.alarms().get(Some(patient), Condition::Help);
         call.is_some_and(|call| call.call.owner().is_none())
     }
 
-    /// A patient's program says that the patient calls for help, or needs none any more.
+    /// Handles a call for help, or its cancellation, from a patient client.
     pub fn take_help(self, patient: &PatientId, help: Help) {
         self.ward.with_alarms(|state, now| {
             state.monitor.receive_help(patient, help, now);
-            // Also if nothing has changed: the client waits for this.
+            // Reply even if nothing changed, because the client waits for confirmation.
             state.send_help_state(patient);
         });
     }
@@ -143,7 +144,7 @@ impl MonitoringService<'_> {
             stop(Sign::Respiration);
         }
         let stopped = stop(sign);
-        // It is in effect already, and a failed write is retried.
+        // The change is already in effect, and a failed write is retried.
         self.save_monitoring().await.ok();
         Ok(stopped)
     }

@@ -1,5 +1,6 @@
-//! What people observe of a patient and no device measures, and the score that comes of both (`news2`, `chart`). What was observed counts until it
-//! is due again by the score. A sign that is missing never makes the shown score lower: it counts as it was known last.
+//! Manual observations, and the NEWS2 score computed from them and from device readings. An observation is valid until
+//! the score makes the next one due. A missing vital sign counts at its last known value, so that it never lowers the
+//! displayed score.
 
 use gateway_model::{
     actor::Actor,
@@ -14,7 +15,7 @@ use protocol::id::PatientId;
 use crate::{pairing::PeopleError, services::ObservationService};
 
 impl ObservationService<'_> {
-    /// The score of a patient, or of all of whom something was observed.
+    /// Returns one patient's NEWS2 score, or the scores of all patients who have observations.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Observation`].
@@ -28,14 +29,14 @@ impl ObservationService<'_> {
         if !state.directory.contains(patient) {
             return Err(PeopleError::NoPatient(patient.clone()));
         }
-        // A child's observations are listed once there are some.
+        // NEWS2 does not apply to children, but their observations are listed if there are any.
         if state.directory.is_child(patient, now) && !state.monitor.has_chart(patient) {
             return Err(BadObservation::Child(patient.clone()).into());
         }
         Ok(vec![state.monitor.news2_view(state.context(), patient, now, true)])
     }
 
-    /// Somebody has observed something. It counts when it is on the disk.
+    /// Records an observation. It takes effect once it is stored.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Observation`], [`PeopleError::Store`].
@@ -68,7 +69,8 @@ impl ObservationService<'_> {
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }
 
-    /// By which scale a patient's oxygen is judged from now on: a clinician's order.
+    /// Records a clinician's choice of NEWS2 oxygen saturation scale for a patient: scale 2 if `is_low`, otherwise
+    /// scale 1.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
@@ -99,7 +101,7 @@ mod tests {
     const NOW: UnixMillis = UnixMillis(1_797_840_000_000);
 
     #[test]
-    fn what_cannot_be_true_is_refused_with_what_can() {
+    fn invalid_observations_are_rejected_with_guidance() {
         let refused = |observation: Observation| observation.signs().unwrap_err().to_string();
         assert!(refused(Observation::default()).contains("--bp 120/80"));
         assert_eq!(
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_child_has_no_score() {
+    fn children_are_identified_by_date_of_birth() {
         let mut person = Person::new("P001".parse().unwrap(), NOW);
         for (born, is_one) in [(None, false), (Some("1950-02-01"), false), (Some("2012-01-01"), true)] {
             person.details.born = born.map(str::to_owned);

@@ -1,5 +1,4 @@
-//! Who belongs to the ward: inviting, revoking, lists, ending sessions. What a person asked for is in the journal with who
-//! asked.
+//! Pairing codes and client revocation. Each change is logged in the journal with the user who requested it.
 
 use std::time::Duration;
 
@@ -29,35 +28,35 @@ use thiserror::Error;
 
 use crate::{journal::DISK_LIMIT, people::StayError, services::PairingService, state::sessions::Revoked};
 
-/// Life of an offer to pair.
+/// Default lifetime of a pairing code.
 pub const OFFER_LIFETIME: Duration = Duration::from_secs(10 * 60);
-/// That of one which is sent home on paper, at most. Its few guesses are all that it ever has.
+/// Maximum lifetime of a pairing code, for printed invitations. A longer lifetime allows no additional attempts.
 pub const LONGEST_OFFER: Duration = Duration::from_secs(7 * 86_400);
-/// Samples that are read back at once at most; released verbs ask for all that they want.
+/// Maximum number of samples per read. Earlier CLI releases request all their samples at once instead of paging.
 pub(crate) const AT_ONCE: u32 = 5_000;
-/// Guesses of an offer.
+/// Number of attempts allowed per pairing code.
 pub const PAIRING_TRIES: u8 = 3;
 
-/// What kind of client is invited, and whose it will be.
+/// A request for a pairing code.
 #[derive(Debug, Clone)]
 pub struct Invitation {
-    /// A patient's client, or a wearable.
+    /// Whether to pair a patient client or a wearable.
     pub kind: ClientKind,
-    /// The patient.
+    /// The patient to pair the client with.
     pub patient: PatientId,
-    /// Whether it takes the place of the patient's present computer.
+    /// Whether the new client replaces the patient's current computer.
     pub replaces: bool,
-    /// The code that a device shows; `None`: this side makes one.
+    /// The code displayed by the device, or `None` to have the gateway generate one.
     pub code: Option<PairingCode>,
-    /// The network that a wearable is given with its grant.
+    /// The Wi-Fi credentials to send to a wearable during pairing.
     pub network: Option<NetworkCredentials>,
-    /// Who asked.
+    /// The user or program that requested the pairing.
     pub by: Actor,
-    /// For how long the code works.
+    /// How long the pairing code is valid.
     pub lifetime: Duration,
 }
 
-/// Why a person's wish was not carried out.
+/// An error from an operation on a patient, their record or their devices.
 #[derive(Debug, Error)]
 pub enum PeopleError {
     /// The patient has a computer, and the invitation does not replace it.
@@ -66,82 +65,82 @@ pub enum PeopleError {
         .last_seen.as_ref().map_or_else(|| "never seen".into(), |seen| format!("last seen {seen}"))
     )]
     AlreadyPaired {
-        /// The patient.
+        /// The patient who already has a computer.
         patient: PatientId,
-        /// When that computer was paired, RFC 3339.
+        /// When the existing computer was paired, in RFC 3339 format.
         since: String,
-        /// When it was last connected, RFC 3339.
+        /// When the existing computer was last connected, in RFC 3339 format.
         last_seen: Option<String>,
     },
-    /// The device's code starts like one that is open.
-    #[error("another open offer starts with the same three characters; let the device show a new code")]
+    /// The device's pairing code has the same prefix as another open code.
+    #[error("another open pairing code starts with the same three characters; generate a new code on the device")]
     SelectorTaken,
     /// There is no such patient.
     #[error(
-        "there is no patient {0}; `gateway patient list` lists them, and this admits somebody: gateway patient add \"NAME\""
+        "there is no patient {0}; `gateway patient list` lists them. To admit a patient: gateway patient add \"NAME\""
     )]
     NoPatient(PatientId),
-    /// This is no patient's id.
-    #[error("{0:?} is no patient's id, such as P001; `gateway patient list` has the id of each name")]
+    /// The text is not a valid patient id.
+    #[error("{0:?} is not a valid patient id, such as P001; `gateway patient list` shows each patient's id")]
     Id(String),
-    /// Ids of an earlier version differ by capitals alone.
-    #[error("{typed} may be {}; type it with its capitals", .found.join(" or "))]
+    /// The id matches several patients whose ids differ only in case, which an earlier version allowed.
+    #[error("{typed} may be {}; type the id with its exact capitalisation", .found.join(" or "))]
     Capitals {
-        /// What was typed.
+        /// The id that the user entered.
         typed: String,
-        /// Ids that fit.
+        /// The matching patient ids.
         found: Vec<String>,
     },
-    /// A patient's stay cannot change so.
+    /// The admission, standby or discharge is invalid.
     #[error(transparent)]
     Stay(#[from] StayError),
-    /// What was observed is not kept, or there is no score.
+    /// The observation is invalid, or no score is available.
     #[error(transparent)]
     Observation(#[from] BadObservation),
-    /// Nothing by that name.
+    /// No paired client has this name.
     #[error("no {kind} called {name} is paired; `gateway {kind}s` lists them")]
     NoSuchClient {
         /// `patient` or `wearable`.
         kind: ClientKind,
-        /// What was asked for.
+        /// The requested client name.
         name: String,
     },
-    /// It only sends.
-    #[error("{0} only sends, and can be told nothing; see: gateway keys list")]
+    /// The device only sends data and cannot receive commands.
+    #[error("{0} only sends data and cannot receive commands; see: gateway keys list")]
     OnlySends(String),
-    /// It is somebody else's.
-    #[error("{0} is {1}'s. Take it from them first: gateway revoke --wearable {0}")]
+    /// The device is already assigned to a patient.
+    #[error("{0} is assigned to {1}. Unassign it first: gateway revoke --wearable {0}")]
     Worn(WearableName, PatientId),
-    /// More than one wearable fits.
-    #[error("{name} fits more than one wearable; give more of its UUID: {}", .found.join(", "))]
+    /// The name matches more than one wearable.
+    #[error("{name} matches more than one wearable; give more of its UUID: {}", .found.join(", "))]
     Ambiguous {
-        /// What was asked for.
+        /// The requested name or UUID prefix.
         name: String,
-        /// UUIDs that fit.
+        /// The UUIDs of the matching wearables.
         found: Vec<String>,
     },
-    /// More samples than are read back at once.
+    /// The request exceeds the maximum number of samples per read.
     #[error(
-        "at most {AT_ONCE} samples are read at once; the `gateway vitals` of this version takes any number, in parts"
+        "at most {AT_ONCE} samples can be read per request; this version's `gateway vitals` reads any number in pages"
     )]
     TooMany,
-    /// It cannot be drawn.
+    /// The requested trend is too long or has too many points.
     #[error(
-        "at most 400 days are drawn, in at most {} points; of less than 10 minutes each, at most 31 days",
+        "a trend covers at most 400 days and {} points; with steps under 10 minutes, at most 31 days",
         crate::trend::MOST
     )]
     Trend,
-    /// Not yet.
+    /// The trend is still being computed.
     #[error(
-        "how the past went is still being made out, which takes some minutes; ask for a shorter time, or later"
+        "the trend is still being computed, which takes a few minutes; choose a shorter period or try again later"
     )]
     NotDrawn,
-    /// It would take too long.
-    #[error("at most 31 days are rehearsed, for example --since 31d")]
+    /// The period for previewing alarm limits is too long.
+    #[error("limits can be previewed over at most 31 days, for example --since 31d")]
     Rehearsal,
-    /// Done, but not on the disk.
+    /// The revocation is in effect but has not been stored yet.
     #[error(
-        "{0} is revoked and out, but this is not recorded yet: the gateway's disk does not take it. It is recorded when the disk works"
+        "{0} is revoked and disconnected, but this is not recorded yet because the gateway cannot write to its disk. It will be recorded when the disk recovers"
     )]
     NotRecorded(ClientId),
     /// The store failed.
@@ -150,7 +149,7 @@ pub enum PeopleError {
 }
 
 impl PeopleError {
-    /// The cause in a word, for programs.
+    /// The machine-readable error code.
     pub const fn code(&self) -> &'static str {
         self.kind().as_str()
     }
@@ -177,7 +176,7 @@ impl PeopleError {
         }
     }
 
-    /// A patient whom the store does not know is said to be unknown.
+    /// Converts a store error, mapping an unknown client to an unknown patient.
     pub(crate) fn of_patient(error: StoreError, patient: &PatientId) -> Self {
         match error {
             StoreError::UnknownClient => Self::NoPatient(patient.clone()),
@@ -187,13 +186,13 @@ impl PeopleError {
 }
 
 impl PairingService<'_> {
-    /// Opens an offer to pair and shows its code.
+    /// Creates a pairing offer and returns its code.
     ///
     /// # Errors
-    /// [`PeopleError`]; then no offer is open.
+    /// Returns [`PeopleError`] if no offer was created.
     pub async fn invite(self, invitation: Invitation) -> Result<OfferView, PeopleError> {
         let Invitation { kind, patient, replaces, code, network, lifetime, by } = invitation;
-        // Who was revoked just now holds no old key back from who pairs next.
+        // Reload the keys, so that the new client is not given an old key that only a just-revoked client needed.
         self.ward.keys().load_keys().await?;
         let now = self.ward.now().wall;
         for _ in 0..8 {
@@ -213,7 +212,8 @@ impl PairingService<'_> {
             let (kept, noted) = (offer.clone(), offered.clone());
             let created = self.ward.store.write(move |ledger| {
                 match ledger.person(&kept.patient)? {
-                    // Somebody who has only an id left with an earlier version, and comes back as with that.
+                    // A named patient must be readmitted first. Unnamed records from earlier versions are still
+                    // readmitted by pairing.
                     Some(person) if person.discharged.is_some() && person.details.name.is_some() => {
                         return Ok(Err(StayError::Gone { id: kept.patient }));
                     }
@@ -242,7 +242,7 @@ impl PairingService<'_> {
         Err(PeopleError::SelectorTaken)
     }
 
-    /// Offers that wait for a client.
+    /// Lists the open pairing offers.
     ///
     /// # Errors
     /// [`PeopleError::Store`].
@@ -252,7 +252,7 @@ impl PairingService<'_> {
         Ok(offers.iter().map(offer_view).collect())
     }
 
-    /// Closes an open offer; false if there is none.
+    /// Cancels an open pairing offer. Returns `false` if there is none.
     ///
     /// # Errors
     /// [`PeopleError::Store`].
@@ -265,20 +265,21 @@ impl PairingService<'_> {
         Ok(cancelled.await?)
     }
 
-    /// Takes back a client's right to log in: its session ends and the group key changes before anything else is sealed. It
-    /// holds at once and is committed, or written later where the disk does not take it. A wearable is named by its name or the
-    /// start of its UUID.
+    /// Revokes a client immediately: its session ends, and the group key changes before the next broadcast. A failed
+    /// write is retried later. A wearable is identified by its name or UUID prefix.
     ///
     /// # Errors
-    /// [`PeopleError::NoSuchClient`], [`PeopleError::Ambiguous`], [`PeopleError::Store`]; [`PeopleError::NotRecorded`]: it holds.
+    /// [`PeopleError::NoSuchClient`], [`PeopleError::Ambiguous`], [`PeopleError::Store`]. [`PeopleError::NotRecorded`]
+    /// means that the revocation is in effect but not stored yet.
     pub async fn revoke(self, kind: ClientKind, name: &str, by: &Actor) -> Result<ClientId, PeopleError> {
         self.revoke_client(self.find(kind, name).await?, false, by).await
     }
 
-    /// As [`Self::revoke`], of one that is lost: if it turns up, what it has not sent goes into no record.
+    /// Like [`Self::revoke`], for a lost device. If the device is found, its unsent samples are not added to any
+    /// patient's record.
     ///
     /// # Errors
-    /// [`PeopleError`] names the cause.
+    /// See [`PeopleError`] for the possible causes.
     pub async fn revoke_lost(
         self,
         kind: ClientKind,
@@ -313,7 +314,7 @@ impl PairingService<'_> {
         Ok(id)
     }
 
-    /// Revokes what the client was when somebody asked for it: it may be paired anew since.
+    /// Stores a revocation, unless the client has since been revoked or paired again with another key.
     pub(crate) async fn write_revocation(self, revoked: Revoked) -> Result<(), StoreError> {
         let written = self.ward.store.write(move |ledger| {
             let Revoked { client, key, at, .. } = &revoked;
@@ -330,13 +331,13 @@ impl PairingService<'_> {
         written.await
     }
 
-    /// Whose a client is that somebody named.
+    /// Returns the patient to whom the named client is paired.
     pub async fn owner_of(self, kind: ClientKind, name: &str) -> Option<PatientId> {
         Some(self.find(kind, name).await.ok()?.patient)
     }
 
     pub(crate) async fn find(self, kind: ClientKind, name: &str) -> Result<EnrolledClient, PeopleError> {
-        // An id is found in any case.
+        // Patient ids match case-insensitively.
         let typed = match kind {
             ClientKind::Patient => self.ward.admissions().named_at_once(name).await.ok(),
             ClientKind::Wearable => None,
@@ -350,11 +351,11 @@ impl PairingService<'_> {
                 kind == ClientKind::Wearable && (named || by_uuid)
             }
         };
-        // Nobody who revokes a stolen computer waits behind a list.
+        // Use `read` instead of `list`, so that revoking a stolen computer does not wait behind a long query.
         let clients = self.ward.store.read(|view| view.clients()).await?;
         let mut found: Vec<EnrolledClient> =
             clients.into_iter().filter(|c| c.standing == Standing::Active && fits(c)).collect();
-        // Names may differ by capitals alone, or look like the start of a UUID.
+        // Prefer an exact match, because names may differ only in case or look like a UUID prefix.
         let is_exact =
             |client: &EnrolledClient| client.name.as_ref().is_some_and(|given| given.as_str() == name);
         if found.iter().any(is_exact) {
@@ -370,7 +371,8 @@ impl PairingService<'_> {
         }
     }
 
-    /// Before one is given to somebody: the disk may not know yet that it was taken from somebody else.
+    /// Stores pending revocations. Call this before assigning a device, or the store may still show its previous
+    /// patient.
     pub(crate) async fn write_revocations(self) -> Result<(), StoreError> {
         let revocations = self.ward.state().sessions.revocations();
         for revoked in revocations {

@@ -17,20 +17,20 @@ use crate::{
     services::RecordService,
 };
 
-/// Alarms per query; other lists run in between.
+/// Number of alarms per query. Other queries can run between pages.
 pub(crate) const PAGE: u32 = 500;
-/// Journal rows that are searched for a screen, which waits for the result.
+/// Maximum number of journal rows searched for recent events, because a screen is waiting for the result.
 const SEARCHED: u32 = 20_000;
 
 impl RecordService<'_> {
-    /// All of a patient's alarms that called a person and were open at any time since then, newest first, without their ECG.
-    /// Includes those that are not stored yet.
+    /// Returns a patient's alarms that notified staff and were open at any time from `since` onwards, newest first and
+    /// without ECG strips. Includes alarms that are not stored yet.
     pub(crate) async fn called_since(
         self,
         patient: &PatientId,
         since: UnixMillis,
     ) -> Result<Vec<EpisodeView>, StoreError> {
-        // First: an alarm that is stored meanwhile would be in neither.
+        // Read pending alarms before the store; in the other order, one committed in between would be missed.
         let pending: Vec<_> = {
             let state = self.ward.state();
             let theirs = state.journal.alarms().filter(|one| one.alarm.patient.as_ref() == Some(patient));
@@ -57,7 +57,7 @@ impl RecordService<'_> {
     /// The last `limit` alarms of the gateway and of the patients that the caller may see, newest first.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn visible_alarms(
         self,
         limit: u32,
@@ -79,7 +79,7 @@ impl RecordService<'_> {
     /// The last `limit` journal events that pass a filter, newest first.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn recent_events(
         self,
         limit: u32,
@@ -97,8 +97,8 @@ impl RecordService<'_> {
         Ok(found)
     }
 
-    /// The last samples of a patient that were stored before the cursor `before` (`None`: up to now), the newest first. A long
-    /// past is read in parts of `PAGE`.
+    /// Returns a patient's `last` samples stored before the cursor `before` (`None` for the latest), newest first. Use
+    /// the cursor to page through a long history.
     ///
     /// # Errors
     /// [`PeopleError::TooMany`], [`PeopleError::NoSuchClient`], [`PeopleError::Store`].
@@ -123,10 +123,11 @@ impl RecordService<'_> {
         Ok(samples.iter().map(stored_view).collect())
     }
 
-    /// Samples of a patient that were taken since a time and come before `until`, a time and a cursor; the newest that was taken first.
+    /// Returns a patient's samples measured from `since` up to `until` (a time and a cursor), most recently measured
+    /// first.
     ///
     /// # Errors
-    /// As [`Self::vitals`].
+    /// Fails for the same reasons as [`Self::vitals`].
     pub async fn vitals_between(
         self,
         patient: &PatientId,

@@ -17,10 +17,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Ward, journal::DISK_LIMIT, state::broadcasts::pending::Raised};
 
-/// Pause between two updates of the copy.
+/// Interval between updates of the recovery file.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The stored form, as JSON.
+/// The content of the recovery file, stored as JSON.
 #[derive(Serialize, Deserialize)]
 struct Saved<T> {
     /// The gateway's incarnation. After a restore or a failover the items belong to another database.
@@ -50,7 +50,8 @@ struct Snapshot {
 }
 
 impl Snapshot {
-    /// The most important first: the highest number, so that none is used again; open alarms that call; alerts; other alarms.
+    /// Orders the items by importance, in case not all fit: the highest-numbered alarm (so that no number is reused),
+    /// open alarms that notify staff, alerts, then other alarms.
     fn items(&self) -> Vec<Item<&Episode>> {
         let mut alarms: Vec<&Episode> = self.alarms.iter().map(Arc::as_ref).collect();
         let highest = alarms.pop();
@@ -66,12 +67,12 @@ impl Snapshot {
     }
 }
 
-/// The reserved file, and what it is known to hold.
+/// The preallocated recovery file and the snapshot last written to it.
 #[derive(Debug, Clone)]
 pub struct Pending(Arc<Mutex<(Reserved, Option<Snapshot>)>>);
 
 impl Pending {
-    /// Brings the file up to date. Blocks on the disk.
+    /// Writes the pending alarms and alerts to the recovery file. Blocks on disk I/O.
     ///
     /// # Errors
     /// If the file cannot be accessed.
@@ -99,7 +100,7 @@ impl Pending {
         Ok(())
     }
 
-    /// Keeps the file up to date while the database fails or is slow; never returns.
+    /// Keeps the recovery file up to date while the database is failing or slow. Never returns.
     pub async fn run(self, ward: Arc<Ward>) {
         let mut has_failed = false;
         loop {
@@ -131,7 +132,8 @@ impl Ward {
     /// # Errors
     /// If the reserved file or the database fails.
     pub async fn recover(&self, data_dir: &DataDir) -> anyhow::Result<Pending> {
-        // The first signing key is in the encrypted database, and outlasts every rotation of keys.
+        // Derive the file's key from the original signing key, which is in the encrypted database and survives key
+        // rotation.
         let secret = Prk::extract(b"pending writes", &[self.identity.alerts.to_secret().expose()]);
         let key = AeadKey::new(&secret.expand::<StorageKey, 32>("pending writes", &[]));
         let (found, file) = Reserved::open(data_dir, key)?;

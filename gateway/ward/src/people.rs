@@ -1,5 +1,5 @@
-//! Who is a patient here, and how their stay goes: admitted, moved, on standby, discharged. What the clinic knows of them stays in the
-//! encrypted store and on screens; what is told of it names ids alone.
+//! Patient admission, transfer, standby and discharge. Personal details appear only in the encrypted store and on
+//! screens; journal events contain only ids.
 
 use std::collections::BTreeMap;
 
@@ -22,48 +22,48 @@ use tokio::time::timeout;
 
 use crate::{journal::DISK_LIMIT, pairing::PeopleError, services::PatientService};
 
-/// People that are read from the disk at once.
+/// Number of patients read per query.
 const PAGE: u32 = 1_000;
 
-/// Why somebody's stay did not change.
+/// An error from admitting, editing or discharging a patient, or from setting standby.
 #[derive(Debug, Error)]
 pub enum StayError {
-    /// Their id is taken.
-    #[error("{id} is {} already; to change what is known of them: gateway patient edit {id}", .name.as_deref().unwrap_or("a patient here"))]
+    /// An admitted patient already has this id.
+    #[error("{id} already belongs to {}; to change their details: gateway patient edit {id}", .name.as_deref().unwrap_or("an admitted patient"))]
     Here {
-        /// The id.
+        /// The requested patient id.
         id: PatientId,
-        /// What people call who has it.
+        /// The name of the patient who has this id.
         name: Option<String>,
     },
-    /// The id was somebody else's.
+    /// The id belonged to a different patient.
     #[error(
-        "{id} was {name}, and an id is never given to somebody else; leave it out, and they get a new one"
+        "{id} belonged to {name}, and patient ids are never reused; omit the id to assign a new one"
     )]
     SomebodyElse {
-        /// The id.
+        /// The requested patient id.
         id: PatientId,
-        /// What people called who had it.
+        /// The name of the patient who had this id.
         name: String,
     },
-    /// They were discharged.
+    /// The patient has been discharged.
     #[error("{id} was discharged; to admit them again: gateway patient add \"NAME\" --patient {id}")]
     Gone {
-        /// Who.
+        /// The discharged patient's id.
         id: PatientId,
     },
-    /// They have no name.
-    #[error("say what people call them, for example: gateway patient add \"NAME\" --room 12")]
+    /// No patient name was given.
+    #[error("enter the patient's name, for example: gateway patient add \"NAME\" --room 12")]
     Nameless,
-    /// A standby ends, and not in the past.
-    #[error("a standby ends within {}, and not in the past", Readable(LONGEST_STANDBY))]
+    /// The standby end time is in the past or too far ahead.
+    #[error("standby must end in the future and within {}", Readable(LONGEST_STANDBY))]
     Standby,
-    /// What was typed does not fit.
+    /// An entered value is invalid.
     #[error(transparent)]
     Unfit(#[from] Unfit),
 }
 
-/// Of those whose ids differ from what was typed by capitals alone.
+/// Picks the patient from the case-insensitive matches for an id. Returns `None` for no match and an error for several.
 fn chosen<'a>(
     typed: &PatientId,
     mut alike: impl ExactSizeIterator<Item = &'a PatientId>,
@@ -79,8 +79,8 @@ fn chosen<'a>(
 }
 
 impl PatientService<'_> {
-    /// Who is meant by an id that somebody typed: who has or had exactly that one, else whose differs by capitals alone. An id that is new
-    /// stays as it is.
+    /// Resolves an entered patient id: an exact match among current and past patients, or else a case-insensitive one.
+    /// An unknown id is returned unchanged.
     ///
     /// # Errors
     /// [`PeopleError::Capitals`], [`PeopleError::Id`], [`PeopleError::Store`].
@@ -98,10 +98,11 @@ impl PatientService<'_> {
         here.or_else(|| chosen(&typed, alike.iter())).unwrap_or(Ok(typed))
     }
 
-    /// The same for an emergency, which waits for no disk.
+    /// Resolves an entered patient id for an urgent operation, using the cached patients if the store is slow or
+    /// failing.
     ///
     /// # Errors
-    /// [`PeopleError`] names the cause.
+    /// See [`PeopleError`] for the possible causes.
     pub async fn named_at_once(self, typed: &str) -> Result<PatientId, PeopleError> {
         match timeout(DISK_LIMIT, self.named(typed)).await {
             Ok(Err(PeopleError::Store(_))) | Err(_) => {
@@ -112,7 +113,7 @@ impl PatientService<'_> {
         }
     }
 
-    /// Reads who is here and what the clinic is called.
+    /// Loads the admitted patients and the clinic's name and telephone number.
     pub(crate) async fn load_people(self) -> Result<(), StoreError> {
         let (people, (name, phone)) =
             self.ward.store.read(|view| Ok((view.present_people()?, view.clinic()?))).await?;
@@ -122,7 +123,7 @@ impl PatientService<'_> {
         Ok(())
     }
 
-    /// Brings what is known here of somebody up to date with the disk, after every change: of two at once the later one stays.
+    /// Reloads a patient's cached record; call this after every change. Reloads are serialised, so the later one wins.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
@@ -130,7 +131,7 @@ impl PatientService<'_> {
         self.refresh_by(patient, None).await
     }
 
-    /// [`Self::refresh`] after a change by a person, who is named in the alarms that it interrupts.
+    /// Like [`Self::refresh`], but names `by` in the history of any alarm that the change interrupts.
     pub(crate) async fn refresh_by(
         self,
         patient: &PatientId,
@@ -147,7 +148,7 @@ impl PatientService<'_> {
         let view = PersonView::new(&person, equipment, self.ward.now().wall);
         let mut state = self.ward.state();
         if person.discharged.is_none() {
-            // They may have been here before the gateway's start.
+            // A readmitted patient may have unread messages that were not loaded at start-up.
             state.messaging.set_unread(patient, unread);
             state.update_person(&person, by, self.ward.now());
             state.send_names(patient);
@@ -158,10 +159,10 @@ impl PatientService<'_> {
         Ok(view)
     }
 
-    /// Who is a patient here, by id; `all`: or was.
+    /// Lists the admitted patients, ordered by id. `all` includes discharged patients.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn people(self, all: bool) -> Result<Vec<PersonView>, StoreError> {
         let (paired, now) = (self.ward.overview().paired().await?, self.ward.now().wall);
         let equipment = self.ward.overview().equipment(&paired);
@@ -181,7 +182,7 @@ impl PatientService<'_> {
         }
     }
 
-    /// Enters a patient; without an id, under the next free one. Who was discharged comes back with what was known of them.
+    /// Admits a patient, under the next free id if none is given. A readmitted patient retains their earlier details.
     ///
     /// # Errors
     /// [`PeopleError::Stay`], [`PeopleError::Store`].
@@ -222,7 +223,7 @@ impl PatientService<'_> {
         Ok(view)
     }
 
-    /// Changes what is known of a patient.
+    /// Updates a patient's details.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
@@ -240,7 +241,7 @@ impl PatientService<'_> {
         self.change(patient, event, by, true, move |person, _| person.details.change(details)).await
     }
 
-    /// Nobody needs to watch over a patient until then, or somebody does again.
+    /// Puts a patient on standby until the given time, or resumes monitoring if `until` is `None`.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
@@ -259,7 +260,7 @@ impl PatientService<'_> {
         self.change(patient, event, by, false, move |person, _| person.standby = until).await
     }
 
-    /// Changes a patient's record and journals `event`. `also_gone`: the patient may have been discharged.
+    /// Changes a patient's record and logs `event`. `also_gone` allows changes to a discharged patient.
     pub(crate) async fn change(
         self,
         patient: &PatientId,
@@ -285,7 +286,7 @@ impl PatientService<'_> {
         Ok(view)
     }
 
-    /// A patient leaves: nothing of theirs may connect any more, and their bed is free. What was measured stays.
+    /// Discharges a patient, revoking their devices and freeing their bed. Their measurements are retained.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
@@ -323,7 +324,8 @@ impl PatientService<'_> {
         person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))
     }
 
-    /// Changes them: those of signs that are named (absent: as the profile has them), or all by a profile.
+    /// Changes a patient's alarm limits, by profile or per vital sign. A `None` range resets that sign to the profile's
+    /// limits.
     pub(crate) async fn change_limits(
         self,
         patient: &PatientId,
@@ -346,13 +348,13 @@ impl PatientService<'_> {
         Ok(limits)
     }
 
-    /// What the clinic is called.
+    /// Returns the clinic's name and telephone number.
     #[must_use]
     pub fn clinic(self) -> ClinicView {
         self.ward.state().directory.clinic().clone()
     }
 
-    /// Changes what the clinic is called; patients' screens say so at once.
+    /// Changes the clinic's name or telephone number and updates connected patient clients.
     ///
     /// # Errors
     /// [`PeopleError::Stay`], [`PeopleError::Store`].
@@ -386,12 +388,12 @@ impl PatientService<'_> {
         Ok(clinic)
     }
 
-    /// What is known of a patient.
+    /// Returns an admitted patient's cached record.
     pub(crate) fn known(self, patient: &PatientId) -> Option<Person> {
         self.ward.state().directory.get(patient).cloned()
     }
 
-    /// Lets browsers of the clinic's network in from now on, or shuts them out.
+    /// Enables or disables access to the web interface from the clinic's network.
     ///
     /// # Errors
     /// [`PeopleError::Store`].
@@ -408,7 +410,7 @@ impl PatientService<'_> {
     }
 }
 
-/// Takes back the right to connect of everything that is a patient's.
+/// Revokes all of a patient's clients and cancels their pairing codes.
 fn shut_out(
     ledger: &WriteTx<'_>,
     patient: &PatientId,

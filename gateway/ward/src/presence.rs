@@ -13,15 +13,15 @@ use protocol::{
 
 use crate::services::SessionService;
 
-/// What people are told when a copy is refused.
-const REFUSED: &str = "a second device with the same keys is on (a copy of this wearable's memory): pair the one that is worn again, without a reset, which shuts the other out";
+/// The reason shown to staff when a cloned wearable is refused.
+const REFUSED: &str = "a second device with the same keys is on (a copy of this wearable's memory): pair the patient's wearable again, without a reset, to lock out the copy";
 impl SessionService<'_> {
-    /// Judges the clock of a client that proved who it is. What a patient whose clock is wrong is told; it gets emergencies all the
-    /// same. Nobody is told to set a clock that is right.
+    /// Checks an authenticated client's clock and returns a warning for the patient if it is wrong. The client still
+    /// receives emergency alerts. No warning is given if the gateway's clock is the wrong one.
     ///
     /// # Errors
-    /// [`Fault::DeniedClock`]: a patient's program that takes no notice is refused once, so that its person reads why, and let in
-    /// when it tries again.
+    /// [`Fault::DeniedClock`] if the client does not support warnings. It is refused once, so that the patient sees the
+    /// reason, and accepted when it retries.
     pub fn check_clock_of(
         self,
         established: &Established,
@@ -30,7 +30,7 @@ impl SessionService<'_> {
         self.ward.state().clocks.check(established, tolerance, self.ward.now())
     }
 
-    /// A client in session has said something.
+    /// Records that data was received from a connected client.
     pub fn hear(self, client: &ClientId, session: SessionId, bytes: usize) {
         let now = self.ward.now().mono;
         let mut state = self.ward.state();
@@ -42,11 +42,11 @@ impl SessionService<'_> {
         }
     }
 
-    /// Somebody who connected then has proved to have a client's keys, and not to be the device that is in session with them: a
-    /// token of that session would do so.
+    /// Checks whether a full login, on a connection accepted at `connected`, comes from a clone of a wearable that is
+    /// still connected. A login with the current session's token needs no such check.
     ///
     /// # Errors
-    /// [`Fault::DeniedBusy`] if there are two.
+    /// [`Fault::DeniedBusy`] if two devices are using the same keys.
     pub async fn refuse_copy(self, client: &ClientId, connected: Monotonic) -> Result<(), Fault> {
         let ClientId::Wearable(device) = client else { return Ok(()) };
         let (queue, limit) = {
@@ -65,7 +65,7 @@ impl SessionService<'_> {
         if are_two { Err(Fault::DeniedBusy) } else { Ok(()) }
     }
 
-    /// Why a client was refused, for people.
+    /// Returns a human-readable reason for refusing a client.
     pub fn reason(self, client: Option<&ClientId>, fault: &Fault) -> String {
         let now = self.ward.now().mono;
         let is_copy = matches!(client, Some(ClientId::Wearable(device)) if *fault == Fault::DeniedBusy
@@ -79,7 +79,7 @@ impl SessionService<'_> {
         }
     }
 
-    /// Notes a refusal: for the `refusals` verb and, unless they flood, for the journal and whoever watches.
+    /// Records a refused connection for the `refusals` command and, subject to a rate limit, in the journal.
     pub fn refused(self, source: &str, client: Option<&ClientId>, fault: &Fault) {
         self.refused_because(source, client, fault, self.reason(client, fault));
     }
@@ -100,10 +100,11 @@ impl SessionService<'_> {
         };
         if let Some(client) = client {
             let (at, mut state) = (self.ward.now().mono, self.ward.state());
-            // A session's end is counted when it leaves, and a name that was never in is nobody's.
+            // A connected client's error is counted when its session ends. Clients that never logged in have no
+            // counter.
             if state.sessions.get(client).is_none() {
                 state.sessions.count(client, 0, 1);
-                // Old keys may knock while the device that is paired is off.
+                // Do not list a paired client as unpaired: a device with its old keys may connect while it is offline.
                 if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey) && !state.is_paired(client) {
                     state.refusals.turn_away(client, source, at);
                 }
@@ -122,20 +123,21 @@ impl SessionService<'_> {
         }
     }
 
-    /// The last refusals of this start, the newest first.
+    /// Returns the most recent refused connections since start-up, newest first.
     #[must_use]
     pub fn refusals(self, limit: usize) -> Vec<RefusalView> {
         self.ward.state().refusals.last(limit)
     }
 
-    /// Ends the sessions of all patients; their clients stay out until their people ask to return. Wearables go on.
+    /// Ends all patient sessions. The clients stay disconnected until the patients reconnect them. Wearables are not
+    /// affected.
     pub fn disconnect_all(self, by: &Actor) -> usize {
         self.ward.happened(JournalEvent::SessionsEnded { by: by.clone() });
         let is_patient = |client: &ClientId| matches!(client, ClientId::Patient(_));
         self.ward.state().sessions.roster_mut().end_all(Farewell::EndedByDoctor, is_patient)
     }
 
-    /// Whether everybody has gone and was told what had to be told.
+    /// Whether all sessions have ended and finished sending their final messages.
     pub fn is_empty(self) -> bool {
         self.ward.state().sessions.is_empty()
     }

@@ -1,4 +1,5 @@
-//! Files that prove who received an alert, and drills, whose result is kept as such a file. The form is in `proof`.
+//! Signed proofs of which patients received an alert, and test broadcasts (drills), whose results are stored as such
+//! proofs. `proof` defines the file format.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,14 +36,14 @@ use crate::{
     },
 };
 
-/// Longest wait for the disk to keep a drill: it was held all the same.
+/// Maximum wait for the store when saving a drill. The result is returned even if saving times out.
 const KEEP_LIMIT: Duration = Duration::from_secs(3);
 
 impl BroadcastService<'_> {
-    /// The file that proves who received an alert, or how a drill went; `typed` may be the beginning of its id.
+    /// Returns the signed delivery proof of an alert or drill. `typed` is its id or a prefix of it.
     ///
     /// # Errors
-    /// [`AlertError`].
+    /// See [`AlertError`] for the possible causes.
     pub async fn proof(self, typed: &str) -> Result<String, AlertError> {
         let start = typed.trim().to_ascii_lowercase();
         let found = self.ward.store.list(move |view| view.alerts_and_drills(&start)).await?;
@@ -91,7 +92,7 @@ impl BroadcastService<'_> {
         now: UnixMillis,
     ) -> Result<String, AlertError> {
         let keyring = self.ward.keyring();
-        // Of a large ward that is a second's work for a core.
+        // On a large ward, verifying the receipts takes about a second of CPU time.
         let written = tokio::task::spawn_blocking(move || {
             let key = keyring.signer(alert.signer())?;
             let gateway = (key.verifying_key(), keyring.verifiers());
@@ -107,14 +108,15 @@ impl BroadcastService<'_> {
         written.await.ok().flatten().ok_or(AlertError::Seal)
     }
 
-    /// Tries the whole way of an emergency, to all patients and back, with nothing to be seen there. Its result is kept.
+    /// Runs a test broadcast (drill) and stores the result. It follows the full path of an emergency alert and its
+    /// receipts, but patients see nothing.
     ///
     /// # Errors
     /// [`AlertError::Seal`].
     pub async fn drill(self, wait: Duration, by: &Actor) -> Result<DrillView, AlertError> {
         let Addressed { recipients, without, .. } = self.address(None, None).await?;
         let (probe, answered) = self.begin_drill(self.ward.now()).ok_or(AlertError::Seal)?;
-        // Late or complete, the result says which.
+        // A timeout is not an error: the result shows which receipts are missing.
         timeout(wait, answered.notified()).await.ok();
         let drill = self.ward.state().broadcasts.end_drill(probe.id()).ok_or(AlertError::Seal)?;
         let all: BTreeSet<PatientId> = &recipients | &without;
@@ -131,7 +133,7 @@ impl BroadcastService<'_> {
                     "the computer can store nothing: its disk is full or read-only".into()
                 }
                 (Some(session), _) if !session.takes_probes => {
-                    "connected, not proved: the program there is older than drills".into()
+                    "connected, not verified: the patient app is too old for test broadcasts".into()
                 }
                 (Some(_), _) if !drill.waiting.contains(patient) => "connected after the drill began".into(),
                 (Some(_), _) => "connected, no answer".into(),
@@ -154,11 +156,11 @@ impl BroadcastService<'_> {
         let happening = JournalEvent::Drill { drill: probe.id(), recipients, reached, by: by.clone() };
         let record = DrillRecord { drill: probe.id(), held: probe.created(), recipients, reached, file };
         let keep = || self.ward.record(&happening, now, move |ledger| ledger.keep_drill(&record));
-        // Without the patients' keys it would prove nothing.
+        // Do not store the proof if the patients' keys could not be read, because it then has no verified receipts.
         let kept = if computers.is_some() { Some(timeout(KEEP_LIMIT, keep()).await) } else { None };
         let recorded = matches!(kept, Some(Ok(Ok(()))));
         if recorded || matches!(kept, Some(Err(_))) {
-            // What the disk takes late is noted with it.
+            // A write that timed out still commits the event, so only publish it here.
             self.ward.publish(happening);
         } else {
             self.ward.happened(happening);
@@ -176,7 +178,7 @@ impl BroadcastService<'_> {
         })
     }
 
-    /// Asks those whose turn it is.
+    /// Sends a reachability probe to the patient clients that are due for one.
     pub(crate) fn probe(self, now: Now) -> Option<Alert> {
         let due = Broadcasts::can_answer(self.ward.state().sessions.roster(), Some(now.mono));
         let probe = if due.is_empty() { None } else { self.sign_probe(Priority::Low, now) }?;
@@ -185,7 +187,8 @@ impl BroadcastService<'_> {
         Some(probe)
     }
 
-    /// Asks all who can answer, whose disks are tried as well, and tells when they have.
+    /// Sends a drill probe, which also tests the client's storage, to all clients that support it. The returned
+    /// `Notify` fires when all have responded.
     pub(crate) fn begin_drill(self, now: Now) -> Option<(Alert, Arc<Notify>)> {
         let probe = self.sign_probe(Priority::High, now)?;
         let State { broadcasts, sessions, .. } = &mut *self.ward.state();
@@ -208,7 +211,8 @@ impl BroadcastService<'_> {
     }
 }
 
-/// A receipt with the keys that verify it: of all that this patient's computers ever had, and of the gateway that of the alert or another.
+/// Finds the keys that verify a receipt. Tries every computer that the patient has had, first with the gateway key that
+/// signed the alert and then with the others.
 fn proved(
     signed: &[u8],
     patient: &PatientId,

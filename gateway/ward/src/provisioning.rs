@@ -1,5 +1,5 @@
-//! Which device that has proved its code is taken, and for whom. It becomes a pending binding under an offer like any other, so its
-//! first login decides, in `admission`. The call itself is `net::station`.
+//! Decides whether to accept a device that has proved its provisioning code, and for which patient. The device stays
+//! pending until its first login, as in ordinary pairing. The network exchange is in `ingest::station`.
 
 use gateway_model::{
     actor::Actor,
@@ -32,76 +32,76 @@ use crate::{
     services::ProvisioningService,
 };
 
-/// Why something that a technician asked for was not done.
+/// An error from provisioning or managing a device.
 #[derive(Debug, Error)]
 pub enum ProvisionError {
     #[error(transparent)]
     Failed(#[from] Failure),
     #[error(
-        "{} No device on this network shows a code that begins so; where multicast DNS does not pass, scan the QR code. A wearable that has no QR code is paired with `gateway pair --wearable --code`.",
+        "{} No device on this network shows a code with this prefix; if multicast DNS is blocked, scan the QR code. A wearable that has no QR code is paired with `gateway pair --wearable --code`.",
         Failure::CodeInvalid
     )]
     NotFound,
     #[error(
-        "the device was not found, since multicast DNS is off at this gateway; its code may be right. Scan its QR code, or give the whole text of that; in a terminal its address does it, too: --at, or a table's column address"
+        "cannot search for the device because multicast DNS is off at this gateway; its code may be correct. Scan its QR code or enter the QR code's full text; on the command line, you can also give its address with --at or in the table's address column"
     )]
     NotSought,
     #[error(transparent)]
     NotNow(#[from] NotNow),
-    #[error("provisioning is not started, or its time is over; start it, and say whose the device will be")]
+    #[error("provisioning is not started or has timed out; start it and choose the device's patient")]
     NotStarted,
-    #[error("you have started for {}, perhaps in another window. Finish that, or cancel it first: gateway provision cancel", .0.as_ref().map_or("a new bed", PatientId::as_str))]
+    #[error("you have already started provisioning for {}, perhaps in another window. Finish or cancel that first: gateway provision cancel", .0.as_ref().map_or("a new bed", PatientId::as_str))]
     Started(Option<PatientId>),
     #[error(
-        "a computer holds its patient's messages, and goes to no other; erase it by a factory reset, then provision it anew"
+        "a computer holds its patient's messages and cannot be reassigned; erase it with a factory reset, then provision it again"
     )]
     ComputerStays,
-    #[error("there is no code that failed and could be tried again; scan or type one")]
+    #[error("there is no failed code to retry; scan or type a code")]
     NothingToRetry,
     #[error("provisioning was cancelled")]
     Cancelled,
     #[error("too many wrong codes; wait a minute")]
     Locked,
-    /// What would happen.
+    /// The action needs confirmation. The text describes its effect.
     #[error("{0}")]
     Unconfirmed(String),
     #[error(
-        "{described} is paired already. If this is another one in its place, reset the old one first; if it is the same, re-provision it, which can also give a wearable to another patient: gateway provision reprovision {name} [--patient ID]"
+        "{described} is paired already. To replace it, reset the old device first. If this is the same device, re-provision it, which can also assign a wearable to another patient: gateway provision reprovision {name} [--patient ID]"
     )]
     Paired { described: String, name: String },
     #[error("this is {found}, not {wanted}; nothing was changed")]
     OtherDevice { found: String, wanted: String },
     #[error(
-        "this computer says that it is {0}'s, and would get their messages. If that is right, cancel, and start again with {0} as the patient"
+        "this computer claims to be {0}'s and would receive their messages. If that is correct, cancel and start again with {0} as the patient"
     )]
     Claims(PatientId),
     #[error(
-        "a maker's manifest says that {0} is device {1}, and this says otherwise; ask the maker. A manifest that is imported with --key replaces that one"
+        "this conflicts with a manifest that lists serial number {0} as device {1}; contact the manufacturer. To replace that manifest, import a new one with --key"
     )]
     Manifest(String, DeviceId),
     #[error(
-        "the device could not reach this gateway, which listens for this machine alone. Type once: gateway --lan"
+        "the device cannot reach this gateway, which accepts only local connections. To allow network access, run once: gateway --lan"
     )]
     OnlyHere,
     #[error(
-        "no device called {0} is paired now (`gateway provision list`; a computer goes by its patient's id). One that is Not Provisioned is set up like a new one"
+        "no device called {0} is paired now (see `gateway provision list`; identify a computer by its patient's id). Set up a device listed as Not Provisioned like a new one"
     )]
     NoDevice(String),
-    /// After a discharge no order reaches it.
+    /// The device is not paired, for example after a discharge, so it cannot be erased remotely.
     #[error("no device called {0} is paired now, so it cannot be erased from here (`gateway provision list`). {next}", next = gateway_model::text::NEXT_WEARER)]
     NoneToErase(String),
-    #[error("it was paired without a certificate; re-provision it to give it one")]
+    #[error("the device was paired without a certificate; re-provision it to issue one")]
     NoCertificate,
     #[error(
-        "the device is not connected; switch it on first. One that is lost is revoked: gateway revoke DEVICE --lost"
+        "the device is not connected; switch it on first. If it is lost, revoke it: gateway revoke DEVICE --lost"
     )]
     NotConnected,
-    #[error("the device's program cannot be told this; update it, or do it at the device")]
+    #[error("the device's software does not support this command; update it, or do this on the device itself")]
     TakesNoOrders,
     #[error("the device did not answer; try again")]
     NoAnswer,
     #[error(
-        "the device is revoked, but did not say that it erases itself; look at it before it is handed on"
+        "the device is revoked, but did not confirm the erasure; check it before giving it to another patient"
     )]
     PerhapsNotErased,
     #[error(transparent)]
@@ -111,7 +111,7 @@ pub enum ProvisionError {
 }
 
 impl ProvisionError {
-    /// The cause in a word, for programs.
+    /// The machine-readable error code.
     pub const fn kind(&self) -> ErrorCode {
         match self {
             Self::NotFound | Self::NotSought | Self::Failed(Failure::CodeInvalid) => {
@@ -143,18 +143,18 @@ impl ProvisionError {
     }
 }
 
-/// What a technician has said before the scan.
+/// The options that a technician chooses before scanning a device's code.
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
-    /// Whose the device will be; `None`: a new bed's, never that of somebody who is or was here.
+    /// The patient to assign the device to. `None` creates a new patient and never reuses a current or past one.
     pub patient: Option<PatientId>,
-    /// What a wearable is given.
+    /// The Wi-Fi credentials to send to a wearable.
     pub network: Option<NetworkCredentials>,
-    /// The device that is provisioned again; no other is taken then.
+    /// The device being re-provisioned. If set, any other device is rejected.
     pub replaces: Option<ClientId>,
 }
 
-/// A pending binding, and what its device is sent.
+/// A device's pending pairing, with the grant and configuration to send to it.
 #[derive(Debug)]
 pub struct Accepted {
     pub client: ClientId,
@@ -165,10 +165,10 @@ pub struct Accepted {
 }
 
 impl ProvisioningService<'_> {
-    /// Refuses a patient who has left.
+    /// Resolves the patient id entered for provisioning, rejecting a discharged patient.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn patient_to_provision(self, typed: &str) -> Result<PatientId, ProvisionError> {
         let patient = self.ward.admissions().named(typed).await?;
         let id = patient.clone();
@@ -185,10 +185,11 @@ impl ProvisioningService<'_> {
         self.ward.state().devices.worn_by(patient).len()
     }
 
-    /// Keeps a device as pending with its certificate, in one commit, and signs its configuration. The device comes back either way.
+    /// Stores a device as pending, together with its certificate, and signs its configuration. Returns `applicant` to
+    /// the caller whether or not it was accepted.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn accept(
         self,
         applicant: Applicant,
@@ -215,7 +216,7 @@ impl ProvisioningService<'_> {
         server_url: String,
     ) -> Result<Accepted, ProvisionError> {
         let (now, enrolment, rng) = (self.ward.now().wall, &applicant.enrolment, &mut system_rng());
-        // An earlier attempt gives way, with the new bed that it held.
+        // Cancel any earlier attempt with this code, releasing the new patient id that it reserved.
         ledger.withdraw_code(code, now)?;
         let (client, patient) = decide(ledger, applicant, &plan)?;
         let pinned = enrolment.binding(client.clone()).map_err(|_| Failure::CodeInvalid)?;
@@ -232,7 +233,8 @@ impl ProvisioningService<'_> {
             client_certificate: certificate.der.clone(),
             device_id: client.clone(),
             bed_id: room.unwrap_or_else(|| patient.to_string()),
-            // Its last gateway's clock may have been ahead of this one's.
+            // Exceed the device's last configuration timestamp, since its previous gateway's clock may have been
+            // ahead.
             timestamp: now.max(UnixMillis(applicant.latest.0.saturating_add(1))),
         }
         .sign(&granted.alerts);
@@ -247,7 +249,7 @@ impl ProvisioningService<'_> {
             replaces: plan.replaces.is_some(),
             created: now,
             expires: now + OFFER_LIFETIME,
-            // The code opens nothing at the gateway's own ports.
+            // Allow no attempts, so that this code cannot be used for ordinary pairing.
             tries_left: 0,
             network: None,
         };
@@ -269,10 +271,10 @@ impl ProvisioningService<'_> {
         Ok(Accepted { client, login, patient, grant, configuration })
     }
 
-    /// What was granted for a code and has not logged in is void.
+    /// Cancels a provisioning code and any pairing made with it that has not logged in yet.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn withdraw_code(self, code: PairingCode) -> Result<(), StoreError> {
         let now = self.ward.now().wall;
         self.ward.store.write(move |ledger| ledger.withdraw_code(code, now)).await
@@ -281,16 +283,17 @@ impl ProvisioningService<'_> {
     /// Whether a client may log in with this key.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn is_paired_with(self, client: ClientId, login: KeyId) -> Result<bool, StoreError> {
         let paired = self.ward.store.read(move |view| view.client(&client)).await?;
         Ok(paired.is_some_and(|paired| paired.key_id == login))
     }
 
-    /// From now on that serial number is taken from that device alone. Only with its maker's key does a manifest correct another.
+    /// Imports a manifest, which binds a serial number to one device. Only a manifest verified with the manufacturer's
+    /// key may replace a conflicting one.
     ///
     /// # Errors
-    /// [`ProvisionError`] names the cause.
+    /// See [`ProvisionError`] for the possible causes.
     pub async fn import_manifest(
         self,
         manifest: Manifest,
@@ -325,7 +328,7 @@ impl ProvisioningService<'_> {
     }
 }
 
-/// Who a device is, and whose.
+/// Determines the client id and the patient for a device being provisioned.
 fn decide(
     view: &ReadTx<'_>,
     applicant: &Applicant,
@@ -370,8 +373,8 @@ fn decide(
     }
 }
 
-/// With a first login: if the client was provisioned, its certificate is installed, and these steps are done. The gateway may have
-/// started again since the call.
+/// Completes provisioning at a client's first login: marks its certificate as installed and returns the final journal
+/// events. Uses only the store, because the gateway may have restarted since provisioning began.
 pub(crate) fn complete(ledger: &WriteTx<'_>, client: &ClientId) -> Result<Vec<JournalEvent>, StoreError> {
     use ProvisioningStep::{ConfigurationApplied, ConnectionTested, ProvisioningCompleted};
     let Some(installed) = ledger.install_certificate(client, None)? else { return Ok(Vec::new()) };

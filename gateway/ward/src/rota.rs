@@ -1,4 +1,4 @@
-//! Rotas, which put people on and off duty by themselves, and quiet hours.
+//! Rotas, which put staff on and off duty automatically, and quiet hours.
 
 use gateway_model::{
     actor::Actor,
@@ -39,10 +39,10 @@ impl StaffService<'_> {
         theirs.any(|timetable| timetable.kind == HoursKind::Quiet && began(timetable, now).is_some())
     }
 
-    /// Somebody has these hours from now on, or none. Who is on duty stays so.
+    /// Sets or clears a staff member's rota or quiet hours. Clearing a rota does not take the member off duty.
     ///
     /// # Errors
-    /// [`StaffError`] names the cause.
+    /// See [`StaffError`] for the possible causes.
     pub async fn set_hours(
         self,
         name: &str,
@@ -60,7 +60,7 @@ impl StaffService<'_> {
             match hours {
                 None => ledger.end_timetable(&member, kind)?,
                 Some(hours) => {
-                    // A shift that is under way ends by the new hours.
+                    // A shift in progress ends according to the new hours.
                     let mut before = ledger.timetables()?.into_iter();
                     let shift =
                         before.find(|old| old.member == member && old.kind == kind).and_then(|old| old.shift);
@@ -75,7 +75,8 @@ impl StaffService<'_> {
         Ok(())
     }
 
-    /// Acts where a shift has begun or ended, and only there: what people say in between holds until then.
+    /// Updates duties when a rota shift starts or ends. Manual duty changes stay in effect until the next such
+    /// boundary.
     pub(crate) async fn follow_rotas(self) {
         let mut due: Vec<(String, Option<String>)> = {
             let (now, state) = (self.ward.now().wall, self.ward.state());
@@ -85,10 +86,10 @@ impl StaffService<'_> {
                 .filter(|(rota, shift)| *shift != rota.shift && !state.sessions.is_off());
             due.map(|(rota, shift)| (rota.member.clone(), shift)).collect()
         };
-        // Who comes is there before who goes gives their alarms back.
+        // Start incoming shifts first, so that the alarms released by outgoing staff have a recipient.
         due.sort_by_key(|(_, shift)| shift.is_none());
         for (member, shift) in due {
-            // A disk that takes nothing is an alarm of its own, and is tried again in a second.
+            // A failed write raises its own storage alarm, and is retried in a second.
             if self.set_duty(&member, shift.is_some(), None, &Actor::program("the rota")).await.is_ok() {
                 let kept = self
                     .change_staff(move |ledger, _| Ok((ledger.keep_shift(&member, shift.as_deref())?, None)));

@@ -26,7 +26,7 @@ services! {
     personnel: StaffService,
     /// Which staff may see which patients.
     grants: AccessService,
-    /// Where staff are notified of alarms.
+    /// The notification channels through which staff receive alarms.
     notifications: NotificationService,
     /// Logins, and the checks on connected clients.
     sessions: SessionService,
@@ -48,7 +48,7 @@ services! {
     mqtt: MqttService,
     /// Alarms, their limits and the responses of staff.
     monitoring: MonitoringService,
-    /// Typed observations and NEWS2.
+    /// Manually entered observations and NEWS2.
     observations: ObservationService,
     /// Alerts to patients, receipts and drills.
     broadcasts: BroadcastService,

@@ -1,4 +1,4 @@
-//! How often alarms called somebody, and how soon somebody came: shift by shift, for as many days as a ward remembers.
+//! Alarm statistics per shift for the last seven days: how often staff were called and how quickly they responded.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
@@ -14,14 +14,14 @@ use protocol::{id::PatientId, time::UnixMillis};
 
 use crate::{past::PAGE, services::RecordService};
 
-/// When shifts begin, by the clock on the wall.
+/// The hours at which shifts start, in local time.
 const BEGIN: [i8; 3] = [22, 14, 6];
 const BACK_MS: u64 = 7 * 86_400_000;
 
-/// An alarm that called somebody.
+/// The statistics of one alarm that notified staff.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Called {
-    /// When the shift began in which somebody was asked.
+    /// The start of the shift in which staff were first notified.
     shift: UnixMillis,
     patient: Option<PatientId>,
     condition: Condition,
@@ -50,12 +50,12 @@ impl Called {
     }
 }
 
-/// When the shift began that a time is in.
+/// Returns the start of the shift that contains `time`.
 fn shift(time: UnixMillis) -> UnixMillis {
     let begin = || {
         let local = local(time)?;
         let hour = BEGIN.into_iter().find(|hour| *hour <= local.hour());
-        // The night began the day before.
+        // Before 06:00, the night shift started on the previous day.
         let day = if hour.is_some() { local.date() } else { local.date().yesterday().ok()? };
         let begin = day.at(hour.unwrap_or(22), 0, 0, 0).to_zoned(local.time_zone().clone()).ok()?;
         u64::try_from(begin.timestamp().as_millisecond()).ok().map(UnixMillis)
@@ -77,10 +77,10 @@ fn counted(calls: &[&Called]) -> CallsView {
 }
 
 impl RecordService<'_> {
-    /// How often alarms called somebody in the last 7 days.
+    /// Returns alarm counts and response times for the last 7 days, by shift, bed and condition.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn shifts(self) -> Result<ShiftsView, StoreError> {
         self.ward.await_journal().await;
         let now = self.ward.now().wall;
@@ -92,13 +92,14 @@ impl RecordService<'_> {
         loop {
             let page = self.ward.store.list(move |view| view.alarms_before(before, PAGE)).await?;
             calls.extend(page.iter().filter_map(|episode| Called::of(&episode.alarm)));
-            // Late alarms began long before they were raised, so only their history says how far back the page is.
+            // Alarms from delayed samples start long before they are raised, so use history timestamps to decide when
+            // to stop paging.
             let is_last = !page.iter().flat_map(|episode| &episode.alarm.history).any(|(at, _)| *at >= first);
             let Some(last) = page.last().filter(|_| !is_last) else { break };
             before = last.alarm.number;
         }
         calls.retain(|called| called.shift >= first);
-        // Before the journal's first row there was no gateway, unless earlier rows have left the disk.
+        // Omit shifts before the first journal row, when the gateway did not exist, unless earlier rows were archived.
         let began = self.ward.store.list(|view| {
             let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
             Ok(if view.archived()?.n > 0 { None } else { first })
@@ -114,7 +115,7 @@ impl RecordService<'_> {
             calls.iter().filter_map(|called| Some((called.patient.clone()?, None))).collect();
         let state = self.ward.state();
         for (patient, person) in state.directory.people() {
-            // Who wears a device and had no alarm counts, too.
+            // Include monitored patients who had no alarms.
             if names.contains_key(patient) || !state.devices.worn_by(patient).is_empty() {
                 names.insert(patient.clone(), person.details.name.clone());
             }
@@ -157,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shift_begins_at_6_14_or_22_o_clock_and_ends_with_the_next() {
+    fn shifts_start_at_6_14_and_22() {
         const HOUR: u64 = 3_600_000;
         for hour in 0..72 {
             let time = UnixMillis(1_795_232_000_000 + hour * HOUR);
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_until_somebody_came_is_counted_from_the_first_who_was_asked() {
+    fn response_time_counts_from_first_notification() {
         let asked = |who: &str| Step::Call { standing: Standing::Asked { who: who.into() } };
         let taken = Step::Call { standing: Standing::Taken { by: "B".into() } };
         let unanswered = Step::Call { standing: Standing::Unanswered {} };

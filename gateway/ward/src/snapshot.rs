@@ -1,5 +1,5 @@
-//! How everything stands now: beds, wearables, the gateway. Made from who is paired, which changes seldom, and from what the ward
-//! knows at the moment.
+//! Snapshots of the beds, wearables and gateway status. They combine the stored pairings, which rarely change, with the
+//! ward's live state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,10 +31,10 @@ use crate::{
     state::{broadcasts::Broadcasts, sessions::Sessions},
 };
 
-/// Patients who are looked at before somebody else has a turn: samples wait meanwhile.
+/// Number of patients processed each time the ward's lock is taken. Incoming samples wait while it is held.
 pub const AT_ONCE: usize = 25;
 
-/// Who is paired, as the store has it.
+/// The paired clients, their settings and related data, as read from the store.
 #[derive(Debug)]
 pub struct Paired {
     pub(crate) clients: Vec<EnrolledClient>,
@@ -51,10 +51,10 @@ impl Paired {
 }
 
 impl OverviewService<'_> {
-    /// Reads who is paired.
+    /// Reads the paired clients and refreshes the cached device assignments.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn paired(self) -> Result<Paired, StoreError> {
         let read = self.ward.store.list(|view| {
             let clients = view.clients()?.into_iter().filter(|client| client.standing == Standing::Active);
@@ -65,7 +65,7 @@ impl OverviewService<'_> {
                     settings.extend(view.settings(device)?.map(|set| (device, set)));
                 }
             }
-            // A damaged image must not blank the screens; the list of images tells of it.
+            // A corrupt firmware image must not blank the screens. The firmware list reports the error.
             let images = view.firmware().unwrap_or_default();
             Ok(Paired { clients, settings, last_drill: view.last_drill()?, images })
         });
@@ -77,7 +77,7 @@ impl OverviewService<'_> {
     /// The beds that have a computer, a device, an alarm or an observation, by patient.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn patients(self) -> Result<Vec<PatientView>, StoreError> {
         let paired = self.paired().await?;
         let all = self.all_beds(&paired);
@@ -95,12 +95,12 @@ impl OverviewService<'_> {
     /// The paired wearables.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn wearables(self) -> Result<Vec<WearableView>, StoreError> {
         Ok(self.wearables_of(&self.paired().await?))
     }
 
-    /// Whose beds there are, by id.
+    /// Returns the sorted ids of all patients who are admitted or have a paired client.
     pub fn all_beds(self, paired: &Paired) -> Vec<PatientId> {
         let state = self.ward.state();
         let with_clients = state.sessions.valid(&paired.clients).map(|client| &client.patient);
@@ -108,15 +108,15 @@ impl OverviewService<'_> {
         all.collect::<BTreeSet<_>>().into_iter().cloned().collect()
     }
 
-    /// Some beds to which values came since this was asked last; `wanted`: whether somebody wants to know from now on.
+    /// Returns a batch of beds that have received values since the last call. `wanted` turns this tracking on or off.
     pub fn fresh_beds(self, wanted: bool) -> Vec<PatientId> {
         self.ward.state().monitor.fresh_beds(wanted, AT_ONCE)
     }
 
-    /// The beds of some patients; `with_samples`: with the last sample of each, which repeats what the readings say. Of many, ask for
-    /// [`AT_ONCE`], so that no alarm has to wait for all of them.
+    /// Returns these patients' bed views. `with_samples` adds each bed's latest raw sample. Pass at most [`AT_ONCE`]
+    /// patients per call, so that the lock does not delay alarms.
     pub fn beds_of(self, paired: &Paired, patients: &[PatientId], with_samples: bool) -> Vec<PatientView> {
-        // What is missing at this moment, and not a second ago.
+        // Re-evaluate first, because the periodic check for missing data may be a second old.
         self.ward.monitoring().check_patients(patients);
         let state = self.ward.state();
         let mut beds: BTreeMap<&PatientId, Vec<&EnrolledClient>> =
@@ -135,7 +135,7 @@ impl OverviewService<'_> {
         beds
     }
 
-    /// Whether patients have a computer, and their wearables, by name.
+    /// Returns, for each patient, whether they have a computer and the names of their wearables.
     pub(crate) fn equipment(self, paired: &Paired) -> BTreeMap<PatientId, (bool, Vec<String>)> {
         let mut equipment: BTreeMap<PatientId, (bool, Vec<String>)> = BTreeMap::new();
         for client in self.ward.state().sessions.valid(&paired.clients) {
@@ -194,7 +194,8 @@ impl OverviewService<'_> {
         state.sessions.valid(&paired.clients).filter_map(view).collect()
     }
 
-    /// The gateway as a whole; the caller adds what the ward does not know (addresses, folder, key protection).
+    /// Returns the gateway's status. The caller adds the addresses, data directory and key protection, which the ward
+    /// does not know.
     pub fn status_of(self, paired: &Paired) -> Status {
         let now = self.ward.now();
         let legacy = self.ward.legacy().legacy_state().status(&self.ward.state().sessions, paired, now.mono);

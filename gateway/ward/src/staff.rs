@@ -1,5 +1,4 @@
-//! Who works here, who is on duty, and the tokens of other programs. The disk has all of it; what is asked for often or in a hurry is
-//! answered from memory.
+//! Staff members, duties and API tokens. All are stored; frequent and urgent lookups use an in-memory copy.
 
 use std::time::Duration;
 
@@ -29,38 +28,38 @@ use crate::{
     state::{directory::StaffRecords, monitor::Monitor},
 };
 
-/// Longest life of a token.
+/// Maximum lifetime of an API token.
 const LONGEST_TOKEN: Duration = Duration::from_secs(366 * 86_400);
 
-/// Why nothing changed in the staff.
+/// An error from changing staff members, duties or tokens.
 #[derive(Debug, Error)]
 pub enum StaffError {
-    /// Nobody has this name.
-    #[error("nobody here is called {0}; gateway staff lists who works here")]
+    /// No staff member has this name.
+    #[error("there is no staff member called {0}; gateway staff lists the staff")]
     Unknown(String),
-    /// Somebody has it.
-    #[error("{0} works here already; if this is somebody else, add more to the name")]
+    /// A current staff member already has this name.
+    #[error("{0} is already a staff member; for a different person, use a more specific name")]
     Here(String),
-    /// Somebody had it.
+    /// A former staff member had this name.
     #[error(
-        "{0} worked here before. If it is the same person, add --again; if not, add more to the name, which stays theirs"
+        "{0} worked here before. If it is the same person, add --again; otherwise use a more specific name, because names are never reused"
     )]
     Former(String),
-    /// It is what the gateway calls somebody else.
-    #[error("the journal would take {0:?} for somebody else; choose another name")]
+    /// The name is reserved for another kind of actor in the journal.
+    #[error("the name {0:?} is reserved and would be ambiguous in the journal; choose another name")]
     Taken(String),
-    /// There is none.
-    #[error("say what people call them, for example: gateway staff add \"NAME\" --role nurse")]
+    /// No name was given for the staff member.
+    #[error("enter the staff member's name, for example: gateway staff add \"NAME\" --role nurse")]
     Nameless,
-    /// It does not fit.
+    /// The name or label is invalid.
     #[error(transparent)]
     Unfit(#[from] Unfit),
-    /// Nobody asks them to come to a patient.
-    #[error("{name} is {role} here; on duty are nurses and doctors")]
+    /// The staff member's role is not clinical, so they cannot be on duty.
+    #[error("{name} has the role {role}; only nurses and doctors can be on duty")]
     NotClinical {
-        /// Who.
+        /// The staff member's name.
         name: String,
-        /// What they are.
+        /// The staff member's role.
         role: Role,
     },
     /// There is no such patient.
@@ -69,8 +68,8 @@ pub enum StaffError {
     /// There is no such token.
     #[error("there is no token {0}; gateway token list lists them")]
     NoToken(u64),
-    /// A token works for a while.
-    #[error("a token works for a while, at most for {}; then another one is made", Readable(LONGEST_TOKEN))]
+    /// The requested token lifetime is zero or too long.
+    #[error("a token's lifetime must be more than zero and at most {}; create a new token when it expires", Readable(LONGEST_TOKEN))]
     Life,
     /// The store failed.
     #[error("not done: {0}")]
@@ -78,7 +77,7 @@ pub enum StaffError {
 }
 
 impl StaffError {
-    /// The cause in a word, for programs.
+    /// The machine-readable error code.
     pub const fn code(&self) -> &'static str {
         self.kind().as_str()
     }
@@ -97,7 +96,7 @@ impl StaffError {
 }
 
 impl StaffService<'_> {
-    /// Reads who works here, after every change: of two at once the later one stays.
+    /// Reloads the cached staff records; call this after every change. Reloads are serialised, so the later one wins.
     pub(crate) async fn load_staff(self) -> Result<(), StoreError> {
         let _alone = self.ward.refreshing.lock().await;
         let read = self.ward.store.read(|view| {
@@ -117,12 +116,12 @@ impl StaffService<'_> {
         Ok(())
     }
 
-    /// Who has this name, in any case, and works here.
+    /// Finds a current staff member by name, ignoring case.
     pub fn member(self, name: &str) -> Option<Member> {
         self.ward.state().directory.staff().members.get(&key(name.trim())).cloned()
     }
 
-    /// Whether somebody answers for this patient, or for the ward.
+    /// Whether a staff member is on duty for this patient or for the whole ward.
     pub fn is_on_duty(self, name: &str, patient: Option<&PatientId>) -> bool {
         let is_so = |duty: &Duty| {
             duty.member == key(name) && (duty.patient.is_none() || duty.patient.as_ref() == patient)
@@ -130,7 +129,7 @@ impl StaffService<'_> {
         self.ward.state().directory.staff().duties.iter().any(is_so)
     }
 
-    /// What a token stands for, if it is worth something now.
+    /// Looks up an unexpired API token by its hash.
     pub fn access(self, hash: &[u8; 32]) -> Option<Access> {
         let now = self.ward.now().wall;
         let state = self.ward.state();
@@ -138,21 +137,21 @@ impl StaffService<'_> {
         tokens.iter().find(|access| access.hash == *hash && access.expires > now).cloned()
     }
 
-    /// Who works here, by name.
+    /// Lists the current staff, ordered by name.
     #[must_use]
     pub fn staff(self) -> Vec<MemberView> {
         let state = self.ward.state();
         state.directory.staff().members.values().map(|member| state.directory.member_view(member)).collect()
     }
 
-    /// Does a change and tells of it, on the disk in one piece; then memory follows.
+    /// Commits a staff change together with its journal events, then reloads the cache and publishes the events.
     pub(crate) async fn change_staff<T: Send + 'static, E: IntoIterator<Item = JournalEvent>>(
         self,
         job: impl FnOnce(&WriteTx<'_>, UnixMillis) -> Result<(T, E), StaffError> + Send + 'static,
     ) -> Result<T, StaffError> {
         let now = self.ward.now().wall;
         let changed = self.ward.store.write(move |ledger| match job(ledger, now) {
-            // So that nothing of it stays.
+            // Propagate store errors so that the transaction rolls back.
             Err(StaffError::Store(error)) => Err(error),
             Err(refusal) => Ok(Err(refusal)),
             Ok((done, events)) => {
@@ -167,10 +166,10 @@ impl StaffService<'_> {
         Ok(done)
     }
 
-    /// Somebody works here from now on; `again`: the one who had this name before.
+    /// Adds a staff member. `again` reinstates the former member of the same name.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn add_member(
         self,
         name: &str,
@@ -203,10 +202,10 @@ impl StaffService<'_> {
         Ok(self.ward.state().directory.member_view(&member))
     }
 
-    /// Somebody has another PIN from now on.
+    /// Changes a staff member's PIN.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn change_pin(self, name: &str, pin: Hash, by: &Actor) -> Result<MemberView, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let changed = self.change_staff(move |ledger, _| {
@@ -219,10 +218,10 @@ impl StaffService<'_> {
         Ok(self.ward.state().directory.member_view(&member))
     }
 
-    /// Somebody does not work here any more. Their name stays theirs, for whoever reads the journal.
+    /// Removes a staff member. The name stays reserved so that the journal remains unambiguous.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn remove_member(self, name: &str, by: &Actor) -> Result<String, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.change_staff(move |ledger, now| {
@@ -239,10 +238,11 @@ impl StaffService<'_> {
         Ok(name)
     }
 
-    /// Somebody answers for a patient or for the ward from now on, or does no more: without a patient, for nobody.
+    /// Puts a staff member on or off duty for a patient or for the ward. Going off duty without naming a patient ends
+    /// all of the member's duties.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn set_duty(
         self,
         name: &str,
@@ -277,16 +277,16 @@ impl StaffService<'_> {
         Ok(DutyView { patient: patient.map(|patient| patient.to_string()), on_duty })
     }
 
-    /// The tokens of other programs, the oldest first.
+    /// Lists the API tokens, oldest first.
     #[must_use]
     pub fn tokens(self) -> Vec<TokenView> {
         self.ward.state().directory.staff().access.iter().map(token_view).collect()
     }
 
-    /// Whoever has the token of this hash may ask as `role` for so long.
+    /// Registers an API token by its hash, granting `role` for the duration `valid`.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn create_token(
         self,
         hash: [u8; 32],
@@ -311,10 +311,10 @@ impl StaffService<'_> {
         Ok(token_view(&created.await?))
     }
 
-    /// A token is worth nothing any more.
+    /// Revokes an API token.
     ///
     /// # Errors
-    /// [`StaffError`].
+    /// See [`StaffError`] for the possible causes.
     pub async fn revoke_token(self, number: u64, by: &Actor) -> Result<u64, StaffError> {
         let by = by.clone();
         let revoked = self.change_staff(move |ledger, _| {
@@ -328,7 +328,7 @@ impl StaffService<'_> {
     }
 }
 
-/// Who has this name and works here.
+/// Reads a current staff member by name, or fails if there is none.
 pub(crate) fn known(ledger: &WriteTx<'_>, name: &str) -> Result<Member, StaffError> {
     let member = ledger.member(name.trim())?.filter(|member| member.removed.is_none());
     member.ok_or_else(|| StaffError::Unknown(name.to_owned()))

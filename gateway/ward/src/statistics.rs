@@ -1,4 +1,4 @@
-//! The ward in numbers and ids, for metrics: there is no room here for what is known of a person, and nothing waits for the disk.
+//! Ward statistics for metrics. They contain only numbers and ids, never personal details, and need no disk access.
 
 use std::ops::Bound;
 
@@ -10,7 +10,7 @@ use protocol::id::PatientId;
 
 use crate::{services::OverviewService, snapshot::AT_ONCE, state::monitor::CountedBed};
 
-/// The gateway as a whole.
+/// Gateway-wide statistics.
 #[derive(Debug)]
 pub struct Statistics {
     pub brokers: Vec<MqttStatus>,
@@ -21,7 +21,7 @@ pub struct Statistics {
     pub samples_stored: u64,
     pub unanswered: usize,
     pub is_replaced: bool,
-    /// `None`: there is no second machine.
+    /// Whether the replica is in sync, or `None` if there is no replica.
     pub second_is_in_step: Option<bool>,
 }
 
@@ -42,7 +42,8 @@ impl OverviewService<'_> {
         }
     }
 
-    /// All beds. The lock is held for [`AT_ONCE`] of them, and is free while the caller works on those.
+    /// Iterates over the metrics of all beds. The ward's lock is held for [`AT_ONCE`] beds at a time, and released
+    /// while the caller processes them.
     pub fn counted_beds(self) -> impl Iterator<Item = CountedBed> {
         let mut after = Bound::<PatientId>::Unbounded;
         let parts = std::iter::from_fn(move || {

@@ -1,5 +1,5 @@
-//! How a patient's vital signs went over a time, small enough to be drawn: the least and the greatest value of each stretch, and
-//! nothing where nothing was measured. It is read from the store hour by hour, so that other lists come between.
+//! Vital sign trends for charts: the minimum and maximum of each interval, with gaps where nothing was measured.
+//! Samples are read an hour at a time, so that other queries can run in between.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,23 +18,24 @@ use protocol::{
 
 use crate::{pairing::PeopleError, services::RecordService};
 
-/// Most points that are drawn.
+/// Maximum number of points in a trend.
 pub(crate) const MOST: u64 = 2_000;
-/// What is read at once, and what the store keeps how it went.
+/// One hour in milliseconds: the span of each sample read and of each cached trend summary.
 const HOUR: u64 = 3_600_000;
-/// Samples that are read at once: an hour of an old device has 69 000.
+/// Maximum number of samples per query. A legacy device produces about 69,000 an hour.
 const PAGE: u32 = 25_000;
-/// Longest time that is drawn, in points of at least as much as the store keeps one for; and in shorter ones, for which samples are read: a
-/// day of one wearable takes about half a second of a processor.
+/// Longest trend period that can be built from cached summaries. Finer steps need raw samples and have the shorter
+/// limit below, because one wearable's day costs about 0.5 s of CPU time.
 const LONGEST: Duration = Duration::from_secs(400 * 86_400);
 const LONGEST_OF_SAMPLES: Duration = Duration::from_secs(31 * 86_400);
-/// How much time a point that the store keeps stands for, in milliseconds.
+/// The interval covered by each cached trend point, in milliseconds.
 const KEPT_MS: u64 = 600_000;
-/// Hours that are so young are still changing: they are read, and made out later.
+/// Hours more recent than this may still change, so they are read from samples and summarised later.
 const YOUNG: u64 = 2 * HOUR;
-/// Hours that are read though the store has yet to make out how they went.
+/// A trend request is deferred if this many of its hours have no cached summary yet.
 const BEHIND: usize = 800;
-/// Hours that are made out before others wait no longer, and hours of a patient: more than a year.
+/// Number of hours summarised before pausing for other work. `ALL` bounds the hours for one patient, at more than a
+/// year.
 const AT_ONCE: usize = 50;
 const ALL: usize = 10_000;
 
@@ -62,7 +63,7 @@ impl RecordService<'_> {
         let count = usize::try_from(points).unwrap_or_default() + 1;
         let mut drawn = Drawn::new(since.0, step_ms, count);
         let hours = since.0 / HOUR..until.0.div_ceil(HOUR);
-        // What the store has yet to make out is read, and so is all where the points are shorter than those that it keeps.
+        // Read raw samples for hours with no cached summary, or for all hours if the step is finer than the cache.
         let mut to_read: BTreeSet<u64> = hours.clone().collect();
         if step_ms >= KEPT_MS {
             let id = patient.clone();
@@ -89,7 +90,7 @@ impl RecordService<'_> {
                 drawn.measure(at, sign, value);
             });
             match read.await {
-                // One file must not hide all others.
+                // One corrupt sample file must not hide the rest of the trend.
                 Err(StoreError::Corrupt(_)) => damaged = true,
                 read => read?,
             }
@@ -106,7 +107,7 @@ impl RecordService<'_> {
         Ok(TrendView { since_ms: since.0, step_ms, damaged, signs: signs.collect() })
     }
 
-    /// Gives `take` each value of a time: when it was taken, of which sign, and what.
+    /// Calls `take` with the time, sign index and value of each measurement between `from` and `to`.
     async fn samples_of(
         self,
         patient: &PatientId,
@@ -118,7 +119,7 @@ impl RecordService<'_> {
         while let Some(until) = next {
             let id = patient.clone();
             let read = self.ward.store.list(move |view| view.vitals_between(&id, from, until, PAGE)).await?;
-            // What nobody knows the time of has no place.
+            // A sample without a timestamp cannot be plotted.
             let dated = |stored: &&StoredSample| stored.sample.taken.wall.or(stored.dated).is_some();
             for stored in read.iter().filter(dated) {
                 for (at, sign) in SIGNS.iter().enumerate() {
@@ -132,8 +133,8 @@ impl RecordService<'_> {
         Ok(())
     }
 
-    /// Makes out how hours went whose samples are in files, the newest first; before them those of whom somebody wants to see a year.
-    /// What cannot be read has its turn again the next time.
+    /// Caches trend summaries for hours whose samples have moved to files, newest first. A patient whose long trend was
+    /// requested takes priority. Unreadable hours are retried on the next run.
     pub(crate) async fn draw_hours(self) -> Result<(), StoreError> {
         let young = self.ward.now().wall.0.saturating_sub(YOUNG) / HOUR;
         let mut before = young;
@@ -155,14 +156,14 @@ impl RecordService<'_> {
                 for undrawn in some {
                     match self.draw(undrawn).await {
                         Ok(points) => drawn.push((undrawn.clone(), points)),
-                        Err(error) => tracing::warn!(%error, "an hour is not drawn yet"),
+                        Err(error) => tracing::warn!(%error, "cannot compute an hourly trend summary; will retry"),
                     }
                 }
                 let saved = self.ward.store.write(move |ledger| {
                     drawn.iter().try_for_each(|(hour, points)| ledger.draw(hour, points))
                 });
                 saved.await?;
-                // Half of the time is the ward's.
+                // Pause for as long as the work took, leaving half of the time for live monitoring.
                 tokio::time::sleep(self.ward.now().mono.since(began)).await;
             }
         }
@@ -178,12 +179,12 @@ impl RecordService<'_> {
     }
 }
 
-/// Points of all signs, each the least and the greatest value of its time.
+/// The trend points of all vital signs. Each point holds the minimum and maximum of its interval.
 struct Drawn {
     since: u64,
     step_ms: u64,
     signs: Vec<Vec<Option<(f32, f32)>>>,
-    /// A bit for each sign of which a value came over an insecure link.
+    /// One bit per vital sign, set if any of its values arrived over an insecure link.
     insecure: u8,
 }
 
@@ -192,7 +193,7 @@ impl Drawn {
         Self { since, step_ms, signs: vec![vec![None; points]; SIGNS.len()], insecure: 0 }
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "it is drawn")]
+    #[expect(clippy::cast_possible_truncation, reason = "f32 is precise enough for a chart")]
     fn measure(&mut self, at: u64, sign: usize, Measurement { value, method, .. }: Measurement) {
         let value = value.to_f64() as f32;
         self.insecure |= u8::from(method.is_insecure()) << sign;
@@ -208,8 +209,8 @@ impl Drawn {
         }
     }
 
-    /// As the store keeps them: of each sign in turn the two values of each point, in four bytes each; no number where there is none.
-    /// Then `insecure`, unless it is 0.
+    /// Encodes the points for the cache: for each sign, each point's minimum and maximum as little-endian `f32`, with
+    /// NaN for gaps. The `insecure` byte follows unless it is 0.
     fn kept(&self) -> Vec<u8> {
         let points = self.signs.iter().flatten().map(|point| point.unwrap_or((f32::NAN, f32::NAN)));
         let points = points.flat_map(|(least, most)| [least, most]).flat_map(f32::to_le_bytes);
@@ -235,14 +236,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_hour_that_was_kept_with_four_signs_is_read_without_a_pressure() {
+    fn four_sign_summary_decodes_without_pressure() {
         let mut read = Drawn::new(0, KEPT_MS, 6);
         read.take_kept(0, &[37_f32.to_le_bytes().repeat(4 * 6 * 2), vec![0b1000]].concat());
         assert_eq!((read.signs[3][5], read.signs[4][0], read.insecure), (Some((37.0, 37.0)), None, 0b1000));
     }
 
     #[test]
-    fn an_hour_that_is_kept_remembers_an_insecure_link() {
+    fn summary_preserves_the_insecure_link_flag() {
         let measured = KnownQuantity::BODY_TEMPERATURE.measured(366, -1).reading.unwrap();
         for (method, insecure) in [(measured.method, 0), (Method::REPLAYED, 0b1000)] {
             let (mut hour, mut read) = (Drawn::new(0, KEPT_MS, 6), Drawn::new(0, KEPT_MS, 6));

@@ -1,4 +1,4 @@
-//! The store's housekeeping, by the ward's clock: samples go into files as they get older, and go when their time has come.
+//! Periodic store maintenance: moves older samples into files and deletes them when their retention period ends.
 
 use std::time::Duration;
 
@@ -15,19 +15,21 @@ use crate::{pairing::PeopleError, services::MaintenanceService};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
-/// How often it is looked for hours that have yet to be made out.
+/// How often to check for hours that have no cached trend summary.
 const DRAWN: Duration = Duration::from_secs(600);
-/// After a start, clients have said by then what the time is.
+/// Delay from start-up to the first pruning, so that clients can first reveal a wrong gateway clock.
 const CLOCK_IS_SEEN: Duration = Duration::from_secs(3_600);
-/// How long one answer about the housekeeping may take.
+/// The time budget for one compaction request.
 const PART: Duration = Duration::from_secs(1);
-/// Most files that go in a day: some weeks of a clinic's. A clock that is years ahead for a while must not empty the record.
+/// Maximum number of sample files pruned per day, a few weeks' worth for a clinic. The limit stops a clock that is
+/// temporarily years ahead from deleting all records.
 const MOST_A_DAY: usize = 500;
-/// And more for each old device: it fills 17 a day, which are thinned once and deleted once.
+/// Extra daily pruning allowance per legacy device, which fills 17 files a day. Each file is thinned once and deleted
+/// once.
 const MORE_FOR_LEGACY: usize = 40;
 
 impl MaintenanceService<'_> {
-    /// Never returns.
+    /// Runs store maintenance every minute and prunes expired samples daily. Never returns.
     pub(crate) async fn run_store_upkeep(self) {
         let mut minute = tokio::time::interval(MINUTE);
         let mut prune_at = self.ward.now().mono + CLOCK_IS_SEEN;
@@ -36,37 +38,37 @@ impl MaintenanceService<'_> {
             self.ward.records().wipe().await;
             let now = self.ward.now();
             if let Err(error) = self.keep_up_store().await {
-                tracing::warn!(%error, "the store's housekeeping waits");
+                tracing::warn!(%error, "store maintenance failed; will retry");
             }
             if now.mono >= prune_at && self.ward.state().clocks.own_error(now).is_none() {
                 prune_at = now.mono + DAY;
                 if let Err(error) = self.prune_store(now.wall).await {
-                    tracing::warn!(%error, "old samples stay for now");
+                    tracing::warn!(%error, "cannot prune expired samples; will retry");
                 }
             }
             self.measure_store().await;
         }
     }
 
-    /// Makes the past fit to be drawn; never returns.
+    /// Periodically caches hourly trend summaries. Never returns.
     pub(crate) async fn run_trend_cache(self) {
         let mut tick = tokio::time::interval(DRAWN);
         loop {
             tick.tick().await;
             if let Err(error) = self.ward.records().draw_hours().await {
-                tracing::warn!(%error, "a year cannot be drawn quickly yet");
+                tracing::warn!(%error, "cannot update the trend cache; long trends may be slow");
             }
         }
     }
 
     async fn keep_up_store(self) -> Result<(), StoreError> {
         loop {
-            // It may take hours: samples that come meanwhile have their own time.
+            // Read the clock again for each step, because the loop may run for hours while new samples arrive.
             let began = self.ward.now();
             if !self.ward.store.keep_up(began.wall, false).await? {
                 return Ok(());
             }
-            // Half of the time is the ward's.
+            // Pause for as long as the work took, leaving half of the time for live monitoring.
             tokio::time::sleep(self.ward.now().mono.since(began.mono)).await;
         }
     }
@@ -86,7 +88,7 @@ impl MaintenanceService<'_> {
         Ok(())
     }
 
-    /// Asks the store how much it holds, for the status.
+    /// Refreshes the store's size figures shown in the status.
     pub async fn measure_store(self) {
         let now = self.ward.now().wall;
         if let Ok(figures) = self.ward.store.list(move |view| view.figures(now)).await {
@@ -94,10 +96,11 @@ impl MaintenanceService<'_> {
         }
     }
 
-    /// Does now, in parts, what the store does by itself in time.
+    /// Runs about a second of the compaction that normally happens in the background. Call it repeatedly until the
+    /// result is `done`.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn compact(self) -> Result<Compacted, StoreError> {
         let (began, now) = (self.ward.now().mono, self.ward.now().wall);
         let mut done = false;
@@ -105,7 +108,7 @@ impl MaintenanceService<'_> {
             done = !self.ward.store.keep_up(now, false).await?;
         }
         if done {
-            // Once: more come all the time.
+            // Flush the newest samples only once, or compaction would never finish while more arrive.
             self.ward.store.keep_up(now, true).await?;
             while self.ward.store.keep_up(now, false).await? {}
         }
@@ -114,10 +117,10 @@ impl MaintenanceService<'_> {
         Ok(Compacted { done, to_take_over, samples, store_bytes: bytes })
     }
 
-    /// Whose vitals are kept whatever their age.
+    /// Lists the retention holds: the patients whose vital signs are never pruned.
     ///
     /// # Errors
-    /// The store's.
+    /// Fails if the store returns an error.
     pub async fn holds(self) -> Result<Vec<HoldView>, StoreError> {
         let holds = self.ward.store.list(|view| view.holds()).await?;
         let view = |(patient, since): (PatientId, UnixMillis)| HoldView {
@@ -127,7 +130,7 @@ impl MaintenanceService<'_> {
         Ok(holds.into_iter().map(view).collect())
     }
 
-    /// Keeps all vitals of a patient from now on, or lets their time come again.
+    /// Places or releases a retention hold, which exempts a patient's vital signs from pruning.
     ///
     /// # Errors
     /// [`PeopleError::NoSuchClient`], [`PeopleError::Store`].

@@ -1,5 +1,5 @@
-//! Samples that come: shown at once, stored, then acknowledged and told. What was not stored as it came, or not for the present
-//! wearer, is in the journal, once for each batch.
+//! Incoming samples are displayed immediately, then stored, acknowledged and published. Irregularities, such as gaps or
+//! samples from a previous wearer, are journalled once per batch.
 
 use std::{
     collections::BTreeSet,
@@ -26,14 +26,16 @@ use crate::{
     state::{State, monitor::Incoming},
 };
 
-/// How long samples may wait for others to share their commit: it is most of what is written for them. Nobody misses the
-/// acknowledgement meanwhile, and screens have them already.
+/// How long samples wait to share a commit, since commit overhead is most of what they write. Screens already show
+/// them, and devices tolerate the delayed acknowledgement.
 const PATIENCE: Duration = Duration::from_millis(250);
-/// A commit that takes longer is told: some wearables send nothing new before it.
+/// A commit slower than this is shown as a disk delay, because some wearables send nothing new until they are
+/// acknowledged.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// Evaluates the samples that only the store could assign, such as renumbered ones. A second pass over the others would break the
-/// order of a backlog. Returns the previous and undated samples' patients who have alarms.
+/// Evaluates the samples whose patient only the store could determine, such as renumbered ones. Evaluating the others
+/// again would break a backlog's order. Returns the patients with alarms among the owners of undated and
+/// previous-wearer samples.
 fn evaluate_assigned(
     state: &Mutex<State>,
     device: DeviceId,
@@ -79,8 +81,8 @@ fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &WriteTx<'_>) 
 }
 
 impl Ward {
-    /// Shows what has just come, whatever the disk does; `worn`: since when the patient wears the device, `is_live`: a device sent
-    /// it at once, ahead of what waits.
+    /// Displays and evaluates new samples without waiting for the disk. `worn` is when the patient began wearing the
+    /// device. `is_live` marks samples sent ahead of a backlog.
     pub fn show_vitals(
         &self,
         device: DeviceId,
@@ -92,11 +94,11 @@ impl Ward {
         self.state().receive(device, patient, worn, samples, is_live, self.now());
     }
 
-    /// Stores what a device has sent, in one commit; when this returns it is on the disk and may be acknowledged up to the
-    /// number returned. `None`: the disk does not take it now; nothing may be acknowledged, and the same may be tried again.
+    /// Stores a device's batches in one commit and returns the highest sequence number to acknowledge. Returns `None`
+    /// if the disk is full or failing; then acknowledge nothing and retry.
     ///
     /// # Errors
-    /// [`Fault::LocalStorage`]: the store fails, not its disk.
+    /// [`Fault::LocalStorage`] for a store error that is not caused by the disk.
     pub async fn take_vitals(
         &self,
         device: DeviceId,
@@ -105,7 +107,7 @@ impl Ward {
         self.store_vitals(device, batches, PATIENCE, |_| Ok(())).await
     }
 
-    /// The same, and something else that is written with them or not at all.
+    /// Stores a device's batches, and runs `with_them` in the same transaction.
     pub(crate) async fn store_vitals(
         &self,
         device: DeviceId,
@@ -177,7 +179,7 @@ impl Ward {
         });
     }
 
-    /// Samples that are stored are told.
+    /// Publishes a stored batch's newest sample and any irregularities.
     fn publish_vitals(&self, device: DeviceId, batch: &VitalsBatch, appended: &Appended, now: Now) {
         for remark in remarks(device, appended) {
             tracing::warn!(?remark, "samples");
@@ -197,7 +199,7 @@ impl Ward {
                 let (monitor, cx) = state.split();
                 monitor.show(cx, Incoming { device, patient: &appended.patient, sample: newest }, now)
             };
-            // It takes longer to word than to store.
+            // Skip this without subscribers: formatting a sample costs more than storing it.
             if self.events.has_subscribers() {
                 let device = device.to_string();
                 self.publish(WardEvent::Vitals {
@@ -211,20 +213,20 @@ impl Ward {
     }
 }
 
-/// What whoever makes the device may have done wrong.
+/// Returns a hint for the device's manufacturer if this event suggests a firmware bug.
 const fn mistake(remark: &JournalEvent) -> Option<&'static str> {
     match remark {
         JournalEvent::Renumbered { .. } => {
-            Some("samples taken, but their numbers began again: a device keeps its number over resets")
+            Some("samples accepted, but their sequence numbers restarted: a device must preserve its counter across resets")
         }
         JournalEvent::BrokenChain { .. } => {
-            Some("samples taken, but VITALS does not name the batch before by its hash")
+            Some("samples accepted, but VITALS does not contain the hash of the previous batch")
         }
         _ => None,
     }
 }
 
-/// What is to be said of a batch besides its samples.
+/// Builds the journal events for a batch's irregularities, such as gaps, renumbering and late samples.
 fn remarks(device: DeviceId, appended: &Appended) -> Vec<JournalEvent> {
     let patient = || appended.patient.clone();
     let mut remarks = Vec::new();

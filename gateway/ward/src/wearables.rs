@@ -29,36 +29,36 @@ use crate::{
     state::{State, audit::Reading},
 };
 
-/// Why a wearable was not told something, or an image not published.
+/// An error from sending a command to a wearable or publishing firmware.
 #[derive(Debug, Error)]
 pub enum WearableError {
     /// No such wearable, or the store failed.
     #[error(transparent)]
     People(#[from] PeopleError),
-    /// It cannot be asked now.
-    #[error("wearable {0} is not connected; ask again when `gateway wearables` shows it connected")]
+    /// The wearable is not connected.
+    #[error("wearable {0} is not connected; try again when `gateway wearables` shows it connected")]
     NotConnected(String),
-    /// Its firmware cannot be told the time.
+    /// The wearable's firmware does not support forcing its clock.
     #[error(
-        "the firmware of wearable {0} takes no earlier time than it remembers; pair it again: gateway pair --wearable --patient {1}"
+        "the firmware of wearable {0} cannot set its clock back; pair it again: gateway pair --wearable --patient {1}"
     )]
     KeepsItsTime(String, PatientId),
-    /// This gateway's own clock is the odd one out.
+    /// The gateway's own clock appears to be wrong.
     #[error("{}", own_clock(*.0))]
     OwnClock(i64),
-    /// The file is no image, or not one of this maker's.
+    /// The file is not a valid firmware image, or is not signed by this manufacturer.
     #[error("the image {0}")]
     Image(Refusal),
-    /// An image of this version cannot be tried on a few: all are offered one.
-    #[error("this version is offered to all already; to end that: gateway firmware withdraw {0}")]
+    /// This version is already published to all wearables, so it cannot be limited to a trial.
+    #[error("this version is already offered to all wearables; to withdraw it: gateway firmware withdraw {0}")]
     ForAll(u32),
-    /// No image of this number.
+    /// No firmware image has this number.
     #[error("no image {0} is published; `gateway firmware list` lists them")]
     NoSuchImage(u32),
 }
 
 impl WearableError {
-    /// The cause in a word, for programs.
+    /// The machine-readable error code.
     pub const fn code(&self) -> &'static str {
         self.kind().as_str()
     }
@@ -82,7 +82,7 @@ impl From<StoreError> for WearableError {
 }
 
 impl DeviceService<'_> {
-    /// What a wearable is told as soon as it is in.
+    /// Returns the settings to send to a wearable right after its login.
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
@@ -91,11 +91,11 @@ impl DeviceService<'_> {
         Ok(self.effective_settings(device, stored).map(Instruction::Settings))
     }
 
-    /// A wearable told about itself.
+    /// Handles a wearable's status report.
     pub fn take_status(self, device: DeviceId, patient: &PatientId, status: &DeviceStatus) {
         if let Some(waiting) = self.ward.state().sessions.link_mut(&ClientId::Wearable(device)).unsent.take()
         {
-            // They may have given up.
+            // The requester may have timed out.
             waiting.send(status.waiting).ok();
         }
         let now = self.ward.now().mono;
@@ -104,10 +104,10 @@ impl DeviceService<'_> {
         state.devices.entry(device, now).tell(status.clone(), now);
     }
 
-    /// Samples of a live signal or of a stored ECG strip.
+    /// Handles a batch of a live waveform or of a stored ECG strip.
     ///
     /// # Errors
-    /// Those of `Waveforms::take`; then they are dropped.
+    /// Fails, and drops the batch, if it was not requested or exceeds the rate or size limit.
     pub fn take_waveform(self, device: DeviceId, waveform: &Waveform) -> Result<(), Fault> {
         if self.ward.state().devices.receive_waveform(device, waveform, self.ward.now().mono)? {
             self.publish_waveform(device, waveform, None);
@@ -115,7 +115,7 @@ impl DeviceService<'_> {
         Ok(())
     }
 
-    /// `origin`: the insecure link that it came over, if it did.
+    /// Publishes a waveform batch to subscribers. `origin` is set if it arrived over an insecure link.
     pub fn publish_waveform(self, device: DeviceId, waveform: &Waveform, origin: Option<Method>) {
         self.ward.publish(WardEvent::Waveform {
             device: device.to_string(),
@@ -132,7 +132,8 @@ impl DeviceService<'_> {
         });
     }
 
-    /// Sets how often a wearable measures and sends: kept, then told at once if it is there, and after each login.
+    /// Stores a wearable's sampling and upload intervals. They are sent immediately if it is connected, and again after
+    /// each login.
     ///
     /// # Errors
     /// [`WearableError::People`].
@@ -154,8 +155,8 @@ impl DeviceService<'_> {
         Ok(SettingsView { wearable: device.to_string(), sample_ms, upload_ms, told, kept_live })
     }
 
-    /// Vouches for this gateway's clock: the wearable takes its time, also when it remembers a later one. `None`: all that are
-    /// connected and have no time.
+    /// Forces a wearable's clock to the gateway's time, even if that sets it back. `None` selects all connected
+    /// wearables whose clock is unset.
     ///
     /// # Errors
     /// [`WearableError::NotConnected`], [`WearableError::KeepsItsTime`], [`WearableError::OwnClock`],
@@ -194,7 +195,8 @@ impl DeviceService<'_> {
         Ok(devices.iter().map(|id| ClockSet { wearable: id.to_string(), time: time.clone() }).collect())
     }
 
-    /// Asks a wearable for a signal, or to stop; what comes is published as [`WardEvent::Waveform`].
+    /// Starts a wearable's waveform stream, or stops it if `seconds` is 0. The data is published as
+    /// [`WardEvent::Waveform`].
     ///
     /// # Errors
     /// [`WearableError::NotConnected`], [`WearableError::People`].
@@ -223,7 +225,7 @@ impl DeviceService<'_> {
         let again =
             seconds > 0 && self.ward.audit().reads_again(Some(patient.clone()), Reading::Signal(signal), by);
         let signal = signal.to_string();
-        // A page that is open for a day asks again and again: it gets a row an hour.
+        // An open page renews its request repeatedly, so log renewals only once an hour.
         if !(goes_on && again) {
             self.ward.happened(JournalEvent::WaveformAsked {
                 patient: Some(patient),
@@ -244,7 +246,7 @@ impl DeviceService<'_> {
         if only_sends { Err(PeopleError::OnlySends(name.to_owned())) } else { Ok(device) }
     }
 
-    /// A wearable and its pairing.
+    /// Finds a wearable by name or UUID prefix, and returns its id and pairing.
     async fn find(self, name: &str) -> Result<(DeviceId, EnrolledClient), PeopleError> {
         let client = self.ward.pairing().find(ClientKind::Wearable, name).await?;
         match client.id {
@@ -255,12 +257,12 @@ impl DeviceService<'_> {
         }
     }
 
-    /// Whether the wearable is in session, and so is being told.
+    /// Queues an instruction for a wearable. Returns `false` if it is not connected or its queue is full.
     pub fn instruct(self, device: DeviceId, instruction: Instruction) -> bool {
         self.ward.state().sessions.instruct(device, instruction)
     }
 
-    /// Tells once of every wearable in session whose upload is overdue.
+    /// Logs an event for each connected wearable whose upload has just become overdue.
     pub(crate) fn find_overdue(self, now: Monotonic) {
         let overdue = {
             let State { devices, sessions, .. } = &mut *self.ward.state();
@@ -291,7 +293,8 @@ impl DeviceService<'_> {
         Ok(())
     }
 
-    /// Updates the wearables whose patient, or whose patient's limits, changed.
+    /// Resends the settings of wearables that must start or stop uploading continuously, for example after a change of
+    /// alarm limits.
     pub(crate) async fn follow_limits(self) {
         let changed: Vec<DeviceId> = {
             let state = self.ward.state();

@@ -1,4 +1,4 @@
-//! How far an alert has come: who has read it, who has not, and why.
+//! Alert delivery reports: which patients have read an alert, and why the others have not.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -11,7 +11,7 @@ use super::AlertError;
 use crate::{services::BroadcastService, state::broadcasts::report::History};
 
 impl BroadcastService<'_> {
-    /// Waits until every recipient's device has opened the alert, at most `wait`, and reports.
+    /// Waits up to `wait` for every recipient's computer to decrypt the alert, then returns the delivery report.
     ///
     /// # Errors
     /// [`AlertError::NoSuchAlert`], [`AlertError::Store`].
@@ -19,18 +19,18 @@ impl BroadcastService<'_> {
         let mut events = self.ward.subscribe();
         let complete = async {
             while !self.ward.state().broadcasts.is_complete(id) {
-                // Whatever happened, a receipt may have been among it.
+                // Check again after any event, or after missed events, because a receipt may have arrived.
                 if let Err(RecvError::Closed) = events.recv().await {
                     return;
                 }
             }
         };
-        // Late or complete, the report says which.
+        // A timeout is not an error: the report shows which receipts are missing.
         tokio::time::timeout(wait, complete).await.ok();
         self.report(id).await
     }
 
-    /// How far an alert has come.
+    /// Returns the delivery report of an alert.
     ///
     /// # Errors
     /// [`AlertError::NoSuchAlert`], [`AlertError::Store`].
@@ -38,7 +38,7 @@ impl BroadcastService<'_> {
         if let Some(unwritten) = self.unwritten(id) {
             return Ok(self.tell(unwritten));
         }
-        // First: what is written down meanwhile would be in neither.
+        // Read pending receipts before the store; in the other order, one committed in between would be missed.
         let late = self.ward.state().broadcasts.pending().receipts_of(id);
         let found =
             self.ward.store.read(move |view| view.alert(id)?.map(|alert| history(view, alert)).transpose());
@@ -60,13 +60,13 @@ impl BroadcastService<'_> {
     /// All alerts that have not expired, and those that they cancel, the newest first.
     ///
     /// # Errors
-    /// [`AlertError`] names the cause.
+    /// See [`AlertError`] for the possible causes.
     pub async fn valid_alerts(self) -> Result<Vec<AlertReport>, AlertError> {
         let now = self.ward.now().wall;
         self.reports(move |view| view.valid_alerts(now)).await
     }
 
-    /// The alerts that are not stored yet, then the selected ones.
+    /// Returns delivery reports for the alerts that are not stored yet, followed by those that `select` reads.
     async fn reports(
         self,
         select: impl FnOnce(&ReadTx<'_>) -> Result<Vec<Alert>, StoreError> + Send + 'static,
@@ -76,7 +76,8 @@ impl BroadcastService<'_> {
         let unwritten = unwritten.into_iter().filter_map(|id| self.unwritten(id));
         let mut reports: Vec<AlertReport> = unwritten.map(|history| self.tell(history)).collect();
         let known: BTreeSet<String> = reports.iter().map(|report| report.alert.clone()).collect();
-        // One by one: other lists come between, and no two alerts' recipients are held at once.
+        // Query one alert at a time, so that other queries can run in between and only one recipient list is loaded at
+        // once.
         let stored = self.ward.store.list(select).await?.into_iter();
         for alert in stored.filter(|alert| !known.contains(&alert.id().to_string())) {
             let (id, late) = (alert.id(), self.ward.state().broadcasts.pending().receipts_of(alert.id()));
@@ -87,7 +88,7 @@ impl BroadcastService<'_> {
         Ok(reports)
     }
 
-    /// An alert that the store does not know yet.
+    /// Returns the delivery history of an alert that has not been stored yet.
     fn unwritten(self, id: AlertId) -> Option<History> {
         let state = self.ward.state();
         let alert = Alert::clone(&state.broadcasts.pending().alert(id)?.alert);

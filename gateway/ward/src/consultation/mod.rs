@@ -1,8 +1,9 @@
-//! Conversations with patients. An entry is on the disk before anybody hears of it, and who is shown one is in the journal.
+//! Conversations with patients. Each entry is stored before it is delivered, and each read is logged in the journal.
 //!
-//! - what staff do: `writing`, `reading`
-//! - what a patient's program asks: `sync`; what one of the first release gets instead: `notices`
-//! - here: what all of them share, and questions that wait
+//! - `writing`, `reading`: staff operations
+//! - `sync`: requests from patient clients
+//! - `notices`: the fallback for first-release clients, which do not support conversations
+//! - this module: shared code and unanswered questions
 
 mod notices;
 mod reading;
@@ -24,45 +25,45 @@ use thiserror::Error;
 pub(crate) use self::reading::message_view;
 use crate::{pairing::PeopleError, services::MessagingService, state::sessions::roster::Outbound};
 
-/// Why nothing was done in a conversation.
+/// An error from an operation on a patient conversation.
 #[derive(Debug, Error)]
 pub enum ConsultError {
     /// There is no such patient, or the store failed.
     #[error(transparent)]
     People(#[from] PeopleError),
     /// The text is blank or too long.
-    #[error("a message has 1 to {MAX_TEXT} bytes; a longer text can be attached as a .txt file")]
+    #[error("a message must be 1 to {MAX_TEXT} bytes long; attach a longer text as a .txt file")]
     Text,
     /// The file cannot be attached.
     #[error(transparent)]
     File(#[from] BadFile),
-    /// What has come is not all of the file, or not for this message.
-    #[error("the file has not arrived whole at the gateway; send it again")]
+    /// The uploaded file is incomplete or belongs to another message.
+    #[error("the file upload is incomplete; send the file again")]
     Upload,
-    /// Files stop long before vitals would.
+    /// Disk space is low. Attachments are refused early to leave room for vital signs.
     #[error(
-        "the gateway's disk has too little room for files; free some space in its data folder. Text can still be sent"
+        "the gateway has too little disk space for attachments; free some space in its data directory. Text can still be sent"
     )]
     NoRoom,
-    /// The id is that of another message.
-    #[error("another message has this id; draw a new one")]
+    /// Another message already uses this id.
+    #[error("another message has this id; generate a new one")]
     Id,
-    /// There is none of this number.
+    /// The conversation has no message with this number.
     #[error("there is no message {1}; gateway messages {0} lists them")]
     NoMessage(PatientId, u64),
-    /// It has none, or not yet.
-    #[error("message {1} has no file that is here whole; gateway messages {0} says how far it is")]
+    /// The message has no attachment, or its upload is incomplete.
+    #[error("message {1} has no fully uploaded file; gateway messages {0} shows the upload progress")]
     NoFile(PatientId, u64),
-    /// It is somebody else's.
-    #[error("message {0} can only be withdrawn by who wrote it, and an emergency access by nobody")]
+    /// The caller is not the message's author, or the message is an emergency access notice.
+    #[error("only its author can withdraw message {0}, and emergency access notices cannot be withdrawn")]
     NotOwn(u64),
-    /// They have not read what waits.
-    #[error("you have not read all that {0} wrote; read it first: gateway messages {0}")]
+    /// The caller has not read all of the patient's unanswered messages.
+    #[error("{0} has sent messages that you have not read; read them first: gateway messages {0}")]
     Unread(PatientId),
-    /// It says nothing.
-    #[error("say in one line of a few words why you need it now: the patient and the journal are told")]
+    /// The reason for emergency access is missing, too short or invalid.
+    #[error("give a one-line reason of a few words for emergency access; it is logged and shown to the patient")]
     Reason,
-    /// They need no emergency access.
+    /// The caller already has access and does not need emergency access.
     #[error("{0} has access to {1} already")]
     HasAccess(String, PatientId),
 }
@@ -86,7 +87,8 @@ impl MessagingService<'_> {
             |one| vec![one.clone()],
         );
         let read = self.ward.store.read(move |view| {
-            // A damaged entry holds up neither the start nor a question; its conversation tells of it.
+            // A corrupt entry must not block start-up or hide a question. The error appears when the conversation is
+            // opened.
             let last = |whose| (view.last_unread(&whose).ok().flatten(), whose);
             Ok((view.open_questions(of.as_ref())?, beds.into_iter().map(last).collect::<Vec<_>>()))
         });
@@ -99,7 +101,8 @@ impl MessagingService<'_> {
         Ok(())
     }
 
-    /// Does a change and journals it in one commit; then the ward and the patient's program hear of it.
+    /// Commits a conversation change together with its journal events, then publishes the events and notifies the
+    /// patient client.
     pub(crate) async fn change_conversation<T: Send + 'static>(
         self,
         patient: &PatientId,
@@ -118,9 +121,9 @@ impl MessagingService<'_> {
             return Ok(done);
         }
         if let Err(error) = self.load_conversations(Some(patient)).await {
-            tracing::error!(%error, %patient, "what waits in a conversation could not be read");
+            tracing::error!(%error, %patient, "cannot reload a conversation's unread messages and open questions");
         }
-        // What the patient's program did itself is no news to it.
+        // Do not notify the patient client of its own changes.
         let is_news = happened
             .iter()
             .any(|happening| !matches!(happening, JournalEvent::Consultation { by: None, .. }));

@@ -1,5 +1,6 @@
-//! A program of the first release has no conversations. It gets each entry as an alert of low priority in its own session, one after the
-//! other. Such an alert is made when it is sent and kept nowhere, since all staff may read alerts.
+//! Fallback for first-release patient clients, which do not support conversations. Each message is sent to the client
+//! as a low-priority alert (a notice), one at a time. Notices are never stored, because all staff may read stored
+//! alerts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,10 +15,10 @@ use protocol::{
 
 use crate::services::MessagingService;
 
-/// Such a program refuses what is older than 30 days.
+/// Lifetime of a message sent as an alert. First-release clients reject alerts older than 30 days.
 const LIFE: Duration = Duration::from_secs(28 * 24 * 3_600);
 
-/// The same each time, so that it is shown once.
+/// Derives a stable alert id from a message, so that the client shows a resent notice only once.
 fn alert_id(id: MessageId, time: UnixMillis) -> AlertId {
     AlertId::new(time, id.as_bytes().last_chunk().copied().unwrap_or_default())
 }
@@ -43,14 +44,14 @@ fn text(Content { author, body, .. }: &Content) -> String {
 }
 
 impl MessagingService<'_> {
-    /// Sends the next one, if the patient's program is such a one.
+    /// Sends the next undelivered message as an alert, if the patient's client does not support conversations.
     pub(crate) async fn send_notice(self, patient: &PatientId) {
         if self.ward.state().context().computer(patient) != Computer::CannotAnswer {
             return;
         }
         let (id, since) =
             (patient.clone(), UnixMillis(self.ward.now().wall.0.saturating_sub((UnixMillis(0) + LIFE).0)));
-        // What cannot be read now goes with the next message or login.
+        // If this read fails, delivery is retried at the next message or login.
         let undelivered = self.ward.store.read(move |view| view.undelivered_message(&id, since)).await;
         let Ok(Some(message)) = undelivered else { return };
         let content = message.entry.content();
@@ -69,7 +70,7 @@ impl MessagingService<'_> {
         }
     }
 
-    /// A receipt of an alert that is not on record may be that of a notice.
+    /// Marks a conversation message as delivered or read, if this receipt is for the alert that carried it.
     pub(crate) async fn take_notice_receipt(self, patient: &PatientId, alert: AlertId, stage: Stage) {
         let id = patient.clone();
         let marked = async {
@@ -82,7 +83,7 @@ impl MessagingService<'_> {
             Ok::<_, StoreError>(())
         };
         if let Err(error) = Box::pin(marked).await {
-            tracing::warn!(%error, %patient, "the receipt of a notice could not be kept; it is sent again at the next login");
+            tracing::warn!(%error, %patient, "cannot store a message's receipt; the message will be resent at the next login");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What staff read of a conversation. The journal has it first.
+//! Lets staff read conversations. Each read is logged in the journal before the content is returned.
 
 use std::time::Duration;
 
@@ -24,16 +24,17 @@ use protocol::{
 use super::{ConsultError, told};
 use crate::{pairing::PeopleError, services::MessagingService};
 
-/// Messages that are shown at once.
+/// Maximum number of messages returned per request.
 const MOST: u32 = 200;
-/// A message that was written longer than this before it came says so.
+/// A message that arrives with more than this delay also shows when it was written.
 const LATE: Duration = Duration::from_secs(300);
 
 impl MessagingService<'_> {
-    /// The conversations with these patients, without their messages; those that wait longest first, then the latest.
+    /// Returns summaries of these patients' conversations: the oldest unanswered questions first, then the most
+    /// recently active.
     ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn conversations(self, patients: Vec<PatientId>) -> Result<Vec<ConversationView>, StoreError> {
         let read = self.ward.store.list(move |view| {
             let with_id = |patient: PatientId| Ok((heading(view, &patient)?, patient));
@@ -48,7 +49,7 @@ impl MessagingService<'_> {
         Ok(all)
     }
 
-    /// Who is here, and who has left with a question open.
+    /// Returns all admitted patients, and the discharged patients who have an unanswered question.
     pub fn correspondents(self) -> Vec<PatientId> {
         let state = self.ward.state();
         let left = state.messaging.waiting().filter(|patient| !state.directory.contains(patient));
@@ -61,7 +62,7 @@ impl MessagingService<'_> {
         ConversationView { computer: state.context().computer(patient), question_since, ..heading }
     }
 
-    /// Shows somebody the last messages, or those before a number.
+    /// Returns a conversation's latest messages, or those before number `before`, and marks them as read.
     ///
     /// # Errors
     /// [`ConsultError::People`].
@@ -110,10 +111,10 @@ impl MessagingService<'_> {
         read.await?.ok_or_else(|| ConsultError::NoMessage(patient.clone(), number))
     }
 
-    /// Gives somebody a piece of the file of a message.
+    /// Returns one chunk of a message's attachment and logs the access.
     ///
     /// # Errors
-    /// [`ConsultError`].
+    /// See [`ConsultError`] for the possible causes.
     pub async fn attachment(
         self,
         patient: &PatientId,
@@ -136,8 +137,8 @@ impl MessagingService<'_> {
         Ok(piece)
     }
 
-    /// Journals that somebody is shown something, and marks these messages as read. A full disk keeps no question from a doctor: the
-    /// journal then gets it later, and the messages stay unread.
+    /// Logs a read in the journal and marks the messages in `read` as read. A full disk must not keep a doctor from
+    /// reading: the event is then written later, and the messages stay unread.
     async fn show(
         self,
         patient: &PatientId,
@@ -163,7 +164,7 @@ impl MessagingService<'_> {
     }
 }
 
-/// What the store knows of a conversation as a whole.
+/// Reads a conversation's summary, without its messages.
 fn heading(view: &ReadTx<'_>, patient: &PatientId) -> Result<ConversationView, StoreError> {
     Ok(ConversationView {
         patient: patient.to_string(),
@@ -177,7 +178,7 @@ fn heading(view: &ReadTx<'_>, patient: &PatientId) -> Result<ConversationView, S
     })
 }
 
-/// `None`: it is a withdrawal.
+/// Builds the view of a message. Returns `None` for an entry that only withdraws another message.
 pub(crate) fn message_view(
     view: &ReadTx<'_>,
     patient: &PatientId,

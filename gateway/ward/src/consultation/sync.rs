@@ -1,4 +1,4 @@
-//! What a patient's program asks of its conversation. Each answer follows from the request and the store alone.
+//! Handles conversation requests from patient clients. Each reply depends only on the request and the store.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use protocol::{
 use super::told;
 use crate::services::MessagingService;
 
-/// What a patient may send within a day: no computer fills the clinic's disk.
+/// The period of the per-patient quotas below, which stop a client from filling the gateway's disk.
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 const MOST_ENTRIES: u32 = 500;
 const MOST_BYTES: u64 = 10 * MAX_FILE as u64;
@@ -30,10 +30,11 @@ const MOST_BYTES: u64 = 10 * MAX_FILE as u64;
 type Computer = [u8; 32];
 
 impl MessagingService<'_> {
-    /// Answers the computer that has this receipt key, and knows the gateway by these keys.
+    /// Handles a conversation request. `key` is the client's receipt key, and `gateway` holds the gateway keys that it
+    /// has pinned.
     ///
     /// # Errors
-    /// What ends its session: an entry that is not signed for this conversation, a damaged store.
+    /// Fails if an entry is not signed for this conversation or the store is corrupt. Either ends the session.
     pub async fn consult(
         self,
         patient: PatientId,
@@ -48,7 +49,7 @@ impl MessagingService<'_> {
                 let verify = |gateway| {
                     entry.verify(&Parties { gateway, patient: patient.clone(), computer: key.clone() })
                 };
-                // It may have been written, or lost by a restore, before the keys changed.
+                // Try older gateway keys too: the entry may have been signed before a key rotation.
                 let entry = verify(gateway.alerts.verifying_key()).or_else(|fault| {
                     self.ward.keyring().verifiers().into_iter().find_map(|key| verify(key).ok()).ok_or(fault)
                 })?;
@@ -86,7 +87,8 @@ impl MessagingService<'_> {
         Ok(Reply::Page(page))
     }
 
-    /// From the number `first` on, a computer has all up to `delivered`, and the patient has seen all up to `read`.
+    /// Starting at message number `first`, marks messages up to `delivered` as delivered and up to `read` as read by
+    /// the patient.
     pub(crate) async fn mark(
         self,
         patient: &PatientId,
@@ -111,7 +113,8 @@ impl MessagingService<'_> {
         patient: PatientId,
         Chunk { message: id, offset, bytes }: Chunk,
     ) -> Result<Reply, StoreError> {
-        // The whole file is judged before its last chunk is kept, and beside the thread that vitals wait for.
+        // Validate the whole file before storing its last chunk. Do so off the writer thread, so that samples are not
+        // delayed.
         let whose = patient.clone();
         let judged = self.ward.store.list(move |view| {
             let upload = wanted(view, &whose, id)?.filter(|upload| upload.takes(offset, bytes.0.len()));
@@ -160,7 +163,7 @@ fn page(
     let messages = view.messages_for(patient, computer, if is_rewound { 0 } else { cursor.number }, PAGE)?;
     let end = view.last_message(patient)?;
     let cursor = messages.get(PAGE as usize - 1).map_or(end, |last| last.cursor);
-    // What the clinic has written goes out under the key that this computer has pinned.
+    // Re-sign the clinic's messages with the key that this computer has pinned.
     let signed = |Message { entry, cursor, .. }: &Message| {
         let content = Some(entry.content()).filter(|content| !content.is_patients());
         let again = content.and_then(|content| content.clone().sign(&key.verifying_key(), patient, key).ok());
@@ -176,7 +179,8 @@ fn page(
     })
 }
 
-/// Keeps what the patient wrote, or what the clinic did and a backup lacked.
+/// Stores an entry sent by a patient client: either the patient's own, or a clinic entry that was lost when a backup
+/// was restored.
 fn post(
     ledger: &WriteTx<'_>,
     patient: &PatientId,
@@ -189,7 +193,8 @@ fn post(
     if let Some(known) = ledger.message_of_id(patient, content.id)? {
         return Ok((Reply::Posted(content.id, known.cursor.number), Vec::new()));
     }
-    // It may be unknown: a message that is withdrawn before it left is never sent.
+    // The withdrawn message may be unknown, because the client never sends a message that is withdrawn while still
+    // queued.
     let withdrawn = match content.body {
         Body::Withdrawal(of) => ledger.message_of_id(patient, of)?,
         Body::Text { .. } | Body::EmergencyAccess(_) => None,
@@ -219,7 +224,7 @@ fn post(
     Ok((Reply::Posted(content.id, message), vec![told(patient, step, None)]))
 }
 
-/// The file of a message that was sent.
+/// Returns the upload for a sent message, excluding drafts and abandoned uploads.
 fn wanted(view: &ReadTx<'_>, patient: &PatientId, id: MessageId) -> Result<Option<Upload>, StoreError> {
     Ok(view.upload(patient, id)?.filter(|upload| !upload.is_draft && !upload.is_given_up))
 }

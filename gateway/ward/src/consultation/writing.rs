@@ -1,4 +1,4 @@
-//! What staff write to a patient.
+//! Sends and withdraws staff messages to patients.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ use protocol::{
 use super::{ConsultError, told};
 use crate::{pairing::PeopleError, services::MessagingService};
 
-/// A computer's user tells a patient nothing.
+/// The author shown to the patient. Only staff members are named, because a system account name would mean nothing to a
+/// patient.
 fn author(by: &Actor) -> Author {
     Author::Staff(if by.is_member() { by.to_string() } else { String::new() })
 }
@@ -41,10 +42,11 @@ impl MessagingService<'_> {
         if is_here { Ok(()) } else { Err(PeopleError::NoPatient(patient.clone()).into()) }
     }
 
-    /// Takes a piece of the file for a message that is yet to be sent, if it is the next. Gives how many bytes are there.
+    /// Appends a chunk to the attachment of an unsent message, if `offset` is the next expected position. Returns the
+    /// number of bytes stored so far.
     ///
     /// # Errors
-    /// [`ConsultError`].
+    /// See [`ConsultError`] for the possible causes.
     pub async fn attach(
         self,
         patient: &PatientId,
@@ -60,7 +62,7 @@ impl MessagingService<'_> {
             let draft = ledger.upload(patient, id)?.filter(|draft| draft.is_draft && draft.size == size);
             let held = match draft {
                 Some(draft) if draft.takes(offset, piece.len()) => Some(ledger.add_to_file(&draft, &piece)?),
-                // It came before, and its answer was lost.
+                // The sender is repeating a chunk because the reply was lost.
                 Some(draft) if !draft.is_given_up && (offset != draft.held || piece.is_empty()) => {
                     Some(draft.held)
                 }
@@ -74,10 +76,11 @@ impl MessagingService<'_> {
         }
     }
 
-    /// Writes to a patient, who gets it now or when they are back; `file`: the name of what was attached under this id. Gives its number.
+    /// Sends a message to a patient and returns its number. An offline patient receives it on reconnecting. `file`
+    /// names the attachment uploaded under the same id.
     ///
     /// # Errors
-    /// [`ConsultError`]; then nothing was sent.
+    /// Returns [`ConsultError`] if nothing was sent.
     pub async fn send_message(
         self,
         patient: &PatientId,
@@ -120,10 +123,11 @@ impl MessagingService<'_> {
         Ok(read.await?.ok_or(ConsultError::Upload)??)
     }
 
-    /// A message when it is on the patient's computer; after `wait` at the latest, and at once if that is not there.
+    /// Waits up to `wait` for a message to reach the patient's computer, then returns the message. Returns immediately
+    /// if the computer is offline.
     ///
     /// # Errors
-    /// [`ConsultError`].
+    /// See [`ConsultError`] for the possible causes.
     pub async fn await_delivery(
         self,
         patient: &PatientId,
@@ -144,10 +148,10 @@ impl MessagingService<'_> {
         self.message_view(patient, number).await
     }
 
-    /// Its author takes a message back: no screen shows it any more, and both show that there was one.
+    /// Withdraws the caller's own message. Staff and the patient then see only that a message was withdrawn.
     ///
     /// # Errors
-    /// [`ConsultError`].
+    /// See [`ConsultError`] for the possible causes.
     pub async fn withdraw(
         self,
         patient: &PatientId,
@@ -174,10 +178,10 @@ impl MessagingService<'_> {
         self.message_view(patient, number).await
     }
 
-    /// What a patient wrote and who asks has read waits no more. Gives how many messages that are.
+    /// Marks the patient's messages that the caller has read as needing no answer. Returns how many were marked.
     ///
     /// # Errors
-    /// [`ConsultError`].
+    /// See [`ConsultError`] for the possible causes.
     pub async fn needs_no_answer(self, patient: &PatientId, by: &Actor) -> Result<usize, ConsultError> {
         let (seen, by) = (self.ward.state().messaging.seen_by(by, patient), by.clone());
         let settled = self.change_conversation(patient, move |ledger, patient, _| {

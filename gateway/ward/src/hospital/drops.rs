@@ -1,5 +1,5 @@
-//! Messages that were dropped. Each is counted; the journal hears of the first for a reason at once, and of all others in one row a minute,
-//! so that a flood fills no disk and hides no other reason.
+//! Counts dropped MQTT messages. For each reason, the first drop is logged immediately and later drops are summarised
+//! once a minute, so that a flood cannot fill the disk or hide other reasons.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +15,7 @@ use super::Hospital;
 use crate::services::MqttService;
 
 const TOLD_AGAIN: Duration = Duration::from_secs(60);
-/// Devices that a row names.
+/// Maximum number of devices named in one journal event.
 const NAMED: usize = 20;
 
 #[derive(Debug, Default)]
@@ -26,13 +26,14 @@ struct Dropped {
     count: u64,
     last: Option<(Monotonic, Option<WearableName>)>,
     told: Option<Monotonic>,
-    /// Whether the last one's device has had its key or patient changed since.
+    /// Whether the device whose message was dropped last has since had its key or patient changed.
     is_mended: bool,
     untold: (u64, BTreeSet<WearableName>),
 }
 
 impl Drops {
-    /// Nobody is asked for a repair that was just made. If it did not help, the next message says so.
+    /// Clears a device's dropped-message warnings after its key or patient changes. The next dropped message raises the
+    /// warning again.
     pub(super) fn mend(&mut self, device: &WearableName) {
         for dropped in self.0.values_mut() {
             dropped.is_mended |= dropped.last.as_ref().is_some_and(|(_, last)| last.as_ref() == Some(device));
@@ -50,7 +51,7 @@ impl Drops {
 }
 
 impl Hospital {
-    /// `device`: as its topic says.
+    /// Counts a dropped message. `device` is the name taken from the message's topic.
     pub(super) fn drop_message(&mut self, device: Option<WearableName>, why: Refusal, now: Monotonic) {
         let known = device.as_ref().and_then(|name| self.devices.get_mut(name));
         *known.map_or(&mut self.strangers, |known| &mut known.heard.dropped).entry(why).or_default() += 1;

@@ -1,5 +1,5 @@
-//! Readings of a hospital's devices become samples: scored, shown and judged at once, and stored in one commit with their marks. So
-//! what a broker gives again after a crash is stored once.
+//! Turns MQTT monitor readings into samples, which are scored, displayed and evaluated immediately. Samples are
+//! committed together with their replay markers, so a message redelivered after a crash is stored only once.
 
 use std::{collections::BTreeMap, mem, time::Duration};
 
@@ -22,10 +22,10 @@ use crate::{
     services::MqttService,
 };
 
-/// Enough for the samples of all devices to share a commit.
+/// How long a write waits so that the samples of all devices can share one commit.
 const TOGETHER: Duration = Duration::from_millis(2);
 
-/// What came of one device.
+/// One device's samples that are waiting to be stored.
 struct Unsaved {
     feed: Feed,
     samples: Vec<Sample>,
@@ -37,11 +37,12 @@ struct Unsaved {
 type ByDevice = BTreeMap<(DeviceId, WearableName), Unsaved>;
 
 impl MqttService<'_> {
-    /// When this returns, each is on the disk or counted as dropped, and may be acknowledged. It waits for as long as the disk takes
-    /// nothing, and must not be given up. Gives the median age of the readings, which one slow clock does not move.
+    /// Processes a batch of MQTT messages. On success, each is stored or counted as dropped, and may be acknowledged.
+    /// Waits for as long as writes fail, and must not be cancelled. Returns the median age of the readings, which one
+    /// slow device clock cannot skew.
     ///
     /// # Errors
-    /// None may be acknowledged: the gateway stops, or the store fails.
+    /// Fails if the gateway is stopping or the store fails. No message may be acknowledged then.
     pub async fn take_messages(self, messages: &[Message<'_>], source: &Source) -> Result<Duration, Fault> {
         let opened: Vec<Opened> =
             messages.iter().filter_map(|message| self.open_and_count(message)).collect();
@@ -66,7 +67,7 @@ impl MqttService<'_> {
                 Err(Refusal::NoPatient) if damaged.contains(&opened.bed.device) => {
                     hospital.drop_message(Some(opened.bed.device), Refusal::NotStored, self.ward.now().mono);
                 }
-                // Its session ended just now; the broker gives it again.
+                // The device's session has just ended. Fail the batch so that the broker redelivers the message.
                 Err(Refusal::NoPatient)
                     if hospital.devices.get(&opened.bed.device).is_some_and(|device| !device.is_nobodys) =>
                 {
@@ -77,13 +78,14 @@ impl MqttService<'_> {
         }
         let saved = unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved));
         if join_all(saved).await.contains(&false) {
-            // What failed because the whole store has ended is not one device's fault.
+            // Check whether the whole store is down. If so, fail the batch instead of dropping one device's messages.
             self.ward.store.write(|_| Ok(())).await?;
         }
         if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
     }
 
-    /// Shows and judges what waits behind others at the broker. Nothing is stored or counted: that comes with its turn.
+    /// Displays and evaluates new messages that are still behind a backlog at the broker. They are stored and counted
+    /// later, when they arrive in order.
     pub async fn preview_messages(self, messages: &[Message<'_>], source: &Source) {
         let open = |message: &Message<'_>| {
             let (bed, hospital) = (Bed::of(message.topic)?, self.hospital());
@@ -125,7 +127,8 @@ impl MqttService<'_> {
         opened.ok()
     }
 
-    /// The session in which a reading is taken. Since it was opened, its key may have been revoked or its twin taken.
+    /// Returns the device and session for a reading. Repeats the revocation and replay checks, because either result
+    /// may have changed since decryption.
     fn session_for<'a>(
         self,
         hospital: &'a mut Hospital,
@@ -184,7 +187,7 @@ impl MqttService<'_> {
         Ok(())
     }
 
-    /// Converts a message, and records that its device was heard.
+    /// Converts a message to a report and updates its device's last-seen time.
     fn report(
         self,
         device: &mut Device,
@@ -203,7 +206,7 @@ impl MqttService<'_> {
         }
     }
 
-    /// Whether they are stored.
+    /// Stores one device's readings and returns whether that succeeded.
     async fn save_readings(
         self,
         id: DeviceId,
@@ -223,7 +226,7 @@ impl MqttService<'_> {
             Ok(_) => {
                 sent.iter().for_each(|sent| hospital.latencies.end_to_end.observe(now.wall.since(*sent)));
             }
-            // Waiting for one device's damaged rows would hold up all others.
+            // Drop these samples: retrying one device's corrupt rows would block all other devices.
             Err(fault) => {
                 let why =
                     if *fault == Fault::DeniedUnknown { Refusal::NoPatient } else { Refusal::NotStored };
@@ -234,7 +237,7 @@ impl MqttService<'_> {
     }
 }
 
-/// `is_usual`: without `VITALWARD_LOG=hospital=debug`, too.
+/// Logs a reading if `is_usual` is set or `VITALWARD_LOG=hospital=debug` is enabled.
 fn log(opened: &Opened, score: Option<Score>, is_usual: bool) {
     let Opened { bed: Bed { device, patient, .. }, vitals, mark, .. } = opened;
     if is_usual || tracing::enabled!(target: "hospital", tracing::Level::DEBUG) {

@@ -1,5 +1,5 @@
-//! The life of a device's key: provisioned or imported, rotated with a grace, revoked. A key that has ended never comes back, and none
-//! belongs to two devices.
+//! MQTT monitor keys: provisioning, import, rotation with a grace period, and revocation. A retired key is never
+//! reused, and no key is shared between devices.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,13 +24,13 @@ use thiserror::Error;
 use super::Device;
 use crate::{pairing::PeopleError, services::MqttService};
 
-/// For how long the old key is taken after a rotation, unless somebody says otherwise; and at most.
+/// Default time for which the old key is still accepted after a rotation.
 pub const GRACE: Duration = Duration::from_secs(600);
 pub(super) const LONGEST_GRACE: Duration = Duration::from_secs(24 * 3_600);
-/// Devices in one request.
+/// Maximum number of devices per request.
 const MOST: usize = 10_000;
 
-/// What somebody does with the keys of devices.
+/// An operation on MQTT monitor keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyChange {
     Provision,
@@ -38,30 +38,30 @@ pub enum KeyChange {
     Revoke,
 }
 
-/// Why no key was changed.
+/// An error from an operation on MQTT monitor keys. No key was changed.
 #[derive(Debug, Error)]
 pub enum KeyError {
     #[error(transparent)]
     People(#[from] PeopleError),
-    #[error("no key was taken: {0}")]
+    #[error("no keys were imported: {0}")]
     File(#[from] BadKeys),
     #[error(
-        "{0:?} is no id of a device: HOSPITAL_PATIENT as in its topic, such as hospital_1_patient_1, at most 32 of A-Z a-z 0-9 - _ ."
+        "{0:?} is not a valid device id: use HOSPITAL_PATIENT as in its topic, such as hospital_1_patient_1, with at most 32 characters from A-Z a-z 0-9 - _ ."
     )]
     Name(String),
-    #[error("name 1 to {MOST} devices")]
+    #[error("specify 1 to {MOST} devices")]
     Count,
-    #[error("a grace lasts at most {}", Readable(LONGEST_GRACE))]
+    #[error("the grace period must be at most {}", Readable(LONGEST_GRACE))]
     Grace,
-    #[error("no key was taken: {0} would get a key of {1}, and a stolen key must open one device only")]
+    #[error("no keys were imported: {0} would share a key with {1}; give each device its own key, so that a stolen key exposes only one")]
     Shared(WearableName, WearableName),
     #[error(
-        "no key was taken: everybody can guess that of {0}, which the profile production refuses; take its entry out of the file, then: gateway keys provision {0}"
+        "no keys were imported: {0} has a guessable sample key, which the production profile rejects; remove its entry from the file, then: gateway keys provision {0}"
     )]
     Sample(WearableName),
     #[error("there is no key for {0:?}; `gateway keys list` lists them")]
     Unknown(String),
-    #[error("{0} is an old Pico box; see: gateway legacy --help")]
+    #[error("{0} is a legacy Pico device; see: gateway legacy --help")]
     Pico(WearableName),
     #[error(
         "{0} has a key already. To see it: gateway keys export {0}. For a new one: gateway keys rotate {0}"
@@ -70,7 +70,7 @@ pub enum KeyError {
     #[error("the key of {0} is revoked. For a new one: gateway keys provision {0}")]
     Revoked(WearableName),
     #[error(
-        "{0} still sends with the key before its last rotation, which this would end. For its new key: gateway keys export {0}. To rotate all the same: --grace 0s"
+        "{0} still uses its previous key, which another rotation would invalidate. For its new key: gateway keys export {0}. To rotate anyway: --grace 0s"
     )]
     InGrace(WearableName),
 }
@@ -82,10 +82,10 @@ impl From<StoreError> for KeyError {
 }
 
 impl MqttService<'_> {
-    /// All keys of devices, or one; never their secrets.
+    /// Lists the key status of all devices, or of the device named in `only`, without the secrets.
     ///
     /// # Errors
-    /// [`KeyError`] names the cause.
+    /// See [`KeyError`] for the possible causes.
     pub async fn keys(self, only: Option<&str>) -> Result<Vec<KeyView>, KeyError> {
         let (paired, now) = (self.ward.overview().paired().await?, self.ward.now().wall);
         let wearers = paired.owners(&self.ward.state().sessions);
@@ -93,7 +93,7 @@ impl MqttService<'_> {
             |device: &Device| device.view(wearers.get(&ClientId::Wearable(device.stored.id)).copied(), now);
         let mut all: Vec<KeyView> = self.hospital().devices.values().map(view).collect();
         all.extend(self.ward.legacy().legacy_devices().await?.devices.into_iter().map(KeyView::from));
-        // 2 before 10.
+        // Sort numeric suffixes naturally, so that 2 comes before 10.
         all.sort_by_cached_key(|key| {
             (key.device.trim_end_matches(char::is_numeric).to_owned(), key.device.len())
         });
@@ -101,10 +101,10 @@ impl MqttService<'_> {
         only.filter(|_| all.is_empty()).map_or(Ok(all), |only| Err(KeyError::Unknown(quoted(only))))
     }
 
-    /// For all of these devices or for none; gives their keys as they are afterwards.
+    /// Applies a key change to all named devices atomically and returns their resulting keys.
     ///
     /// # Errors
-    /// [`KeyError`] names the cause.
+    /// See [`KeyError`] for the possible causes.
     pub async fn change_keys(
         self,
         typed: &[String],
@@ -156,10 +156,11 @@ impl MqttService<'_> {
         Ok(devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect())
     }
 
-    /// Takes a file's keys, all or none; other devices stay. Another key for a device is a rotation.
+    /// Imports keys atomically, leaving other devices unchanged. A different key for a known device counts as a
+    /// rotation.
     ///
     /// # Errors
-    /// [`KeyError`] names the cause.
+    /// See [`KeyError`] for the possible causes.
     pub async fn import_keys(self, keys: Keys, by: &Actor) -> Result<KeyImportView, KeyError> {
         let mut holders = BTreeMap::new();
         for (name, entry) in &keys {
@@ -189,10 +190,11 @@ impl MqttService<'_> {
         Ok(view)
     }
 
-    /// The secrets of these devices, or of all; only once the journal has it.
+    /// Returns the secret keys of the named devices, or of all if none is named, after logging the export in the
+    /// journal.
     ///
     /// # Errors
-    /// [`KeyError`] names the cause.
+    /// See [`KeyError`] for the possible causes.
     pub async fn export_keys(self, typed: &[String], by: &Actor) -> Result<Keys, KeyError> {
         let devices: Vec<HospitalDevice> = match typed {
             [] => self.hospital().devices.values().map(|device| device.stored.clone()).collect(),
@@ -229,13 +231,13 @@ fn quoted(typed: &str) -> String {
     typed.chars().take(40).collect()
 }
 
-/// One that a topic can have.
+/// Parses a new device's name, which must have the `HOSPITAL_PATIENT` form derived from MQTT topics.
 fn new_name(typed: &str) -> Result<WearableName, KeyError> {
     let name = typed.trim().parse().ok().filter(|_| typed.trim().trim_matches('_').contains('_'));
     name.ok_or_else(|| KeyError::Name(quoted(typed)))
 }
 
-/// Changes within one transaction.
+/// Applies key changes within one transaction and collects their journal events.
 struct Edit<'a> {
     ledger: &'a WriteTx<'a>,
     by: Actor,
@@ -252,7 +254,7 @@ impl Edit<'_> {
         Ok(())
     }
 
-    /// A device that was there `before` stays the same wearable, with the same patient.
+    /// Stores a device with a new key. If the device existed `before`, it retains its id and its patient.
     fn add(
         &mut self,
         name: WearableName,
@@ -278,7 +280,7 @@ impl Edit<'_> {
 
     fn rotate(&mut self, mut device: HospitalDevice, key: Key, grace: Duration) -> Result<(), StoreError> {
         device.old = Some(std::mem::replace(&mut device.key, self.ledger.add_hospital_key(device.id, key)?));
-        // Without a grace no clock that is set back gives one.
+        // Store no deadline for a zero grace period, so that setting the clock back cannot revive the old key.
         (device.rotated, device.grace_until) = (Some(self.now), (!grace.is_zero()).then(|| self.now + grace));
         self.keep(&device, KeyStep::Rotated { grace_s: grace.as_secs() })
     }
@@ -308,7 +310,7 @@ impl Edit<'_> {
                 self.revoke(device)?;
             }
             Some(_) if is_known => view.outdated.push(name),
-            // A stale file must not end the key that is in use.
+            // Importing an outdated file must not invalidate the key in use.
             Some(device) if device.revoked.is_none() && (!entry.is_active || is_older(&device)) => {
                 view.outdated.push(name);
             }

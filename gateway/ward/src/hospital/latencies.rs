@@ -1,5 +1,5 @@
-//! How long the messages of a hospital's devices take. There is one histogram of each for all devices: one for each device would be 60
-//! series more for every bed.
+//! Latency metrics for MQTT monitor messages. All devices share each histogram, because per-device histograms would add
+//! 60 series per bed.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ pub struct Latencies {
     pub(crate) end_to_end: Latency,
 }
 
-/// In milliseconds.
+/// A latency histogram, in milliseconds.
 #[derive(Debug, Clone)]
 pub(crate) struct Latency(Histogram);
 
@@ -44,22 +44,22 @@ impl Default for Latencies {
         Self {
             receive: Latency::new(
                 "mqtt_receive_latency_ms",
-                "From the device to the gateway, by both their clocks.",
+                "Time from sending (device clock) to arrival (gateway clock).",
                 &ways,
             ),
             decryption: Latency::new(
                 "decryption_latency_ms",
-                "Reading, decrypting and checking a message.",
+                "Time to parse, decrypt and validate a message.",
                 &work,
             ),
             processing: Latency::new(
                 "processing_latency_ms",
-                "Scoring, showing and judging a reading.",
+                "Time to score, display and evaluate a reading.",
                 &work,
             ),
             end_to_end: Latency::new(
                 "end_to_end_latency_ms",
-                "From the device to the gateway's disk.",
+                "Time from the device sending a reading to the gateway storing it.",
                 &ways,
             ),
         }

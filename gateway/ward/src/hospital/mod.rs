@@ -1,7 +1,8 @@
-//! A hospital's devices, whose vitals come sealed through a broker. Each is a wearable without a login.
+//! MQTT monitors, which send encrypted vital signs through a broker. The ward treats each as a wearable without a
+//! login.
 //!
-//! `keys` are given and taken by people. A message is opened by one (`opening`) or counted (`drops`); its device gets a patient and a
-//! session (`seating`); its values are shown and stored (`intake`).
+//! Administrators manage the device keys. Each message is either decrypted or counted as dropped. Its device is then
+//! given a patient and a session, and its values are displayed and stored.
 
 mod drops;
 mod intake;
@@ -33,28 +34,29 @@ pub use self::keys::{GRACE, KeyChange, KeyError};
 use self::{drops::Drops, latencies::Latencies, seating::Session};
 use crate::{services::MqttService, state::devices::capabilities::MQTT_MONITOR};
 
-/// Of a device that is silent for so long, only the last mark is kept.
+/// After a device has been silent for this long, only its latest replay marker is retained.
 const FORGOTTEN: Duration = Duration::from_secs(24 * 3_600);
 
-/// A broker from which messages come.
+/// An MQTT broker that delivers monitor messages.
 #[derive(Debug, Clone)]
 pub struct Source {
     pub url: String,
-    /// How often its devices send.
+    /// How often this broker's devices send readings.
     pub cadence: Cadence,
 }
 
-/// A message as the broker gave it.
+/// A raw message from the MQTT broker.
 #[derive(Debug, Clone, Copy)]
 pub struct Message<'a> {
     pub topic: &'a [u8],
     pub payload: &'a [u8],
-    /// Whether the broker says that it may have given it before.
+    /// Whether the broker flagged the message as a possible redelivery.
     pub is_repeat: bool,
     pub arrived: UnixMillis,
 }
 
-/// What the ward knows of them. It has a lock of its own, which is taken before the ward's: no alarm waits for a wrong message.
+/// The state of all MQTT monitors. It has its own lock, so that invalid messages cannot delay alarms. Take this lock
+/// before the ward's.
 #[derive(Debug, Default)]
 pub struct Hospital {
     pub devices: BTreeMap<WearableName, Device>,
@@ -62,9 +64,9 @@ pub struct Hospital {
     windows: BTreeMap<KeyNumber, Window>,
     drops: Drops,
     is_subscribed: bool,
-    /// Messages since the start that were dropped and are of no known device.
+    /// Dropped messages from unknown devices since start-up, by reason.
     pub strangers: BTreeMap<Refusal, u64>,
-    /// Envelopes of known devices since the start, whatever became of them.
+    /// Encrypted messages from known devices since start-up, whether accepted or dropped.
     pub encrypted: u64,
     pub plain: u64,
     pub latencies: Latencies,
@@ -74,20 +76,20 @@ pub struct Hospital {
 pub struct Device {
     pub stored: HospitalDevice,
     pub heard: Heard,
-    /// Whether it has sent, and the store has said that it is no patient's.
+    /// Whether the device has sent a message and was found to have no assigned patient.
     is_nobodys: bool,
 }
 
-/// What came from a device since the start.
+/// A device's message statistics since start-up.
 #[derive(Debug, Default)]
 pub struct Heard {
-    /// Where its last good message came from, and when.
+    /// The bed and arrival time of the device's last valid message.
     pub last: Option<(Bed, UnixMillis)>,
-    /// Messages that were taken, and those of them that were sealed.
+    /// The number of accepted messages. `decrypted` counts those that were encrypted.
     taken: u64,
     pub decrypted: u64,
     pub dropped: BTreeMap<Refusal, u64>,
-    /// The key of the last.
+    /// The key that decrypted the last message.
     key: Option<KeyNumber>,
 }
 
@@ -98,7 +100,8 @@ impl Hospital {
         self.devices.insert(stored.name.clone(), Device { stored, heard, is_nobodys: false });
     }
 
-    /// What need not be remembered any more: all of a key that opens nothing, and most of a device that is gone.
+    /// Removes and returns obsolete replay markers: all those of unusable keys, and all but the latest of long-silent
+    /// devices.
     fn forget(&mut self, now: UnixMillis) -> Vec<Marks> {
         let usable =
             self.devices.values().map(|device| &device.stored).filter(|stored| stored.revoked.is_none());
@@ -117,7 +120,7 @@ impl<'a> MqttService<'a> {
         lock(&self.ward.hospital)
     }
 
-    /// At the start.
+    /// Loads the MQTT monitors and their replay windows at start-up.
     pub(crate) async fn load_monitors(self) -> Result<(), StoreError> {
         let (devices, windows) =
             self.ward.store.read(|view| Ok((view.hospital_devices()?, view.replay_windows()?))).await?;
@@ -126,7 +129,7 @@ impl<'a> MqttService<'a> {
         Ok(())
     }
 
-    /// After a change; of two at once the later one stays.
+    /// Reloads the named devices after a change. Reloads are serialised, so the later one wins.
     async fn reload_devices(self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
         let _alone = self.ward.seating.lock().await;
         let read = self.ward.store.read(move |view| {
@@ -143,12 +146,12 @@ impl<'a> MqttService<'a> {
         devices.into_iter().for_each(|device| hospital.learn(device));
     }
 
-    /// The settings name a broker to read from.
+    /// Records that the gateway is configured to subscribe to an MQTT broker.
     pub fn open_hospital(self) {
         self.hospital().is_subscribed = true;
     }
 
-    /// Ends sessions, tells what was dropped, and forgets what may be; never returns.
+    /// Periodically closes finished sessions, reports dropped messages and prunes replay markers. Never returns.
     pub async fn run_upkeep(self) {
         let often = async {
             loop {
@@ -169,13 +172,13 @@ impl<'a> MqttService<'a> {
     pub(crate) async fn forget_marks(self) {
         let _alone = self.ward.taking.lock().await;
         let marks = self.hospital().forget(self.ward.now().wall);
-        // What stays on the disk is forgotten after the next start.
+        // If this write fails, the stored markers are pruned after the next start.
         let saved =
             self.ward.store.write(move |ledger| marks.iter().try_for_each(|marks| ledger.keep_marks(marks)));
         saved.await.ok();
     }
 
-    /// `None`: the gateway has nothing to do with any.
+    /// Returns the status of the MQTT monitors, or `None` if there is neither a subscription nor an active key.
     pub(crate) fn hospital_status(self, now: Monotonic) -> Option<HospitalStatus> {
         let hospital = self.hospital();
         let is_storing = *self.ward.store.health().borrow() == StoreHealth::Ok;

@@ -1,4 +1,4 @@
-//! From a message to a reading that can be believed. The cheapest checks come first, and none asks the disk.
+//! Decrypts and validates MQTT monitor messages. The cheapest checks run first, and none reads the disk.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use protocol::time::UnixMillis;
 
 use super::{Hospital, Message, keys::LONGEST_GRACE};
 
-/// A reading of a known device.
+/// A validated reading from a known MQTT monitor.
 #[derive(Debug)]
 pub(super) struct Opened {
     pub(super) bed: Bed,
     pub(super) vitals: Vitals,
-    /// `None`: it came plain.
+    /// The key number and replay marker, or `None` for an unencrypted message.
     pub(super) mark: Option<(KeyNumber, Mark)>,
     pub(super) sent: Option<UnixMillis>,
     pub(super) arrived: UnixMillis,
@@ -26,17 +26,18 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    /// The sealed time, unless that has not come yet.
+    /// The timestamp inside the reading, unless it is further in the future than the clock tolerance allows.
     pub(super) fn dated(&self) -> Option<UnixMillis> {
         self.vitals.time.filter(|time| time.since(self.arrived) <= CLOCK_TOLERANCE)
     }
 
-    /// When it was taken, as well as that is known.
+    /// The best estimate of when the reading was measured.
     pub(super) fn taken(&self) -> UnixMillis {
         self.dated().or(self.sent).map_or(self.arrived, |time| time.min(self.arrived))
     }
 
-    /// The same where a later reading was just `previewed`, which tells by how much a fast clock is ahead.
+    /// Estimates when the reading was measured, correcting for a fast device clock. The offset comes from a later
+    /// reading that was just `previewed`.
     pub(super) fn taken_beside(&self, previewed: Option<(UnixMillis, UnixMillis)>) -> UnixMillis {
         let is_fast =
             self.dated().is_none() && self.sent.is_none_or(|sent| sent.since(self.arrived) > CLOCK_TOLERANCE);
@@ -50,19 +51,19 @@ impl Opened {
         }
     }
 
-    /// How old it was when it came.
+    /// The reading's age on arrival.
     pub(super) fn age(&self) -> Duration {
         self.arrived.since(self.taken())
     }
 
-    /// Whether nobody on the way can have written it, or play it again.
+    /// Whether the reading is encrypted and timestamped, and so cannot have been forged or replayed in transit.
     pub(super) const fn is_protected(&self) -> bool {
         self.mark.is_some() && self.vitals.time.is_some()
     }
 }
 
 impl Hospital {
-    /// The envelope, if a key for its bed is known.
+    /// Parses a message's envelope, provided that the topic's device has an active key.
     pub(super) fn unwrap(&self, message: &Message<'_>, bed: &Bed) -> Result<Envelope, Refusal> {
         let device = &self.devices.get(&bed.device).ok_or(Refusal::UnknownDevice)?.stored;
         if device.revoked.is_some() {
@@ -117,7 +118,8 @@ fn unseal(
     let ((number, key), vitals) =
         tried.find(|(_, opened)| *opened != Err(Refusal::AuthFailed)).ok_or(Refusal::AuthFailed)?;
     let vitals = vitals?;
-    // What was sealed in time may have waited at the broker, but not behind a message with the new key.
+    // Accept an old-key message that was created within the grace period but delayed at the broker, unless the device
+    // has already used its new key.
     let has_waited =
         |end| vitals.time.is_some_and(|time| time < end) && now.since(end) < LONGEST_GRACE && !has_new_key;
     let is_valid =

@@ -1,5 +1,7 @@
-//! Whose a hospital's device is, and its session, which lasts while it sends. Its first message gives it the patient of its topic; after
-//! that only a person gives it one, so that nobody who was discharged comes back by a device that was left on.
+//! Patient assignment and sessions for MQTT monitors. A session lasts while the device sends.
+//!
+//! A device's first message assigns it to the patient named in its topic. Later assignments are manual, so that a
+//! device left switched on cannot readmit a discharged patient.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -23,21 +25,21 @@ use super::{
 };
 use crate::{inputs::Feed, people::stay_event, services::MqttService, state::sessions::SessionEnd};
 
-/// A device is away when its values have been too old for so long.
+/// A monitor counts as disconnected once its values have been stale for this long.
 const SILENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) feed: Feed,
-    /// When its last message came, and how old its values may grow.
+    /// When the last message arrived. `limit` is the age at which values become stale.
     pub(super) heard: Monotonic,
     pub(super) limit: Duration,
-    /// Whether that was too old to be shown, or had no time that can be believed.
+    /// Whether the last reading was too old to display. `is_undated` means that it had no plausible timestamp.
     pub(super) is_late: bool,
     pub(super) is_undated: bool,
-    /// The sealed time of the last that was shown ahead of its turn, and when that came.
+    /// The device timestamp and arrival time of the last reading that was displayed ahead of a backlog.
     pub(super) previewed: Option<(UnixMillis, UnixMillis)>,
-    /// Whether none is stored yet.
+    /// Whether no sample of this session has been stored yet.
     pub(super) is_new: bool,
 }
 
@@ -47,7 +49,7 @@ impl Session {
     }
 }
 
-/// What a device's row has to learn from a message.
+/// The details from a device's first message that are saved in its stored record.
 struct Greeting {
     hospital: String,
     patient: Option<PatientId>,
@@ -61,7 +63,7 @@ impl Hospital {
         if stored.hospital.is_some() && (vitals.simulated || !stored.is_made_up) {
             return None;
         }
-        // Two hospitals may each have a patient of this id; then the device's id is the patient's.
+        // If two hospitals use the same patient id, use the device's name as the patient id to keep them apart.
         let ending = format!("_{}", bed.patient);
         let has_ending = |name: &&WearableName| {
             let from = name.as_str().len().saturating_sub(ending.len());
@@ -75,7 +77,8 @@ impl Hospital {
 }
 
 impl Greeting {
-    /// `is_production`: a SIMULATED device then gets no patient whom somebody has entered.
+    /// Stores a device's first contact and assigns its patient. In production, a SIMULATED device is never assigned to
+    /// an existing patient.
     fn keep(
         self,
         ledger: &WriteTx<'_>,
@@ -111,7 +114,7 @@ impl Greeting {
 }
 
 impl MqttService<'_> {
-    /// Devices that are heard for the first time get their patients, who are entered without a name if they were never here.
+    /// Assigns patients to devices that are sending for the first time. Unknown patients are admitted without a name.
     pub(super) async fn greet(self, opened: &[Opened]) -> Result<(), StoreError> {
         let greetings: BTreeMap<_, _> =
             opened.iter().rev().filter_map(|opened| self.hospital().greeting(opened)).collect();
@@ -146,10 +149,10 @@ impl MqttService<'_> {
         self.ward.with_alarms(|state, now| state.assign_source(patient, id, Some(name.to_string()), now));
     }
 
-    /// Gives a device that is nobody's to a patient, whatever its topic says.
+    /// Assigns an unassigned MQTT monitor to a patient, regardless of the patient named in its topic.
     ///
     /// # Errors
-    /// [`KeyError`] names the cause.
+    /// See [`KeyError`] for the possible causes.
     pub async fn assign_device(
         self,
         name: &str,
@@ -170,8 +173,8 @@ impl MqttService<'_> {
         self.keys(Some(name.as_str())).await
     }
 
-    /// Begins the sessions of those that are a patient's, as many as can be. Nothing is written. Gives those whose rows are damaged:
-    /// waiting for them would hold up all others.
+    /// Opens sessions for as many assigned devices as possible, without writing to the store. Returns the devices
+    /// skipped because their rows are corrupt; retrying them would block the others.
     pub(super) async fn open_sessions(
         self,
         opened: &[Opened],
@@ -219,23 +222,24 @@ impl MqttService<'_> {
         all.map(|()| damaged)
     }
 
-    /// Those that the ward has ended, and those of devices that have fallen silent.
+    /// Closes the MQTT monitor sessions that the ward has ended or whose device has stopped sending.
     pub(crate) fn end_hospital_sessions(self) {
         let now = self.ward.now().mono;
         let is_over = |_: &WearableName, session: &mut Session| {
-            // It can be told nothing.
+            // Discard queued requests, because an MQTT monitor cannot receive commands.
             while session.feed.next_request().is_some() {}
             !session.is_open() || now.since(session.heard) > session.limit + SILENCE
         };
         for (_, Session { feed, .. }) in self.hospital().sessions.extract_if(.., is_over) {
             let end = feed
                 .ended()
-                .unwrap_or_else(|| SessionEnd::Lost("nothing of it comes through the broker".into()));
+                .unwrap_or_else(|| SessionEnd::Lost("no messages from the device are arriving through the broker".into()));
             feed.close(end);
         }
     }
 
-    /// Whether nobody is behind a bed: a simulator brought it about, nobody has named it, and nothing else belongs to it.
+    /// Whether the patient exists only in a simulation: a simulated device created the record, which has no name, no
+    /// other device and no computer.
     pub(super) fn is_made_up(self, device: &HospitalDevice, patient: &PatientId) -> bool {
         let state = self.ward.state();
         device.is_made_up

@@ -1,5 +1,5 @@
-//! Old devices: whose keys are known, and which patient each is given to. From then on it is a wearable like any other, but for its
-//! login: how it comes into a session is in `session`.
+//! Keys and patient assignments of legacy devices. An assigned device is treated as a wearable without a login;
+//! `session` handles its connection.
 
 mod session;
 
@@ -35,13 +35,13 @@ use crate::{
     state::{devices::capabilities::LEGACY, monitor::COMING_BACK, sessions::Sessions},
 };
 
-/// For so long a refused connection is shown.
+/// How long a refused connection stays in the status.
 const REFUSAL_SHOWN: Duration = Duration::from_secs(600);
 
-/// After so many bad records in a row it is no accident.
+/// After this many consecutive invalid records, a device is reported as unreadable.
 const UNREADABLE: u64 = 20;
 
-/// All old devices, as the disk said last.
+/// All legacy devices, as last loaded from the store.
 pub type Known = Arc<BTreeMap<DeviceId, LegacyDevice>>;
 
 /// The state of the legacy input. Its lock is taken before the ward's.
@@ -49,26 +49,26 @@ pub type Known = Arc<BTreeMap<DeviceId, LegacyDevice>>;
 pub(crate) struct Legacy {
     listen: Option<SocketAddr>,
     allows_sample_keys: bool,
-    /// It changes also when a device is given to a patient.
+    /// The known legacy devices. Subscribers are also notified when a device is assigned to a patient.
     known: watch::Sender<Known>,
     heard: BTreeMap<DeviceId, Heard>,
-    /// The oldest first.
+    /// Recently refused connections, oldest first.
     refused: Vec<(Monotonic, IpAddr, Refusal, RefusalView)>,
 }
 
-/// What came from a device since the start.
+/// A legacy device's connection state and statistics since start-up.
 #[derive(Debug, Clone, Default)]
 struct Heard {
     source: Option<SocketAddr>,
     counts: Counts,
-    /// How many were refused when the last good record came.
+    /// The count of refused records at the time of the last valid record.
     refused_before_good: u64,
-    /// When the journal last heard of a bad record, and that the device is nobody's.
+    /// When an invalid record was last logged. `waiting_told` is when the device was last logged as unassigned.
     bad_told: Option<Monotonic>,
     waiting_told: Option<Monotonic>,
 }
 
-/// Records of a device since the start.
+/// Counts of the records received from a legacy device since start-up.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counts {
     pub records: u64,
@@ -139,17 +139,17 @@ impl Legacy {
     }
 }
 
-/// Why nothing was changed about old devices.
+/// An error from importing, assigning or removing a legacy device.
 #[derive(Debug, Error)]
 pub enum LegacyError {
     #[error(transparent)]
     People(#[from] PeopleError),
-    #[error("no key was taken: {0}")]
+    #[error("no keys were imported: {0}")]
     Keys(#[from] BadKeys),
-    #[error("no key was taken: {0} and {1} would have the same key, and their patients could be mixed up")]
+    #[error("no keys were imported: {0} and {1} would have the same key, and their patients could be mixed up")]
     SameKey(WearableName, WearableName),
     #[error(
-        "there is no key for an old device {0:?}; `gateway legacy list` lists them, `gateway legacy import FILE` adds some"
+        "there is no key for legacy device {0:?}; `gateway legacy list` lists the devices, and `gateway legacy import FILE` adds keys"
     )]
     Unknown(String),
 }
@@ -165,7 +165,7 @@ impl<'a> LegacyService<'a> {
         lock(&self.ward.legacy)
     }
 
-    /// Their port is open.
+    /// Records the address on which the gateway listens for legacy devices, and whether sample keys are allowed.
     pub fn open_legacy(self, listen: SocketAddr, allows_sample_keys: bool) {
         let legacy = &mut self.legacy_state();
         (legacy.listen, legacy.allows_sample_keys) = (Some(listen), allows_sample_keys);
@@ -184,8 +184,10 @@ impl<'a> LegacyService<'a> {
         Ok(())
     }
 
+    /// Lists the legacy devices and the status of their port.
+    ///
     /// # Errors
-    /// If the store fails.
+    /// Fails if the store returns an error.
     pub async fn legacy_devices(self) -> Result<LegacyList, StoreError> {
         let paired = self.ward.overview().paired().await?;
         let (legacy, state) = (self.legacy_state(), self.ward.state());
@@ -199,11 +201,11 @@ impl<'a> LegacyService<'a> {
         Ok(LegacyList { status, devices })
     }
 
-    /// Takes keys, all or none; devices that are not among them stay. Those in `patients` are given to them, who are entered if they
-    /// were never here.
+    /// Imports legacy device keys atomically, leaving other devices unchanged. Devices listed in `patients` are
+    /// assigned, and unknown patients are admitted.
     ///
     /// # Errors
-    /// [`LegacyError`] names the cause.
+    /// See [`LegacyError`] for the possible causes.
     pub async fn import_legacy(
         self,
         keys: BTreeMap<WearableName, Key>,
@@ -271,10 +273,10 @@ impl<'a> LegacyService<'a> {
         Ok(view)
     }
 
-    /// Gives a device that is nobody's to a patient.
+    /// Assigns an unassigned legacy device to a patient.
     ///
     /// # Errors
-    /// [`LegacyError`] names the cause.
+    /// See [`LegacyError`] for the possible causes.
     pub async fn assign_legacy(
         self,
         name: &str,
@@ -288,10 +290,10 @@ impl<'a> LegacyService<'a> {
         Ok(self.legacy_state().view(&device, Some(patient)))
     }
 
-    /// Forgets the key of a device that is nobody's. Its samples stay.
+    /// Deletes an unassigned legacy device's key. Its samples are retained.
     ///
     /// # Errors
-    /// [`LegacyError`] names the cause.
+    /// See [`LegacyError`] for the possible causes.
     pub async fn remove_legacy(self, name: &str, by: &Actor) -> Result<WearableName, LegacyError> {
         let device = LegacyDevice { key: None, ..self.find_legacy(name)? };
         let (name, client, now) = (device.name.clone(), ClientId::Wearable(device.id), self.ward.now().wall);
@@ -311,7 +313,7 @@ impl<'a> LegacyService<'a> {
         Ok(name)
     }
 
-    /// By its name; in other capitals, if that is only one.
+    /// Finds a legacy device by name, ignoring case if the match is unique.
     fn find_legacy(self, typed: &str) -> Result<LegacyDevice, LegacyError> {
         let (known, typed) = (Arc::clone(&self.watch_legacy().borrow()), typed.trim());
         let is_alike =

@@ -1,4 +1,4 @@
-//! An old device that connects: who it is, why it is refused, and its session while it is a patient's.
+//! Legacy device connections: identifies the device, records refusals, and opens a session if it has a patient.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -19,33 +19,34 @@ use thiserror::Error;
 use super::Counts;
 use crate::{inputs::Feed, services::LegacyService};
 
-/// A device never learns that something is wrong, and goes on. The journal hears the same of it so often.
+/// Minimum interval between journal events for the same problem. Legacy devices receive no error replies, so they
+/// repeat a fault indefinitely.
 const TOLD_AGAIN: Duration = Duration::from_secs(300);
-/// Refused connections that are shown.
+/// Maximum number of refused connections shown in the status.
 const REFUSALS: usize = 50;
 
-/// Why a connection is refused, and what a person can do.
+/// The reason for refusing a legacy device's connection, with advice for the administrator.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Refusal {
     #[error(
-        "it does not speak the format of Pico boxes; wearables and patients have other ports, and clear JSON is not taken"
+        "the data is not in the Pico device format; wearables and patient apps use other ports, and unencrypted JSON is not accepted"
     )]
     Format,
-    #[error("its key is unknown; put its line into a file of keys, then: gateway legacy import FILE")]
+    #[error("the device's key is unknown; add it to a key file, then: gateway legacy import FILE")]
     UnknownKey,
-    #[error("{0} has a sample key, which everybody knows; {SAMPLE_KEY_ADVICE}")]
+    #[error("{0} has a sample key, which is publicly known; {SAMPLE_KEY_ADVICE}")]
     SampleKey(WearableName),
-    #[error("{0} is sending from {1} already: a second device has its key, or somebody replays its records")]
+    #[error("{0} is sending from {1} already: a second device has its key, or its records are being replayed")]
     Second(WearableName, SocketAddr),
-    #[error("{0} is one device more than [legacy] max_connections allows")]
+    #[error("{0} would exceed the limit set by [legacy] max_connections")]
     TooMany(WearableName),
 }
 
 impl LegacyService<'_> {
-    /// Whose record begins with this block: each key decrypts it once.
+    /// Identifies a legacy device by trying each known key on the first block of its record.
     ///
     /// # Errors
-    /// [`Refusal`] names the cause.
+    /// See [`Refusal`] for the possible causes.
     pub fn identify_legacy(self, first: &Block) -> Result<(DeviceId, WearableName, Key), Refusal> {
         let known = Arc::clone(&self.watch_legacy().borrow());
         let mut keys = known.values().filter_map(|device| Some((device, device.key.as_ref()?)));
@@ -56,7 +57,7 @@ impl LegacyService<'_> {
         Ok((device.id, device.name.clone(), key.clone()))
     }
 
-    /// `device`: whose key it had, if that was taken.
+    /// Records a refused legacy connection. `device` is set if the connection's key was accepted.
     pub fn refuse_legacy(self, source: SocketAddr, device: Option<DeviceId>, why: Refusal) {
         let (now, reason, client) = (self.ward.now(), why.to_string(), device.map(ClientId::Wearable));
         {
@@ -83,7 +84,7 @@ impl LegacyService<'_> {
         self.ward.sessions().refused_because(&source, client.as_ref(), &Fault::DeniedUnknown, reason);
     }
 
-    /// How a device stands: from where it is connected, if it is, and what came.
+    /// Updates a legacy device's record counters and source address (`None` if disconnected).
     pub fn update_legacy_counters(
         self,
         device: DeviceId,
@@ -96,7 +97,8 @@ impl LegacyService<'_> {
             let legacy = &mut *self.legacy_state();
             let heard = legacy.heard.entry(device).or_default();
             if let Some(source) = source.filter(|_| heard.source.is_none()) {
-                // Somebody has seen to it.
+                // The device has connected successfully, so clear earlier refusals from its address, except
+                // duplicate-key warnings.
                 legacy
                     .refused
                     .retain(|(_, from, why, _)| *from != source.ip() || matches!(why, Refusal::Second(..)));
@@ -119,10 +121,10 @@ impl LegacyService<'_> {
         }
     }
 
-    /// Begins the session of a device that is connected; `None`: it is unassigned.
+    /// Opens a session for a connected legacy device. Returns `None` if the device is unassigned.
     ///
     /// # Errors
-    /// [`Fault`] names the cause.
+    /// See [`Fault`] for the possible causes.
     pub async fn admit_legacy(
         self,
         device: DeviceId,
@@ -143,7 +145,7 @@ impl LegacyService<'_> {
     }
 }
 
-/// Whether something is told now, which was last told then.
+/// Whether enough time has passed to log a repeated problem again. If so, updates its last-logged time.
 fn is_due(told: &mut Option<Monotonic>, now: Monotonic) -> bool {
     let is_due = told.is_none_or(|told| now.since(told) >= TOLD_AGAIN);
     if is_due {

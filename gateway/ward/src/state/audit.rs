@@ -9,23 +9,23 @@ use protocol::{
     waveform::Signal,
 };
 
-/// Who reads the same again within this time gets no second row.
+/// Repeated reads of the same data by the same user within this time are logged only once.
 const SAME: Duration = Duration::from_secs(3_600);
 
-/// For how long the status tells of a rewritten journal; `gateway audit verify` does for ever.
+/// How long the status warns of a rewritten journal. `gateway audit verify` reports it permanently.
 const WORRIES: Duration = Duration::from_secs(30 * 86_400);
 
-/// What somebody looks at.
+/// The kind of patient data that a user viewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reading {
     Data(Shown),
     Signal(Signal),
 }
 
-/// What is known of the audit besides the disk.
+/// The in-memory audit state.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
-    /// When somebody's reading was last journalled.
+    /// When each combination of user, patient and kind of data was last logged as read.
     read: BTreeMap<(String, Option<PatientId>, Reading), Monotonic>,
     /// When a patient's computer last proved that the journal was rewritten.
     disputed: Option<UnixMillis>,
@@ -56,7 +56,7 @@ impl Audit {
         self.disputed = self.disputed.max(shown);
     }
 
-    /// That time, RFC 3339, while the status tells it.
+    /// The time of the last journal dispute in RFC 3339 format, if it is recent enough to show in the status.
     pub(crate) fn disputed(&self, now: UnixMillis) -> Option<String> {
         self.disputed.filter(|shown| now.since(*shown) < WORRIES).map(rfc3339)
     }

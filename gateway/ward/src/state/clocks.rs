@@ -1,5 +1,5 @@
-//! What its clients say the time is. Each clock may be wrong; when several agree on another time than this gateway's, it is this
-//! gateway's that is.
+//! Compares clients' clocks with the gateway's. If several clients agree on a different time, the gateway's clock is
+//! considered wrong.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,37 +11,38 @@ use protocol::{
     time::{Monotonic, Now},
 };
 
-/// Clocks that differ by less agree.
+/// Clocks that differ by no more than this are considered to agree.
 const AGREEMENT: Duration = Duration::from_secs(30);
-/// Clients have the new time within so long after this gateway's clock was set.
+/// Maximum time for clients to receive the new time after the gateway's clock is changed.
 const TOLD: Duration = Duration::from_secs(15);
-/// What a client said counts so long: the life of a session.
+/// How long a client's clock report stays valid, which equals the maximum session lifetime.
 const MEMORY: Duration = Duration::from_secs(24 * 3_600);
 
-/// A client's clock, when it was told last.
+/// A client's most recent clock report.
 #[derive(Debug)]
 struct Said {
     at: Now,
-    /// Milliseconds by which it was ahead of this gateway's.
+    /// Milliseconds by which the client's clock was ahead of the gateway's.
     ahead: i64,
-    /// The difference for which a client that takes no notice was refused once, so that its person reads why.
+    /// The clock offset for which the client was already refused. Clients that do not support warnings are refused
+    /// once, so that the patient sees the reason.
     refused: Option<i64>,
 }
 
 impl Said {
-    /// By how much it is ahead now, also when this gateway's clock was set since.
+    /// The client's current clock offset in milliseconds, allowing for changes to the gateway's clock since the report.
     fn ahead(&self, now: Now) -> i64 {
         let went = now.mono.since(self.at.mono);
         self.ahead.saturating_sub(ahead(now.wall.0, (self.at.wall + went).0))
     }
 }
 
-/// The clocks of clients that proved who they are.
+/// The clock offsets of authenticated clients.
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
-    /// This gateway's clock, when it was looked at last.
+    /// The gateway's time at the last check.
     own: Option<Now>,
-    /// When it was found to have been set.
+    /// When a jump in the gateway's clock was last detected.
     set: Option<Monotonic>,
     said: BTreeMap<ClientId, Said>,
 }
@@ -66,7 +67,7 @@ impl Clocks {
         let Some(gateway) = established.heard_at else { return Ok(None) };
         let client = &established.client;
         self.hear(client, ahead(established.peer_time.0, gateway.0), now);
-        // All other clocks are looked at only for one that is wrong.
+        // Compare all clients' clocks only if this client's appears wrong.
         let wrong = established.check_clock(tolerance).filter(|_| self.own_error(now).is_none());
         let Some(said) = self.said.get_mut(client) else { return Ok(None) };
         let Some(fault) = wrong else { return Ok(None) };
@@ -78,7 +79,7 @@ impl Clocks {
         Err(fault)
     }
 
-    /// Looks whether this gateway's clock was set, and forgets what is old; several times a second.
+    /// Detects jumps in the gateway's clock and expires old client reports. Called several times a second.
     pub(crate) fn watch(&mut self, now: Now) {
         self.said.retain(|_, said| now.mono.since(said.at.mono) < MEMORY);
         if let Some(before) = self.own.replace(now) {
@@ -89,7 +90,7 @@ impl Clocks {
         }
     }
 
-    /// Whether clients may still go by the time from before it was set.
+    /// Whether the gateway's clock changed so recently that clients may still use the old time.
     pub(crate) fn was_just_set(&self, now: Now) -> bool {
         self.set.is_some_and(|set| now.mono.since(set) < TOLD)
     }
@@ -104,8 +105,8 @@ impl Clocks {
         self.said.get(client).map(|said| said.ahead(now)).filter(|ahead| is_wrong(*ahead))
     }
 
-    /// Milliseconds by which this gateway's own clock is ahead, when it is the odd one out: at least two patients' computers agree
-    /// that it is wrong, and they are more than half of all. Wearables repeat what this gateway told them before.
+    /// Milliseconds by which the gateway's clock is ahead, if a majority of patient computers (at least two) agree that
+    /// it is wrong. Wearables are ignored because they get their time from the gateway.
     pub(crate) fn own_error(&self, now: Now) -> Option<i64> {
         let witnesses = self.said.iter().filter(|(client, _)| matches!(client, ClientId::Patient(_)));
         let mut all: Vec<i64> = witnesses.map(|(_, said)| said.ahead(now)).collect();
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_is_the_odd_one_out_only_when_several_clients_agree() {
+    fn gateway_clock_is_wrong_only_if_most_clients_agree() {
         for (ahead, expected) in [
             (&[][..], None),
             (&[3 * HOUR][..], None),
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn wearables_that_had_their_time_from_a_wrong_clock_do_not_doubt_the_right_one() {
+    fn wearable_clocks_do_not_count_against_the_gateway() {
         let mut clocks = heard(&[HOUR]);
         for n in 0..3 {
             clocks.hear(&ClientId::Wearable(protocol::id::DeviceId::from_bytes([n; 16])), 0, at(0, 0));
@@ -163,15 +164,15 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_while_the_gateway_runs_is_noticed_without_a_login() {
+    fn gateway_clock_error_is_detected_without_a_login() {
         let clocks = heard(&[0, 100, -100]);
         assert_eq!(clocks.own_error(at(60_000, 60_000)), None);
         assert_eq!(clocks.own_error(at(60_000, 3_660_000)), Some(HOUR));
-        assert_eq!(clocks.own_error(at(120_000, 120_000)), None, "put right");
+        assert_eq!(clocks.own_error(at(120_000, 120_000)), None, "the clock was corrected");
     }
 
     #[test]
-    fn a_clock_that_is_set_is_noticed_and_one_that_goes_is_not() {
+    fn clock_jump_is_distinguished_from_elapsed_time() {
         let mut clocks = Clocks::default();
         for (mono, wall, was_set) in [
             (0, 0, false),
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_said_is_forgotten_after_a_day_also_if_nobody_logs_in() {
+    fn clock_reports_expire_after_a_day_without_logins() {
         let (mut clocks, day) = (heard(&[HOUR, HOUR]), 24 * 3_600_000);
         for (now, expected) in [(at(day - 1, day - 1), Some(-HOUR)), (at(day, day), None)] {
             clocks.watch(now);
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn people_read_how_far_and_which_way() {
+    fn clock_offset_text_shows_size_and_direction() {
         let said = [25 * HOUR, -90_000, 1_500 - 3 * HOUR].map(how_far);
         assert_eq!(said, ["25 h ahead", "90 s behind", "3 h behind"]);
     }

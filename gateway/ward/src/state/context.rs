@@ -1,4 +1,4 @@
-//! A read-only view of the owners that the monitor and the broadcasts depend on.
+//! A read-only view of the ward state that monitoring and broadcasts depend on.
 
 use gateway_model::view::Computer;
 use protocol::{

@@ -9,19 +9,21 @@ use protocol::{
     time::{Monotonic, Now, UnixMillis},
 };
 
-/// The same that is shown to the same person within this time is in the journal once: screens ask again, and files come in pieces.
+/// Identical reads by one user within this time are logged once, because screens refresh and files are fetched in
+/// chunks.
 const SAME: Duration = Duration::from_secs(60);
 
-/// What the ward remembers of conversations.
+/// The in-memory state of patient conversations.
 #[derive(Debug, Default)]
 pub(crate) struct Messaging {
-    /// Since when patients wait for an answer.
+    /// When each patient's unanswered question was asked.
     questions: BTreeMap<PatientId, Moment>,
-    /// When the clinic wrote its last message to those who have not read it.
+    /// For each patient with unread messages, when the clinic wrote the latest one.
     unread: BTreeMap<PatientId, UnixMillis>,
     /// Recently journalled reads, so that a repeated read adds no row.
     shown: Vec<(Monotonic, JournalEvent)>,
-    /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
+    /// The last message number that each user has viewed in each conversation since start-up. A reply answers only the
+    /// messages that its author has seen.
     seen: BTreeMap<(PatientId, String), u64>,
 }
 

@@ -85,13 +85,14 @@ impl State {
         Context { directory, sessions, clocks, devices, messaging }
     }
 
-    /// The monitor, and the owners that it reads.
+    /// Borrows the monitor mutably, together with a read-only view of the state that it depends on.
     pub(crate) const fn split(&mut self) -> (&mut Monitor, Context<'_>) {
         let Self { monitor, directory, sessions, clocks, devices, messaging, .. } = self;
         (monitor, Context { directory, sessions, clocks, devices, messaging })
     }
 
-    /// Shows and evaluates samples. `worn`: since when the patient wears the device. `is_live`: they were sent ahead of a backlog.
+    /// Displays and evaluates samples. `worn` is when the patient began wearing the device. `is_live` marks samples
+    /// sent ahead of a backlog.
     pub(crate) fn receive(
         &mut self,
         device: DeviceId,
@@ -143,7 +144,7 @@ impl State {
                 let (patient, condition, priority) = (alarm.patient.clone(), alarm.condition, alarm.priority);
                 let event = JournalEvent::Alarm { alarm: alarm.number, patient, condition, priority, step };
                 self.journal.note(now.wall, event.clone());
-                // Under the lock, so that "accepted" cannot overtake "called".
+                // Publish under the lock, so that an "accepted" event cannot overtake the "called" event.
                 self.journal.bus().publish(event);
             }
             self.journal.keep(Episode { alarm, ended });
@@ -173,7 +174,8 @@ impl State {
         }
     }
 
-    /// One step, because a patient whose devices are expelled first would raise a "no data" alarm.
+    /// Discharges a patient and disconnects their clients in one step. Disconnecting first would raise a "no data"
+    /// alarm.
     pub(crate) fn discharge(&mut self, patient: &PatientId, clients: &[ClientId], by: &Actor, now: Now) {
         let record = self.directory.remove(patient);
         let (monitor, cx) = self.split();
@@ -181,7 +183,8 @@ impl State {
         clients.iter().for_each(|client| self.expel(client));
     }
 
-    /// One step, because an expelled device that is still assigned would raise a "no data" alarm.
+    /// Revokes, disconnects and unassigns a client in one step. A disconnected device that was still assigned would
+    /// raise a "no data" alarm.
     pub(crate) fn revoke(&mut self, revoked: &Revoked, now: Now) {
         self.sessions.revoke(revoked.clone());
         self.expel(&revoked.client);
@@ -225,7 +228,7 @@ impl State {
         monitor.unassign_source(cx, patient, device, by, now);
     }
 
-    /// Loads which patient wears which device. The condition of a patient left without one is unknown.
+    /// Reloads the device assignments. A patient left without a device is treated as unmonitored, not as recovered.
     pub(crate) fn load_assignments(&mut self, clients: &[EnrolledClient], now: Now) {
         let [added, removed] = self.devices.load(self.sessions.valid(clients), now.wall);
         // The store may list a new device before its first login is complete.

@@ -1,5 +1,5 @@
-//! What was refused since this start: the last of it for the `refusals` verb, and how much of it is worth an event line
-//! and a row of the journal. A flood is counted, not written; and noise cannot hide those who claimed to be somebody.
+//! Connections refused since start-up. Retains the most recent for the `refusals` command and rate-limits their journal
+//! events. Failed authentications have their own limit, so that a flood of protocol errors cannot hide them.
 
 use std::{
     collections::VecDeque,
@@ -12,28 +12,29 @@ use gateway_model::view::{NotPaired, RefusalView};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use protocol::{error::Fault, id::ClientId, mistake::Mistake, time::Monotonic};
 
-/// Refusals kept in memory.
+/// Maximum number of refused connections held in memory.
 const KEPT: usize = 1_000;
-/// Refusals told of per second, of each of the two sorts.
+/// Maximum refusals logged per second, separately for failed authentications and for protocol errors.
 const TOLD_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
 
-/// So many of those who are not paired are named, each for so long after its last try. Anybody can claim a name.
+/// Maximum number of unpaired clients listed in the status. The list is bounded because any peer can claim an id.
 const NAMED: usize = 20;
 const NAMED_FOR: Duration = Duration::from_secs(3_600);
 
-/// Tries that lie further apart are not those of one wearable that waits for its code.
+/// Pairing attempts further apart than this are not attributed to one wearable waiting for its code to be entered.
 const SAME_WAIT: Duration = Duration::from_secs(120);
 
-/// The refusals of one start.
+/// The connections refused since start-up.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals {
     last: VecDeque<RefusalView>,
     total: u64,
-    /// Of these, resumptions: such a client logs in afresh by itself.
+    /// How many refusals were of session resumptions, after which the client automatically does a full login.
     resumptions: u64,
-    /// Who came with a code that was not open, how often, and when last. A wearable that shows its code does, until that is typed here.
+    /// Attempts with a pairing code that was not open: address, count and last time. A wearable makes such attempts
+    /// until staff enter its code.
     early: VecDeque<(IpAddr, u64, Monotonic)>,
-    /// Such tries from where a wearable was paired soon after.
+    /// The number of unknown-code attempts from addresses where a wearable paired soon afterwards.
     before_pairing: u64,
     not_paired: VecDeque<(ClientId, String, Monotonic)>,
     untold: u64,
@@ -52,7 +53,7 @@ impl Default for Bucket {
 }
 
 impl Refusals {
-    /// Takes note of one; whether it should be told and audited, too.
+    /// Records a refusal and returns whether the rate limit allows logging it.
     pub(crate) fn note(&mut self, refusal: RefusalView, fault: &Fault) -> bool {
         self.total += 1;
         self.resumptions += u64::from(*fault == Fault::DeniedToken);
@@ -63,7 +64,7 @@ impl Refusals {
         told
     }
 
-    /// Takes note of a try with a code that is not open.
+    /// Records an attempt with a pairing code that is not open.
     pub(crate) fn came_early(&mut self, source: &str, now: Monotonic) {
         let Ok(source) = source.parse::<SocketAddr>() else { return };
         let tries = self.take_early(source, now) + 1;
@@ -71,7 +72,7 @@ impl Refusals {
         self.early.truncate(KEPT);
     }
 
-    /// A wearable knew its code: its tries until then were no guesses.
+    /// Counts an address's earlier pairing attempts as harmless, now that a wearable there has paired.
     pub(crate) fn has_paired(&mut self, source: &str, now: Monotonic) {
         self.before_pairing += source.parse().map_or(0, |source| self.take_early(source, now));
     }
@@ -86,19 +87,19 @@ impl Refusals {
         self.before_pairing
     }
 
-    /// Takes note of who came with keys that are not paired here.
+    /// Records a client that connected with keys that are not paired with this gateway.
     pub(crate) fn turn_away(&mut self, client: &ClientId, source: &str, now: Monotonic) {
         self.let_in(client);
         self.not_paired.push_front((client.clone(), source.to_owned(), now));
         self.not_paired.truncate(NAMED);
     }
 
-    /// A client is paired after all.
+    /// Removes a client from the list of refused unpaired clients.
     pub(crate) fn let_in(&mut self, client: &ClientId) {
         self.not_paired.retain(|(known, ..)| known != client);
     }
 
-    /// Who was turned away of late, the last first.
+    /// Returns the unpaired clients refused within the last hour, newest first.
     pub(crate) fn not_paired(&self, now: Monotonic) -> Vec<NotPaired> {
         let lately = self.not_paired.iter().filter(|(.., at)| now.since(*at) < NAMED_FOR);
         let view = |(client, source, _): &(ClientId, String, Monotonic)| NotPaired {
@@ -113,7 +114,8 @@ impl Refusals {
         self.resumptions
     }
 
-    /// Takes note of a client's mistake that cost it nothing: whoever writes one looks here. The same one counts once.
+    /// Lists a non-fatal client error among the refusals, as a diagnostic for client developers. Repeats are listed
+    /// once.
     pub(crate) fn remark(&mut self, remark: RefusalView) {
         self.last.retain(|known| (&known.client, &known.reason) != (&remark.client, &remark.reason));
         self.keep(remark);
@@ -126,23 +128,23 @@ impl Refusals {
         self.last.push_back(refusal);
     }
 
-    /// The last `limit`, the newest first.
+    /// Returns the last `limit` refusals, newest first.
     pub(crate) fn last(&self, limit: usize) -> Vec<RefusalView> {
         self.last.iter().rev().take(limit).cloned().collect()
     }
 
-    /// All of this start.
+    /// The total number of refusals since start-up.
     pub(crate) const fn total(&self) -> u64 {
         self.total
     }
 
-    /// How many were not told since the last call.
+    /// Returns and resets the number of refusals that the rate limit kept out of the journal.
     pub(crate) const fn take_untold(&mut self) -> u64 {
         std::mem::replace(&mut self.untold, 0)
     }
 }
 
-/// Whether somebody claimed to be a client or to know a code, rather than only breaking the protocol.
+/// Whether a fault is a failed login or pairing attempt, as opposed to a protocol error.
 const fn is_a_claim(fault: &Fault) -> bool {
     !matches!(
         fault,
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_paired_is_named_once_for_an_hour_and_a_flood_of_names_is_not_kept() {
+    fn unpaired_client_list_is_bounded_and_expires() {
         let mut refusals = Refusals::default();
         for n in 0..200 {
             refusals.turn_away(&ClientId::Patient(format!("P{}", n / 2).parse().unwrap()), "", Monotonic(0));
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_noise_is_counted_and_hides_no_claim() {
+    fn protocol_error_flood_does_not_hide_failed_logins() {
         let mut refusals = Refusals::default();
         let told = (0..KEPT + 500).filter(|n| refusals.note(refusal(*n), &Fault::PeerSlow)).count();
         assert!(told < KEPT, "{told}");

@@ -1,4 +1,4 @@
-//! The owners by themselves: no database, runtime or clock.
+//! Tests of the ward's in-memory state, without a database, runtime or clock.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Images that are tried on a few wearables. They are in memory alone: no later start, backup or second machine has one, so none
-//! can take it for an image that is meant for all. A value; it knows no store and no session.
+//! Firmware images on trial with selected wearables. They exist only in memory, so that a restart, backup or replica
+//! can never mistake one for a general release.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use protocol::{
     image::Header,
 };
 
-/// An image, and who is offered it.
+/// A trial firmware image and the wearables that it is offered to.
 #[derive(Debug)]
 pub(crate) struct Trial {
     pub(crate) image: PublishedImage,
@@ -41,7 +41,8 @@ impl Trials {
         self.0.iter()
     }
 
-    /// Whether another image of this version is tried: who has that would never take this one.
+    /// Whether a different image with the same hardware and version is on trial. A device running that image would
+    /// never install this one.
     pub(crate) fn have_another(&self, header: &Header) -> bool {
         self.iter().any(|trial| trial.is_of(header) && trial.header.bytes() != header.bytes())
     }
@@ -55,12 +56,12 @@ impl Trials {
         self.0.push(trial);
     }
 
-    /// Whether there was one of this number.
+    /// Ends the trial with this image number and returns whether it existed.
     pub(crate) fn withdraw(&mut self, image: u32) -> bool {
         self.0.extract_if(.., |trial| trial.image.image == image).next().is_some()
     }
 
-    /// The newest that a wearable is to try.
+    /// Returns the newest trial image available to a wearable.
     pub(crate) fn newest_for(&self, device: DeviceId, runs: &Firmware) -> Option<&Trial> {
         let fits = |trial: &&Trial| {
             trial.only.contains(&device)
@@ -70,7 +71,8 @@ impl Trials {
         self.iter().filter(fits).max_by_key(|trial| trial.image.version)
     }
 
-    /// A piece of it, if that is the image asked for; fewer bytes at its end.
+    /// Returns the requested chunk of a wearable's trial image, or `None` if it requested another image. The last chunk
+    /// may be shorter.
     pub(crate) fn piece(&self, device: DeviceId, runs: &Firmware, piece: FirmwareRequest) -> Option<Vec<u8>> {
         let trial = self.newest_for(device, runs).filter(|trial| trial.image.image == piece.image)?;
         let rest = trial.body.get(usize::try_from(piece.offset).ok()?..)?;

@@ -1,4 +1,4 @@
-//! What devices tell, and what is missing, becomes alarms; people answer them.
+//! Tests of alarms raised by abnormal or missing data, and of staff responses.
 
 mod asystole;
 
@@ -23,7 +23,7 @@ use crate::{
     fixtures::{DEVICE, admitted, by, here, hold_disk, pair, pair_as, proved, restarted, started},
 };
 
-/// The machine's time, and what was added to it.
+/// The system clock plus an offset that tests can advance, in seconds.
 #[derive(Debug, Default)]
 struct Later(AtomicU64);
 
@@ -46,7 +46,7 @@ const LEAD_OFF: Said = (HEART, Err(Reason::LEAD_OFF));
 
 pub(super) type Said = (KnownQuantity, Result<i32, Reason>);
 
-/// P001 with a wearable in session.
+/// A test ward with patient P001 and one connected wearable.
 pub(super) struct Bed {
     pub(super) ward: Arc<Ward>,
     time: &'static Later,
@@ -70,7 +70,7 @@ impl Bed {
         self.time.0.fetch_add(seconds, Ordering::Relaxed);
     }
 
-    /// Accepts every alarm that is calling.
+    /// Accepts every alarm that is calling staff.
     pub(super) fn accept_calls(&self) {
         for call in self.ward.monitoring().alarms().iter().filter(|alarm| alarm.call.is_some()) {
             self.ward
@@ -91,12 +91,12 @@ impl Bed {
         Sample { seq: Seq(self.seq), boot: BootId(1), taken, simulated: true, quantities }
     }
 
-    /// What needs somebody after a device has said this.
+    /// Sends these readings from a device and returns the resulting bed view.
     pub(super) async fn hear(&mut self, device: DeviceId, said: &[Said]) -> PatientView {
         let sample = self.sample(0, said);
         self.ward.show_vitals(device, &id("P001"), UnixMillis(0), &[sample], true);
         if said.contains(&NO_BEAT) {
-            // It takes a while to be sure.
+            // Asystole must persist for a few seconds before it raises an alarm.
             self.wait(3);
             let sample = self.sample(0, said);
             self.ward.show_vitals(device, &id("P001"), UnixMillis(0), &[sample], true);
@@ -105,14 +105,14 @@ impl Bed {
     }
 }
 
-/// What is so now and of high priority.
+/// The conditions of a bed's active, unaccepted high-priority alarms.
 fn alarms(bed: &PatientView) -> Vec<Condition> {
     let is_on = |need: &&AlarmView| need.priority == Priority::High && need.state == State::On;
     bed.needs.iter().filter(is_on).map(|need| need.condition).collect()
 }
 
 #[tokio::test]
-async fn nobody_is_called_to_a_bed_on_standby_and_a_standby_ends() {
+async fn standby_suppresses_alarms_for_a_limited_time() {
     let mut bed = Bed::new().await;
     let (ward, patient) = (Arc::clone(&bed.ward), id("P001"));
     bed.hear(BODY, &[NO_BEAT]).await;
@@ -122,14 +122,14 @@ async fn nobody_is_called_to_a_bed_on_standby_and_a_standby_ends() {
     let seen = bed.hear(BODY, &[NO_BEAT]).await;
     assert!(seen.needs.is_empty() && seen.standby_until.is_some(), "{seen:?}");
     ward.admissions().standby(&patient, None, &by()).await.unwrap();
-    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "what was before is dealt with");
+    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "the alarm from before the standby does not return");
     bed.ward = restarted(&ward).await;
-    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "also after a start");
+    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "the alarm does not return after a restart");
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
     for end in [ward.now().wall, ward.now().wall + Duration::from_secs(30 * 86_400)] {
         assert_eq!(ward.admissions().standby(&patient, Some(end), &by()).await.unwrap_err().code(), "usage");
     }
-    // It was set while the clock was a year ahead.
+    // Simulate a standby that was set while the clock was a year ahead.
     let ahead = Some(ward.now().wall + Duration::from_secs(366 * 86_400));
     let set = move |person: Person| Person { standby: ahead, ..person };
     let kept = ward.store.write(move |ledger| {
@@ -142,7 +142,7 @@ async fn nobody_is_called_to_a_bed_on_standby_and_a_standby_ends() {
 }
 
 #[tokio::test]
-async fn an_alarm_whose_device_was_taken_away_ends() {
+async fn alarm_stops_being_active_when_its_device_is_revoked() {
     let mut bed = Bed::new().await;
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
     bed.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
@@ -150,15 +150,15 @@ async fn an_alarm_whose_device_was_taken_away_ends() {
 }
 
 #[tokio::test]
-async fn a_bed_without_data_needs_somebody_also_where_the_computer_signed_out_or_the_device_is_there() {
+async fn no_data_alarms_despite_sign_out_or_open_session() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     bed.ward.state().sessions.mark_absent(&id("P001"), state::sessions::Absence::SignedOut);
     bed.wait(60);
     assert_eq!(beds(&bed.ward).await[0].needs[0].condition, Condition::NoData);
-    // In session, and nothing ever came.
+    // The device is connected but has never sent a sample.
     let silent = Bed::new().await;
-    assert!(beds(&silent.ward).await[0].needs.is_empty(), "it has a moment");
+    assert!(beds(&silent.ward).await[0].needs.is_empty(), "the first sample is not overdue yet");
     silent.wait(60);
     assert_eq!(beds(&silent.ward).await[0].needs[0].condition, Condition::NoData);
 }
@@ -175,7 +175,7 @@ pub(super) fn status(cadence: Cadence, battery: Option<u8>) -> DeviceStatus {
     }
 }
 
-/// What there is for a patient, by condition.
+/// The condition, priority and state of each of a bed's alarms.
 fn found(bed: &PatientView) -> Vec<(Condition, Priority, State)> {
     bed.needs.iter().map(|need| (need.condition, need.priority, need.state)).collect()
 }
@@ -186,7 +186,7 @@ pub(super) async fn works(ward: &Ward, name: &str) {
 }
 
 #[tokio::test]
-async fn a_fast_heart_is_an_alarm_after_its_while_and_asks_for_an_ecg() {
+async fn high_heart_rate_alarms_after_delay_and_requests_ecg() {
     let mut bed = Bed::new().await;
     for second in 0..12 {
         let seen = bed.hear(BODY, &[(HEART, Ok(130))]).await;
@@ -205,18 +205,18 @@ async fn a_fast_heart_is_an_alarm_after_its_while_and_asks_for_an_ecg() {
 }
 
 #[tokio::test]
-async fn a_patient_without_monitoring_is_an_alarm_of_low_and_then_of_high_priority() {
+async fn no_data_alarm_rises_from_low_to_high_priority() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     let lost = LeavingSession { client: DEVICE, patient: id("P001"), session: bed.session.session_id };
     bed.ward.sessions().leave(&lost, &SessionEnd::Lost("cable".into())).await;
-    assert!(found(&beds(&bed.ward).await[0]).is_empty(), "a link may break for a moment");
+    assert!(found(&beds(&bed.ward).await[0]).is_empty(), "a brief disconnection raises no alarm");
     bed.wait(5);
     let no_data = |priority| [(Condition::NoData, priority, State::On)];
     assert_eq!(found(&beds(&bed.ward).await[0]), no_data(Priority::Low));
     bed.wait(110);
     assert_eq!(found(&beds(&bed.ward).await[0]), no_data(Priority::Low));
-    // Time goes on while the gateway is off.
+    // The time without data keeps counting while the gateway is stopped.
     bed.ward.write_journal().await.unwrap();
     bed.wait(10);
     bed.ward = restarted(&bed.ward).await;
@@ -225,7 +225,7 @@ async fn a_patient_without_monitoring_is_an_alarm_of_low_and_then_of_high_priori
 }
 
 #[tokio::test]
-async fn a_new_device_that_restarts_before_its_first_upload_is_not_missed_since_the_gateways_start() {
+async fn new_device_is_missed_only_from_its_assignment() {
     for is_revoked_first in [true, false] {
         let mut bed = Bed::new().await;
         bed.wait(360);
@@ -244,7 +244,7 @@ async fn a_new_device_that_restarts_before_its_first_upload_is_not_missed_since_
         bed.ward.sessions().leave(&lost, &SessionEnd::Lost("an update".into())).await;
         bed.wait(10);
         assert_eq!(found(&beds(&bed.ward).await[0]), [], "nothing is due yet");
-        // It never comes back.
+        // The device never reconnects.
         for (wait, priority) in [(90, Priority::Low), (120, Priority::High)] {
             bed.wait(wait);
             assert_eq!(found(&beds(&bed.ward).await[0]), [(Condition::NoData, priority, State::On)]);
@@ -253,7 +253,7 @@ async fn a_new_device_that_restarts_before_its_first_upload_is_not_missed_since_
 }
 
 #[tokio::test]
-async fn who_is_left_with_a_silent_device_is_missed_from_then_on() {
+async fn no_data_counts_from_removal_of_the_working_device() {
     let mut bed = Bed::new().await;
     let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
     let _spare = bed.ward.sessions().admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
@@ -267,7 +267,7 @@ async fn who_is_left_with_a_silent_device_is_missed_from_then_on() {
 }
 
 #[tokio::test]
-async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_changes_nothing() {
+async fn alarm_escalates_until_accepted_and_survives_restart() {
     let mut bed = Bed::new().await;
     for name in ["Ann", "Bob"] {
         works(&bed.ward, name).await;
@@ -278,18 +278,18 @@ async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_
     assert_eq!(with(&bed.ward), asked("Ann"));
     bed.ward.monitoring().pass_alarm(1, &by(), Some("ann")).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Bob"));
-    // Who is not asked has to show who they are; without a name nobody has it.
+    // A nurse whom the alarm is not calling needs a PIN, and accepting without a name fails.
     let refused = bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err();
     assert_eq!((refused.code(), AlarmError::Nameless.code()), ("pin_needed", "nameless"));
     assert_eq!(bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap_err().code(), "nameless");
     bed.ward.monitoring().take_alarm(1, &by(), Some("bob")).await.unwrap();
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    // No device is back yet.
+    // No device has reconnected yet.
     bed.ward.monitoring().check_all();
     assert_eq!(with(&bed.ward), Standing::Taken { by: "Bob".into() });
     assert_eq!(bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "taken");
-    // Bob goes home, and it is Ann's turn again.
+    // Bob goes off duty, so the alarm calls Ann again.
     bed.ward.personnel().set_duty("Bob", false, None, &by()).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Ann"));
     let steps = noted(&bed.ward, |happening| matches!(happening, JournalEvent::Alarm { .. })).await;
@@ -309,7 +309,7 @@ async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_
 }
 
 #[tokio::test]
-async fn one_device_without_a_heartbeat_beside_another_with_a_pulse_calls_somebody() {
+async fn asystole_beside_a_pulse_raises_devices_disagree() {
     let mut bed = Bed::new().await;
     for _ in 0..7 {
         bed.hear(DRAWER, &[(PULSE, Ok(70))]).await;
@@ -321,7 +321,7 @@ async fn one_device_without_a_heartbeat_beside_another_with_a_pulse_calls_somebo
 }
 
 #[tokio::test]
-async fn alarms_go_on_while_the_disk_takes_nothing_and_are_written_afterwards() {
+async fn alarms_work_during_a_disk_stall_and_are_stored_later() {
     let mut bed = Bed::new().await;
     let held = hold_disk(&bed.ward).await;
     bed.hear(BODY, &[NO_BEAT]).await;
@@ -335,7 +335,7 @@ async fn alarms_go_on_while_the_disk_takes_nothing_and_are_written_afterwards() 
 }
 
 #[tokio::test]
-async fn a_battery_that_is_nearly_empty_is_an_alarm_until_it_is_charged() {
+async fn low_battery_alarms_until_charged() {
     let bed = Bed::new().await;
     for (percent, expected) in [(21, ""), (20, "battery 20 %"), (22, "battery 22 %"), (24, "")] {
         bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(percent)));
@@ -346,7 +346,7 @@ async fn a_battery_that_is_nearly_empty_is_an_alarm_until_it_is_charged() {
 }
 
 #[tokio::test]
-async fn a_heart_that_stood_still_across_a_restart_may_have_done_so_for_less_long() {
+async fn asystole_duration_is_marked_uncertain_after_restart() {
     for is_restarted in [false, true] {
         let mut bed = Bed::new().await;
         bed.hear(BODY, &[NO_BEAT]).await;
@@ -365,7 +365,7 @@ async fn a_heart_that_stood_still_across_a_restart_may_have_done_so_for_less_lon
 }
 
 #[tokio::test]
-async fn a_restart_charges_no_battery() {
+async fn battery_alarm_survives_a_restart() {
     let mut bed = Bed::new().await;
     let is_low =
         async |ward: &Ward| found(&beds(ward).await[0]).iter().any(|(what, ..)| *what == Condition::Battery);
@@ -380,7 +380,7 @@ async fn a_restart_charges_no_battery() {
 }
 
 #[tokio::test]
-async fn an_oximeter_alone_that_finds_no_pulse_calls_somebody_and_not_only_while_it_is_heard() {
+async fn no_pulse_alarm_persists_when_the_oximeter_goes_silent() {
     let mut bed = Bed::new().await;
     for _ in 0..12 {
         bed.hear(BODY, &[(KnownQuantity::SPO2, Err(Reason::LOW_PERFUSION))]).await;
@@ -389,11 +389,11 @@ async fn an_oximeter_alone_that_finds_no_pulse_calls_somebody_and_not_only_while
     let no_pulse = (Condition::NoPulse, Priority::High, State::On);
     assert_eq!(found(&beds(&bed.ward).await[0]), [no_pulse]);
     bed.wait(60);
-    assert!(found(&beds(&bed.ward).await[0]).contains(&no_pulse), "nobody knows that it is well again");
+    assert!(found(&beds(&bed.ward).await[0]).contains(&no_pulse), "missing data does not end the alarm");
 }
 
 #[tokio::test]
-async fn a_pulse_of_minutes_ago_hides_no_heart_that_stops_now() {
+async fn old_pulse_does_not_hide_asystole() {
     let mut bed = Bed::new().await;
     let cadence = Cadence { sample_ms: 300_000, upload_ms: 300_000 };
     bed.ward.devices().take_status(DRAWER, &id("P001"), &status(cadence, None));
@@ -403,7 +403,7 @@ async fn a_pulse_of_minutes_ago_hides_no_heart_that_stops_now() {
 }
 
 #[tokio::test]
-async fn who_has_an_alarm_about_a_value_has_it_after_a_restart_and_a_device_that_was_swapped_ends_it() {
+async fn accepted_alarm_survives_restart_and_ends_on_device_swap() {
     let mut bed = Bed::new().await;
     for _ in 0..12 {
         bed.hear(BODY, &[(HEART, Ok(130))]).await;
@@ -424,7 +424,7 @@ async fn who_has_an_alarm_about_a_value_has_it_after_a_restart_and_a_device_that
 }
 
 #[tokio::test]
-async fn a_device_that_feels_no_body_monitors_nobody() {
+async fn device_without_body_contact_raises_no_data() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     for _ in 0..13 {
@@ -433,11 +433,11 @@ async fn a_device_that_feels_no_body_monitors_nobody() {
     }
     let seen = beds(&bed.ward).await.remove(0);
     assert_eq!(found(&seen)[0], (Condition::NoData, Priority::High, State::On));
-    assert!(seen.needs[0].for_ms >= 120_000, "since it felt one, not since its last sample");
+    assert!(seen.needs[0].for_ms >= 120_000, "counted from the last body contact, not the last sample");
 }
 
 #[tokio::test]
-async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_is_none() {
+async fn failed_sensor_alarms_but_absent_sensor_does_not() {
     let (ecg, oxygen) = ((HEART, Ok(70)), (KnownQuantity::SPO2, Ok(97)));
     let skin = (KnownQuantity::SKIN_TEMPERATURE, Ok(36));
     let dead = |(quantity, _): Said| (quantity, Err(Reason::NO_SIGNAL));
@@ -460,14 +460,14 @@ async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_i
         bed.wait(1);
         bed.ward.monitoring().check_patients(&[id("P001")]);
         assert_eq!(bed.hear(BODY, &after).await.needs.len(), alarms, "after a restart");
-        // One that is not built in keeps no alarm going.
+        // A sensor that is not fitted must not keep the alarm open.
         let is_well = before.contains(&ecg) || alarms == 0;
         assert_eq!(bed.hear(BODY, &before).await.needs.is_empty(), is_well);
     }
 }
 
 #[tokio::test]
-async fn a_device_that_breaks_beside_another_is_named_whichever_is_shown() {
+async fn failed_device_is_identified_beside_a_working_one() {
     let (ecg, oxygen) = ((HEART, Ok(70)), KnownQuantity::SPO2);
     for [first, second] in [[BODY, DRAWER], [DRAWER, BODY]] {
         let mut bed = Bed::new().await;
@@ -483,7 +483,7 @@ async fn a_device_that_breaks_beside_another_is_named_whichever_is_shown() {
 }
 
 #[tokio::test]
-async fn a_fast_heart_that_stops_does_not_go_on_reading_as_fast() {
+async fn heart_rate_alarm_is_marked_outdated_during_asystole() {
     let mut bed = Bed::new().await;
     for said in [&[(HEART, Ok(130))][..], &[NO_BEAT, NO_PULSE]] {
         for _ in 0..6 {
@@ -503,7 +503,7 @@ async fn a_fast_heart_that_stops_does_not_go_on_reading_as_fast() {
 }
 
 #[tokio::test]
-async fn whoever_comes_back_from_a_standby_was_not_forgotten_there() {
+async fn no_data_counts_from_the_end_of_standby() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     let until = bed.ward.now().wall + Duration::from_secs(3_600);
@@ -515,7 +515,7 @@ async fn whoever_comes_back_from_a_standby_was_not_forgotten_there() {
 }
 
 #[tokio::test]
-async fn what_root_had_taken_goes_to_the_first_who_work_here() {
+async fn first_clinician_receives_alarms_accepted_by_non_staff() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[NO_BEAT]).await;
     bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap();
@@ -523,12 +523,12 @@ async fn what_root_had_taken_goes_to_the_first_who_work_here() {
     assert_eq!(
         bed.ward.monitoring().alarms()[0].call,
         Some(Standing::Everybody {}),
-        "she was not on duty yet"
+        "Ann was not on duty yet when the alarm was released"
     );
 }
 
 #[tokio::test]
-async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
+async fn concurrent_checks_raise_no_alarm_during_discharge() {
     let mut bed = Bed::new().await;
     bed.wait(600);
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
@@ -544,7 +544,7 @@ async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
 }
 
 #[tokio::test]
-async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_who_has_left() {
+async fn handover_lists_unread_emergencies_and_discharged_patients() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
     let (ward, by) = (&bed.ward, Actor::program("a test"));
@@ -568,13 +568,13 @@ async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_w
     assert!(here.contains(": Fire</h2>") && here.contains("<li>B: has no computer</li>"), "{here}");
     assert!(here.contains("Own limits: SpO₂ % below 82 (urgent below 77)"), "{here}");
     assert!(left.contains("<td>NO HEARTBEAT, discharged by a test</td>"), "{left}");
-    assert!(!page(false).await.contains("<section>"), "nothing of other people's patients");
+    assert!(!page(false).await.contains("<section>"), "hidden patients are omitted");
     bed.wait(61);
-    assert!(!page(true).await.contains("Fire"), "it is too old");
+    assert!(!page(true).await.contains("Fire"), "the alert has expired");
 }
 
 #[tokio::test]
-async fn a_value_is_beyond_its_limit_at_once_and_before_it_is_an_alarm() {
+async fn value_is_marked_beyond_limit_before_it_alarms() {
     use ::alarms::Sign;
     let mut bed = Bed::new().await;
     let seen = bed

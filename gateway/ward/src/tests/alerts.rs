@@ -1,4 +1,4 @@
-//! Alerts and receipts that the disk does not take at once.
+//! Tests of alerts and receipts when writes are slow or fail.
 
 use futures_util::FutureExt;
 use gateway_model::view::AlertKind;
@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn an_alert_does_not_wait_for_the_disk_and_is_recorded_once_when_that_works() {
+async fn alert_is_sent_during_a_disk_stall_and_stored_once() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let request = |text: &str, cancels| AlertRequest {
@@ -71,13 +71,13 @@ fn a_receipt_is_not_written_before_its_alert() {
         after_ms: 0,
     };
     unwritten.receive(patient, Received { receipt, at: UnixMillis(0), happenings: vec![happening] });
-    assert_eq!(unwritten.receipts().len(), 0, "to the store it would be nobody's, and lost");
+    assert_eq!(unwritten.receipts().len(), 0, "the store would discard a receipt for an unknown alert");
     unwritten.is_written(alert.id());
     assert_eq!(unwritten.receipts().len(), 1);
 }
 
 #[tokio::test]
-async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
+async fn report_includes_a_receipt_stored_concurrently() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let (patient, now): (PatientId, _) = ("P001".parse().unwrap(), ward.now().wall);
@@ -103,7 +103,7 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
         .pending_mut()
         .receive(patient, Received { receipt, at: now, happenings: Vec::new() });
 
-    // The store answers the report before the receipt is written, and the report goes on after that.
+    // Force the race: the report reads the store, then the receipt is written, then the report completes.
     let (hold, held) = std::sync::mpsc::channel::<()>();
     let mut busy = Box::pin(ward.store.read(move |_| Ok(held.recv().is_err())));
     let mut report = Box::pin(ward.broadcasts().report(id));
@@ -115,9 +115,9 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
     assert_eq!(report.await.unwrap().decrypted, 1);
 }
 
-/// In simulated time.
+/// Runs with Tokio's clock paused.
 #[tokio::test(start_paused = true)]
-async fn a_receipt_waits_in_a_long_queue_but_not_for_a_disk_that_stands_still() {
+async fn receipt_waits_for_a_busy_disk_but_not_a_stalled_one() {
     for (commits, expected) in [(true, Some(())), (false, None)] {
         let (committed, seen) = tokio::sync::watch::channel(());
         let queue = async {

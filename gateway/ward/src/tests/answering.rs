@@ -1,11 +1,11 @@
-//! Who may take an alarm by name alone, and what is told of it afterwards.
+//! Tests of who may accept an alarm without a PIN, and of what the alarm's history records.
 
 use protocol::{reading::Reason, vitals::KnownQuantity};
 
 use super::alarms::{BODY, Bed, works};
 use crate::fixtures::by;
 
-/// Ann and Bob are on duty, and a heart has stopped.
+/// Sets up an asystole alarm with Ann and Bob on duty.
 async fn stopped() -> Bed {
     let mut bed = Bed::new().await;
     for name in ["Ann", "Bob"] {
@@ -16,7 +16,7 @@ async fn stopped() -> Bed {
 }
 
 #[tokio::test]
-async fn when_all_are_asked_somebody_off_duty_needs_a_pin_and_all_who_had_it_are_named() {
+async fn off_duty_nurse_needs_a_pin_when_all_staff_are_called() {
     let bed = stopped().await;
     bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap();
     bed.ward.personnel().set_duty("Ann", false, None, &by()).await.unwrap();
@@ -32,7 +32,7 @@ async fn when_all_are_asked_somebody_off_duty_needs_a_pin_and_all_who_had_it_are
 }
 
 #[tokio::test]
-async fn a_heart_stood_still_until_it_beat_again_however_late_somebody_saw_that() {
+async fn asystole_duration_excludes_the_wait_for_acceptance() {
     let mut bed = stopped().await;
     for _ in 0..100 {
         bed.wait(1);

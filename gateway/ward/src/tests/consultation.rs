@@ -1,4 +1,4 @@
-//! Questions that wait, files that staff bring, and access that ends.
+//! Tests of unanswered questions, staff attachments and the expiry of access.
 
 use ::alarms::{Condition, Priority};
 use gateway_model::actor::{Role, Via};
@@ -29,7 +29,7 @@ fn nurse(name: &str) -> Actor {
         .unwrap()
 }
 
-/// P001 says something that was signed for this patient.
+/// Posts an entry from P001's client, signed for the patient `signed_for`.
 async fn says(ward: &Ward, signed_for: &str, body: Body) -> Result<Reply, Fault> {
     let key = SigningKey::from_secret(&Secret::new([2; 32]));
     let content = Content { id: new_id(), time: UnixMillis(0), author: Author::Patient, body };
@@ -49,7 +49,7 @@ async fn answers(ward: &Ward) -> u64 {
     ward.messaging().send_message(&id("P001"), new_id(), "Yes", None, &nurse("Ann")).await.unwrap()
 }
 
-/// Whether the bed says that a question waits, and whether that is an alarm.
+/// Returns whether the bed shows an unanswered question, and whether it has raised an alarm.
 async fn waits(ward: &Ward) -> [bool; 2] {
     let bed = ward.overview().patients().await.unwrap().remove(0);
     let alarm = bed.needs.iter().find(|alarm| alarm.condition == Condition::Question);
@@ -58,7 +58,7 @@ async fn waits(ward: &Ward) -> [bool; 2] {
 }
 
 #[tokio::test]
-async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_somebody_answers() {
+async fn question_alarms_until_answered_across_restart_and_standby() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
     asks(&bed.ward).await;
     bed.wait(4 * HOUR - 60);
@@ -75,7 +75,7 @@ async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_som
     answers(&bed.ward).await;
     bed.ward.messaging().messages(&patient, 9, None, &nurse("Ann")).await.unwrap();
     bed.ward.monitoring().check_all();
-    assert_eq!(waits(&bed.ward).await, [true, true], "reading is no answer, nor is writing without it");
+    assert_eq!(waits(&bed.ward).await, [true, true], "neither reading nor replying without reading answers the question");
     let answer = answers(&bed.ward).await;
     assert_eq!(waits(&bed.ward).await, [false, false]);
     assert!(matches!(
@@ -83,13 +83,13 @@ async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_som
         Err(ConsultError::NotOwn(_))
     ));
     assert_eq!(bed.ward.messaging().withdraw(&patient, answer, &nurse("Ann")).await.unwrap().text, None);
-    assert_eq!(waits(&bed.ward).await, [true, true], "nor is one that was withdrawn");
+    assert_eq!(waits(&bed.ward).await, [true, true], "a withdrawn reply does not answer the question");
     assert_eq!(bed.ward.messaging().needs_no_answer(&patient, &by()).await.unwrap(), 1);
     assert_eq!(waits(&bed.ward).await, [false, false]);
 }
 
 #[tokio::test]
-async fn a_bed_tells_of_the_clinics_last_message_until_its_patient_has_read_it() {
+async fn bed_shows_the_last_message_until_the_patient_reads_it() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
     let unread = async |ward: &Ward| ward.overview().patients().await.unwrap().remove(0).last_unread;
     let first = answers(&bed.ward).await;
@@ -98,15 +98,15 @@ async fn a_bed_tells_of_the_clinics_last_message_until_its_patient_has_read_it()
     let second = answers(&bed.ward).await;
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    assert!(earlier.is_some() && unread(&bed.ward).await > earlier, "an old one hides no new one");
+    assert!(earlier.is_some() && unread(&bed.ward).await > earlier, "the newest unread message is reported");
     bed.ward.messaging().withdraw(&patient, second, &nurse("Ann")).await.unwrap();
     assert_eq!(unread(&bed.ward).await, earlier);
     bed.ward.messaging().mark(&patient, vec![1], first, first, first).await.unwrap();
-    assert_eq!(unread(&bed.ward).await, None, "a withdrawal is nothing to read");
+    assert_eq!(unread(&bed.ward).await, None, "a withdrawal does not count as unread");
 }
 
 #[tokio::test]
-async fn who_is_admitted_again_after_a_restart_still_has_their_unread_message() {
+async fn unread_message_survives_restart_and_readmission() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
     answers(&bed.ward).await;
     bed.ward.admissions().discharge(&patient, &by()).await.unwrap();
@@ -125,7 +125,7 @@ async fn who_is_admitted_again_after_a_restart_still_has_their_unread_message() 
 }
 
 #[tokio::test]
-async fn a_message_that_crosses_a_question_does_not_answer_it() {
+async fn message_sent_without_reading_does_not_answer_a_question() {
     let bed = Bed::new().await;
     let question = asks(&bed.ward).await;
     answers(&bed.ward).await;
@@ -141,14 +141,14 @@ async fn a_message_that_crosses_a_question_does_not_answer_it() {
         .await
         .unwrap();
     let shown = bed.ward.messaging().messages(&id("P001"), 1, None, &by()).await.unwrap();
-    assert_eq!(shown.messages[0].text.as_deref(), Some("take\n51 mg"), "no page shows a dose reversed");
+    assert_eq!(shown.messages[0].text.as_deref(), Some("take\n51 mg"), "a direction override must not reverse a dose");
     assert_eq!(waits(&bed.ward).await, [false, false]);
     let anothers = says(&bed.ward, "P002", Body::Text { text: "x".into(), attachment: None }).await;
     assert!(matches!(anothers, Err(Fault::DeniedProof(_))));
 }
 
 #[tokio::test]
-async fn a_file_and_its_message_can_be_sent_again_and_are_there_once() {
+async fn resent_file_and_message_are_stored_once() {
     let (bed, patient, message) = (Bed::new().await, id("P001"), new_id());
     let (size, ward) = (CHUNK + 5, &bed.ward);
     let attach = |offset, bytes: u32| {
@@ -157,7 +157,7 @@ async fn a_file_and_its_message_can_be_sent_again_and_are_there_once() {
     let send = async |text, name: &str| {
         ward.messaging().send_message(&patient, message, text, Some(name.into()), &by()).await
     };
-    assert!(matches!(attach(0, 7).await, Err(ConsultError::Upload)), "no chunk, and not the rest");
+    assert!(matches!(attach(0, 7).await, Err(ConsultError::Upload)), "only the last chunk may be short");
     assert_eq!([attach(0, CHUNK).await.unwrap(), attach(0, CHUNK).await.unwrap()], [CHUNK; 2]);
     assert!(matches!(send("", "a.txt").await, Err(ConsultError::Upload)));
     assert_eq!(attach(CHUNK, 5).await.unwrap(), size);
@@ -177,12 +177,12 @@ async fn a_file_and_its_message_can_be_sent_again_and_are_there_once() {
 }
 
 #[tokio::test]
-async fn access_ends_after_an_emergency_and_with_the_job_and_no_revocation_lets_all_in() {
+async fn patient_stays_restricted_when_all_grants_have_ended() {
     let (mut bed, patient, [ann, bob]) = (Bed::new().await, id("P001"), ["Ann", "Bob"].map(nurse));
     for name in ["Ann", "Bob"] {
         works(&bed.ward, name).await;
     }
-    // Without a wearable nothing is an alarm, however long it takes.
+    // Revoke the wearable so that no "no data" alarm grants access as time passes.
     bed.ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &by()).await.unwrap();
     let ties = |bed: &Bed| [&ann, &bob].map(|who| bed.ward.grants().tie(who, &patient));
     assert_eq!(ties(&bed), [Tie::Ward; 2]);
@@ -204,7 +204,7 @@ async fn access_ends_after_an_emergency_and_with_the_job_and_no_revocation_lets_
 }
 
 #[tokio::test]
-async fn all_are_told_of_a_question_that_nobody_on_duty_may_read() {
+async fn status_warns_of_a_question_no_on_duty_staff_can_read() {
     let (bed, patient) = (Bed::new().await, id("P001"));
     for name in ["Ann", "Bob"] {
         works(&bed.ward, name).await;

@@ -1,4 +1,4 @@
-//! Patients call for help, and somebody comes.
+//! Tests of patients' calls for help and the staff response.
 
 use ::alarms::{Condition, Priority, Standing, State};
 use protocol::help::Help;
@@ -21,7 +21,7 @@ fn take_back(bed: &Bed) {
     bed.ward.monitoring().take_help(&id("P001"), Help { is_needed: false, ms_ago: 0 });
 }
 
-/// The call that there is: its number, how urgent it is, and how it stands.
+/// Returns the number, priority and state of the open call for help, if any.
 fn found(bed: &Bed) -> Option<(u64, Priority, State)> {
     bed.ward.monitoring().check_all();
     let alarms = bed.ward.monitoring().alarms();
@@ -35,7 +35,7 @@ async fn take(bed: &Bed, name: &str) {
 }
 
 #[tokio::test]
-async fn a_stopped_heart_stands_before_older_alarms_of_its_priority() {
+async fn asystole_sorts_before_older_alarms_of_equal_priority() {
     let mut bed = Bed::new().await;
     call(&bed, 0);
     bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
@@ -51,7 +51,7 @@ async fn a_stopped_heart_stands_before_older_alarms_of_its_priority() {
 }
 
 #[tokio::test]
-async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
+async fn help_call_survives_standby_and_device_removal() {
     let mut bed = Bed::new().await;
     let until = bed.ward.now().wall + Duration::from_secs(3_600);
     bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
@@ -66,7 +66,7 @@ async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert_eq!(found(&bed), Some((1, Priority::High, State::On)), "a restart changes nothing");
-    // Who takes it back may not have meant that: somebody looks.
+    // The patient may have cancelled by accident, so the alarm latches until staff check.
     take_back(&bed);
     assert_eq!(found(&bed), Some((1, Priority::Medium, State::Latched)));
     call(&bed, 0);
@@ -74,7 +74,7 @@ async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
 }
 
 #[tokio::test]
-async fn a_call_is_one_however_often_it_is_said_and_who_waits_in_vain_calls_others() {
+async fn repeated_help_call_escalates_only_if_staff_do_not_arrive() {
     let mut bed = Bed::new().await;
     for name in ["Ann", "Bob"] {
         works(&bed.ward, name).await;
@@ -91,11 +91,11 @@ async fn a_call_is_one_however_often_it_is_said_and_who_waits_in_vain_calls_othe
     bed.ward = restarted(&bed.ward).await;
     bed.wait(20);
     call(&bed, 75);
-    assert_eq!(with(&bed), taken(), "said again after both came back");
+    assert_eq!(with(&bed), taken(), "the client repeats the old call after reconnecting");
     call(&bed, 0);
     assert_eq!(with(&bed), Standing::Asked { who: "Bob".into() }, "Ann did not come");
     bed.wait(1_800);
-    assert_eq!(found(&bed).unwrap().2, State::On, "nobody has taken it");
+    assert_eq!(found(&bed).unwrap().2, State::On, "an unaccepted call does not expire");
     take(&bed, "Bob").await;
     bed.wait(300);
     assert_eq!(found(&bed).unwrap().2, State::On, "Bob is reminded once");
@@ -103,22 +103,22 @@ async fn a_call_is_one_however_often_it_is_said_and_who_waits_in_vain_calls_othe
     bed.wait(890);
     assert_eq!(found(&bed).unwrap().2, State::Ack);
     bed.wait(20);
-    assert_eq!(found(&bed), None, "15 minutes later it is over");
+    assert_eq!(found(&bed), None, "the call closes 15 minutes after acceptance");
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     call(&bed, 3_000);
-    assert_eq!(found(&bed), None, "it was answered");
+    assert_eq!(found(&bed), None, "the repeated call was already answered");
     call(&bed, 0);
     assert!(found(&bed).is_some());
     take(&bed, "Ann").await;
     take_back(&bed);
-    assert_eq!(found(&bed), None, "help is there");
+    assert_eq!(found(&bed), None, "cancelling an accepted call closes it");
     call(&bed, 0);
-    assert!(found(&bed).is_some(), "and is needed again");
+    assert!(found(&bed).is_some(), "a new call raises a new alarm");
 }
 
 #[tokio::test]
-async fn a_call_on_a_wearable_is_heard_once_also_when_it_comes_late() {
+async fn late_help_call_from_a_wearable_alarms_once() {
     let mut bed = Bed::new().await;
     works(&bed.ward, "Ann").await;
     let late = bed.sample(600, &[(HEART, Ok(70)), CALL]);
@@ -131,14 +131,14 @@ async fn a_call_on_a_wearable_is_heard_once_also_when_it_comes_late() {
     take(&bed, "Ann").await;
     take_back(&bed);
     show(&bed, &late);
-    assert_eq!(found(&bed), None, "the device did not hear that it is stored");
+    assert_eq!(found(&bed), None, "a resent sample raises no new alarm");
     let seen = bed.hear(BODY, &[(HEART, Ok(70)), CALL]).await;
     assert!(found(&bed).is_some());
     assert!(
         !format!("{:?}{:?}", seen.readings, seen.last_vitals).contains("call for help"),
-        "it is no value of the bed"
+        "the call is not shown as a reading"
     );
-    // Before the patient wore it, it was somebody else's.
+    // A call from before this patient wore the device belongs to the previous wearer.
     take(&bed, "Ann").await;
     take_back(&bed);
     let others = bed.sample(600, &[CALL]);
@@ -148,13 +148,13 @@ async fn a_call_on_a_wearable_is_heard_once_also_when_it_comes_late() {
 }
 
 #[tokio::test]
-async fn what_is_taken_back_late_ends_no_newer_call() {
+async fn late_cancellation_does_not_end_a_newer_call() {
     let bed = Bed::new().await;
     let take_back = |seconds: u64| {
         let help = Help { is_needed: false, ms_ago: seconds * 1_000 };
         bed.ward.monitoring().take_help(&id("P001"), help);
     };
-    // Made and taken back while there was no connection; the wearable called later and comes first, or last.
+    // The patient cancelled while offline and later called from the wearable. The messages may arrive in either order.
     call(&bed, 60);
     take_back(300);
     assert_eq!(found(&bed).unwrap().2, State::On);
@@ -165,7 +165,7 @@ async fn what_is_taken_back_late_ends_no_newer_call() {
 }
 
 #[tokio::test]
-async fn an_alarm_has_the_telephone_number_of_who_calls_or_has_no_room() {
+async fn alarm_shows_phone_for_help_calls_or_patients_without_a_room() {
     let mut bed = Bed::new().await;
     call(&bed, 0);
     bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;

@@ -1,4 +1,4 @@
-//! A hospital's messages and a store that is damaged.
+//! Tests of MQTT monitor messages with a corrupt store or an erased patient.
 
 use ::hospital::{
     Bed, Envelope, Key, Refusal, Vitals,
@@ -10,7 +10,7 @@ use super::*;
 use crate::hospital::{KeyChange, Message, Source};
 
 #[tokio::test]
-async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
+async fn corrupt_device_rows_do_not_block_other_devices() {
     let folder = tempfile::tempdir().unwrap();
     let beds = ["a", "b"].map(|patient| Bed::new("h", "w", patient).unwrap());
     let (before, names) = (ward(folder.path()), ["h_a".into(), "h_b".into()]);
@@ -38,7 +38,7 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
     send(&before).await.unwrap();
     let damaged = before.mqtt().hospital().devices[&beds[0].device].stored.id;
     before.store.clone().close().await;
-    assert!(send(&before).await.is_err(), "what a closed store did not take stays with the broker");
+    assert!(send(&before).await.is_err(), "messages are not acknowledged while the store is closed");
 
     let db = rusqlite::Connection::open(folder.path().join("ward.db")).unwrap();
     db.execute_batch(&format!("PRAGMA key = \"x'{}'\"", hex::encode([1; 32]))).unwrap();
@@ -55,7 +55,7 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
 }
 
 #[tokio::test]
-async fn a_new_device_does_not_bring_back_the_erased_patient_of_its_topic() {
+async fn new_device_does_not_recreate_an_erased_patient() {
     let folder = tempfile::tempdir().unwrap();
     let (ward, bed, by) = (ward(folder.path()), Bed::new("h", "w", "a").unwrap(), Actor::program("a test"));
     let keys = ward.mqtt().change_keys(&["h_a".into()], KeyChange::Provision, &by).await.unwrap();

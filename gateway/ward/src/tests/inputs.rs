@@ -54,7 +54,7 @@ async fn new_input_alarms_before_its_sample_is_stored() {
 }
 
 #[tokio::test]
-async fn numbers_continue_after_a_reconnect_but_skip_nothing_for_the_next_patient() {
+async fn numbering_continues_on_reconnect_and_resets_on_reassignment() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "A").await;

@@ -1,4 +1,4 @@
-//! What an old device means for alarms.
+//! Tests of alarms from legacy devices.
 
 use ::alarms::{Condition, Sign, State};
 use protocol::vitals::Decimal;
@@ -12,7 +12,7 @@ use crate::fixtures::by;
 
 const FEVER: Condition = Condition::TooHigh(Sign::Temperature);
 
-/// P001 has a wearable that never sends; this patient has a box.
+/// Gives P001 a wearable that never sends, and assigns a legacy device to `patient`.
 async fn with_box(patient: &str) -> Bed {
     let bed = Bed::new().await;
     let (name, key) = (|| "box".parse().unwrap(), pico::Key::new([1; 16], [2; 16]));
@@ -24,7 +24,8 @@ async fn with_box(patient: &str) -> Bed {
     bed
 }
 
-/// For so many seconds the box sends this temperature, in tenths, and once a second 37 °C; what stands then.
+/// Sends a temperature (in tenths of a degree) from the legacy device for `seconds`, with one 37 °C outlier per second.
+/// Returns the active alarm conditions.
 async fn hear(bed: &mut Bed, patient: &str, seconds: u32, tenths: i32, is_replayed: bool) -> Vec<Condition> {
     let device = *bed.ward.legacy().watch_legacy().borrow().keys().next().unwrap();
     for _ in 0..seconds {
@@ -40,23 +41,23 @@ async fn hear(bed: &mut Bed, patient: &str, seconds: u32, tenths: i32, is_replay
 }
 
 #[tokio::test]
-async fn noise_hides_no_fever_and_a_replay_ends_none_and_is_no_monitoring() {
+async fn noise_and_replayed_records_do_not_hide_fever() {
     let mut bed = with_box("P002").await;
     assert_eq!(hear(&mut bed, "P002", 400, 395, false).await, [FEVER]);
-    assert!(hear(&mut bed, "P002", 100, 300, true).await.contains(&FEVER), "nor by the other limit");
+    assert!(hear(&mut bed, "P002", 100, 300, true).await.contains(&FEVER), "a replayed low value does not end the fever alarm");
     let replayed = hear(&mut bed, "P002", 400, 370, true).await;
     assert!(replayed.contains(&FEVER) && replayed.contains(&Condition::NoData), "{replayed:?}");
     assert_eq!(hear(&mut bed, "P002", 10, 370, false).await, []);
 }
 
 #[tokio::test]
-async fn a_box_does_not_hide_that_the_wearable_beside_it_is_missing() {
+async fn legacy_device_does_not_hide_a_missing_wearable() {
     let mut bed = with_box("P001").await;
     assert!(hear(&mut bed, "P001", 400, 370, false).await.contains(&Condition::NoData));
 }
 
 #[tokio::test]
-async fn a_box_that_never_sends_is_missed() {
+async fn legacy_device_that_never_sends_raises_no_data() {
     let mut bed = with_box("P002").await;
     bed.wait(60);
     assert_eq!(hear(&mut bed, "P002", 0, 370, false).await, []);

@@ -1,10 +1,10 @@
-//! Two copies of the gateway.
+//! Tests of failover between two copies of a gateway.
 
 use super::*;
 use crate::fixtures::{admitted, here, pair, proved, restarted, started};
 
 #[tokio::test]
-async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_that_it_is_the_right_one() {
+async fn superseded_gateway_refuses_clients_until_promoted() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     assert_eq!(ward.failover().life(&ward.identity().alerts), Life::default());
@@ -14,7 +14,7 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
     assert_eq!(
         (ward.failover().replaced_since(), device.end.get().copied()),
         (None, None),
-        "anybody can claim a number"
+        "a forged incarnation has no effect"
     );
 
     let later = Life::sign(UnixMillis(9), &ward.identity().alerts);
@@ -26,7 +26,7 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
     assert_eq!(
         device.end.get().copied(),
         Some(End::Farewell(Farewell::Shutdown)),
-        "it comes back, to the other one"
+        "the client is disconnected so that it moves to the new primary"
     );
     assert_eq!(ward.sessions().admit(on_its_way, here(2)).await.err(), Some(Fault::DeniedBusy));
     let is_about_lives = |happening: &JournalEvent| {
@@ -36,7 +36,7 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
     assert!(said.len() == 1 && said[0].contains("since 1970-01-01T00:00:00.009Z"), "{said:?}");
 
     let ward = restarted(&ward).await;
-    assert_eq!(ward.failover().replaced_since(), Some(UnixMillis(9)), "it is written down");
+    assert_eq!(ward.failover().replaced_since(), Some(UnixMillis(9)), "the superseded state survives a restart");
     ward.failover().begin_life(&Actor::program("a test")).await.unwrap();
     assert_eq!(noted(&ward, is_about_lives).await.len(), 2);
     for ward in [&ward, &restarted(&ward).await] {
@@ -47,6 +47,6 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
             .unwrap();
         assert!(own > UnixMillis(9) && ward.failover().replaced_since().is_none());
         ward.failover().hear_life(&later).await.unwrap();
-        assert_eq!(ward.failover().replaced_since(), None, "an earlier one");
+        assert_eq!(ward.failover().replaced_since(), None, "an older incarnation is ignored");
     }
 }

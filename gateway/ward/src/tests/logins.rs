@@ -1,4 +1,4 @@
-//! Who comes in, and who is kept out, whatever the disk does.
+//! Tests of logins and revocations, including with a stalled disk.
 
 use super::*;
 use crate::fixtures::{DEVICE, admitted, here, hold_disk, pair, proved};
@@ -20,7 +20,7 @@ async fn a_login_overtaken_by_its_own_replacement_is_refused() {
 
     assert_eq!(ward.sessions().admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
     let session = ward.state().sessions.get(&DEVICE).unwrap().session;
-    assert_eq!(session, current.session_id, "the new one is not displaced");
+    assert_eq!(session, current.session_id, "the new session is not displaced");
 }
 
 #[tokio::test]
@@ -57,7 +57,7 @@ async fn no_session_stays_behind_when_its_connection_is_dropped() {
 }
 
 #[tokio::test]
-async fn a_login_whose_client_gave_it_up_while_the_disk_was_busy_takes_no_effect() {
+async fn login_abandoned_during_a_disk_stall_has_no_effect() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let client = pair(&ward, "ABC-DEF-GH2").await;
@@ -70,11 +70,11 @@ async fn a_login_whose_client_gave_it_up_while_the_disk_was_busy_takes_no_effect
     }
     drop(disk);
     let standing = ward.store.write(|ledger| Ok(ledger.client(&DEVICE)?.is_some())).await.unwrap();
-    assert!(!standing, "its first login would have confirmed the pairing");
+    assert!(!standing, "the abandoned login must not confirm the pairing");
 }
 
 #[tokio::test]
-async fn a_revocation_holds_before_the_disk_has_it() {
+async fn revocation_takes_effect_before_it_is_stored() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let stolen = pair(&ward, "ABC-DEF-GH2").await;
@@ -97,7 +97,7 @@ async fn a_revocation_holds_before_the_disk_has_it() {
     ward.broadcasts().write_pending().await;
     assert!(
         ward.pairing().find(ClientKind::Wearable, &DEVICE.to_string()).await.is_err(),
-        "it is on the disk"
+        "the revocation is stored"
     );
     assert_eq!(
         noted(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Revoked { .. }, .. })).await.len(),
@@ -106,7 +106,7 @@ async fn a_revocation_holds_before_the_disk_has_it() {
 }
 
 #[tokio::test]
-async fn a_device_is_recorded_as_lost_by_the_next_start_if_the_disk_did_not_take_it() {
+async fn pending_lost_device_revocation_is_stored_after_restart() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let _session = admitted(&ward, "ABC-DEF-GH2").await;
@@ -121,7 +121,7 @@ async fn a_device_is_recorded_as_lost_by_the_next_start_if_the_disk_did_not_take
 }
 
 #[tokio::test]
-async fn a_disk_that_stalls_keeps_nobody_out_who_is_paired_and_voids_old_tokens_at_once() {
+async fn disk_stall_allows_full_logins_and_invalidates_tokens() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let client = pair(&ward, "ABC-DEF-GH2").await;
@@ -139,15 +139,15 @@ async fn a_disk_that_stalls_keeps_nobody_out_who_is_paired_and_voids_old_tokens_
 
     let held = hold_disk(&ward).await;
     let resumed = ward.sessions().admit(resuming, Arrival { token: Some(token), ..here(2) }).await;
-    assert_eq!(resumed.err(), Some(Fault::DeniedToken), "it goes on with a full login");
-    assert!(ward.sessions().token(token).await.unwrap().is_none(), "though the disk still has it");
+    assert_eq!(resumed.err(), Some(Fault::DeniedToken), "the client must fall back to a full login");
+    assert!(ward.sessions().token(token).await.unwrap().is_none(), "the token is rejected although it is still stored");
     let (second, _) = ward.sessions().admit(full, here(2)).await.unwrap();
     assert!(ward.state().sessions.get(&second.client).is_some());
     drop(held);
 }
 
 #[tokio::test]
-async fn a_client_that_may_have_taken_new_keys_is_not_resumed_with_the_old_ones() {
+async fn resumption_is_refused_after_key_rotation() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let client = pair(&ward, "ABC-DEF-GH2").await;

@@ -1,4 +1,4 @@
-//! The ward by its own functions, without connections: what the tests share.
+//! Shared helpers for tests that call the ward directly, without network connections.
 
 mod alarms;
 mod alerts;
@@ -60,12 +60,12 @@ use crate::{
     state::broadcasts::pending::{Raised, Received},
 };
 
-/// The events so far of one kind.
+/// Drains the received events and counts those that match `wanted`.
 fn told(events: &mut broadcast::Receiver<WardEvent>, wanted: impl Fn(&WardEvent) -> bool) -> usize {
     std::iter::from_fn(|| events.try_recv().ok()).filter(wanted).count()
 }
 
-/// Every so many seconds a sample and an upload.
+/// Settings that sample and upload once every `seconds`.
 fn every(seconds: u32) -> Settings {
     let interval = Interval::try_from(seconds * 1_000).unwrap();
     Settings::new(interval, interval).unwrap()
@@ -76,7 +76,7 @@ const fn is_about_samples(happening: &JournalEvent) -> bool {
     matches!(happening, NobodysSamples { .. } | LateSamples { .. } | Renumbered { .. } | BrokenChain { .. })
 }
 
-/// What the journal says of some happenings, the oldest first.
+/// Returns the messages of the journal events that match `wanted`, oldest first.
 async fn noted(ward: &Ward, wanted: impl Fn(&JournalEvent) -> bool) -> Vec<String> {
     ward.write_journal().await.unwrap();
     let entries = ward.store.read(|view| view.journal_after(0, 99)).await.unwrap().into_iter();

@@ -1,4 +1,4 @@
-//! The score of what devices measure and people observe.
+//! Tests of NEWS2 computed from device readings and manual observations.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const WELL: [Said; 3] = [
     (KnownQuantity::SPO2, Ok(97)),
     (KnownQuantity::RESPIRATION, Ok(16)),
 ];
-/// 2 + 2 + 2: each within its limits.
+/// Readings that score 2 NEWS2 points each while staying within their alarm limits.
 const ILL: [Said; 3] = [
     (KnownQuantity::HEART_RATE, Ok(115)),
     (KnownQuantity::SPO2, Ok(93)),
@@ -45,10 +45,10 @@ async fn observe(ward: &Ward, observation: Observation) -> News2View {
 }
 
 #[tokio::test]
-async fn a_score_that_rises_while_every_value_is_within_its_limits_calls_somebody() {
+async fn rising_news2_alarms_with_all_values_within_limits() {
     let mut bed = Bed::new().await;
     let seen = bed.hear(BODY, &WELL).await;
-    assert!(seen.news2.is_none(), "nobody has observed anything");
+    assert!(seen.news2.is_none(), "there is no score without an observation");
     let score = bed.ward.observations().news2(Some(&id("P001"))).unwrap().remove(0);
     assert_eq!(
         (score.total, &*score.missing),
@@ -68,7 +68,7 @@ async fn a_score_that_rises_while_every_value_is_within_its_limits_calls_somebod
     let need = &seen.needs[0];
     assert_eq!((need.condition, need.priority), (Condition::Score, Urgency::High));
     assert_eq!(need.text, "NEWS2 7: critical care NOW");
-    // Its sensor slips, and the gateway starts again: what was so stays until somebody knows better.
+    // After the sensor slips and the gateway restarts, the high score stays until new values arrive.
     let slipped = ILL.map(|(known, _)| (known, Err(Reason::LEAD_OFF)));
     assert_eq!(bed.hear(BODY, &slipped).await.news2.unwrap().shown, 7);
     bed.ward.write_journal().await.unwrap();
@@ -80,12 +80,12 @@ async fn a_score_that_rises_while_every_value_is_within_its_limits_calls_somebod
     assert!(seen.needs.iter().any(|need| need.condition == Condition::Score));
     let seen = bed.hear(BODY, &WELL).await;
     assert_eq!(seen.news2.unwrap().total, Some(1));
-    assert!(has_alarm_after(&mut bed, &WELL, 60).await, "it is latched");
+    assert!(has_alarm_after(&mut bed, &WELL, 60).await, "the alarm is latched");
     bed.accept_calls();
     assert!(!has_alarm_after(&mut bed, &WELL, 60).await);
 }
 
-/// Whether the score's alarm stands after so many seconds of this.
+/// Whether the NEWS2 alarm is open after sending these readings for `seconds`.
 async fn has_alarm_after(bed: &mut Bed, said: &[Said], seconds: u64) -> bool {
     let mut seen = bed.hear(BODY, said).await;
     for _ in 0..seconds / 10 {
@@ -96,7 +96,7 @@ async fn has_alarm_after(bed: &mut Bed, said: &[Said], seconds: u64) -> bool {
 }
 
 #[tokio::test]
-async fn a_score_that_dips_for_seconds_keeps_its_alarm_unless_somebody_has_observed_that() {
+async fn brief_news2_dip_ends_the_alarm_only_if_observed() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &ILL).await;
     observe(&bed.ward, Observation { systolic: Some(120.0), ..at_the_bed() }).await;
@@ -110,13 +110,13 @@ async fn a_score_that_dips_for_seconds_keeps_its_alarm_unless_somebody_has_obser
 }
 
 #[tokio::test]
-async fn what_somebody_has_just_observed_is_an_alarm_at_once() {
+async fn abnormal_observation_alarms_immediately() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
     let need = |needs: &[AlarmView]| needs.iter().map(|need| (need.condition, need.priority)).next();
     let seen = bed.hear(BODY, &WELL).await;
-    assert_eq!(need(&seen.needs), Some((Condition::Score, Urgency::Low)), "3 for one sign");
+    assert_eq!(need(&seen.needs), Some((Condition::Score, Urgency::Low)), "3 points in a single parameter");
     let confused = Observation { consciousness: Some(Consciousness::Confusion), ..Observation::default() };
     observe(&bed.ward, confused).await;
     let seen = bed.hear(BODY, &WELL).await;
@@ -124,7 +124,7 @@ async fn what_somebody_has_just_observed_is_an_alarm_at_once() {
 }
 
 #[tokio::test]
-async fn what_was_observed_is_due_again_and_says_so() {
+async fn overdue_observation_raises_a_low_alarm() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &WELL).await;
     let due = |ward: &Ward| event::rfc3339(ward.now().wall + Duration::from_secs(6 * 3_600));
@@ -144,7 +144,7 @@ async fn what_was_observed_is_due_again_and_says_so() {
 }
 
 #[tokio::test]
-async fn the_second_oxygen_scale_is_an_order_with_a_name() {
+async fn spo2_scale_2_records_who_ordered_it() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(KnownQuantity::SPO2, Ok(90))]).await;
     let oxygen = |score: News2View| (score.scale, score.parts[1].points, score.ordered_by);
@@ -159,14 +159,14 @@ async fn the_second_oxygen_scale_is_an_order_with_a_name() {
     assert_eq!(oxygen(bed.ward.observations().order_scale(&patient, false, &by).await.unwrap()).0, 1);
 }
 
-/// The whole score and what is shown, of somebody who is well but for this.
+/// Returns the complete and the displayed NEWS2 score for normal readings plus this one value.
 async fn scored(bed: &mut Bed, known: KnownQuantity, value: i32) -> (Option<u8>, u8) {
     let score = bed.hear(BODY, &[&WELL[..], &[(known, Ok(value))]].concat()).await.news2.unwrap();
     (score.total, score.shown)
 }
 
 #[tokio::test]
-async fn a_measured_pressure_counts_while_it_is_current_unless_a_person_found_a_worse_one() {
+async fn current_measured_pressure_counts_unless_observed_is_worse() {
     let mut bed = Bed::new().await;
     observe(&bed.ward, at_the_bed()).await;
     assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 120).await, (Some(1), 1));
@@ -179,7 +179,7 @@ async fn a_measured_pressure_counts_while_it_is_current_unless_a_person_found_a_
 }
 
 #[tokio::test]
-async fn a_device_can_say_that_oxygen_is_given_and_only_a_person_that_it_is_not() {
+async fn device_can_report_oxygen_but_only_staff_can_record_air() {
     let mut bed = Bed::new().await;
     observe(&bed.ward, at_the_bed()).await;
     assert_eq!(scored(&mut bed, KnownQuantity::FIO2, 21).await, (Some(1), 1));
@@ -189,7 +189,7 @@ async fn a_device_can_say_that_oxygen_is_given_and_only_a_person_that_it_is_not(
 }
 
 #[tokio::test]
-async fn the_anomaly_score_reaches_neither_news2_nor_an_alarm_nor_the_patient() {
+async fn anomaly_score_is_excluded_from_news2_alarms_and_patient_app() {
     let (mut bed, anomaly) = (Bed::new().await, KnownQuantity::ANOMALY_SCORE);
     observe(&bed.ward, at_the_bed()).await;
     assert_eq!(scored(&mut bed, anomaly, 1).await, (Some(1), 1));
@@ -201,7 +201,7 @@ async fn the_anomaly_score_reaches_neither_news2_nor_an_alarm_nor_the_patient() 
 }
 
 #[tokio::test]
-async fn the_words_of_a_scores_alarm_ask_for_what_the_score_does_whatever_its_mark() {
+async fn news2_advice_follows_the_score_not_the_priority() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
@@ -223,7 +223,7 @@ async fn the_words_of_a_scores_alarm_ask_for_what_the_score_does_whatever_its_ma
 }
 
 #[tokio::test]
-async fn the_handover_has_what_was_observed_last_of_each_sign_however_overdue_it_is() {
+async fn handover_shows_each_signs_latest_observation() {
     let bed = Bed::new().await;
     observe(&bed.ward, Observation { temperature: Some(36.1), ..Observation::default() }).await;
     let ill = Observation { temperature: Some(38.4), oxygen: Some(true), ..at_the_bed() };
@@ -242,11 +242,11 @@ async fn the_handover_has_what_was_observed_last_of_each_sign_however_overdue_it
     ] {
         assert!(page.contains(said), "{said}: {page}");
     }
-    assert!(!page.contains("36.1"), "a newer temperature is known, and it is of an earlier shift");
+    assert!(!page.contains("36.1"), "a superseded temperature from an earlier shift is omitted");
 }
 
 #[tokio::test]
-async fn breaths_that_a_nurse_found_worse_than_the_device_still_count_after_a_restart() {
+async fn worse_observed_respiration_survives_a_restart() {
     for (counted, seconds, points) in [(&[23.0][..], 1, 2), (&[23.0, 16.0], 1, 0), (&[23.0], 7 * 3_600, 0)] {
         let mut bed = Bed::new().await;
         bed.hear(BODY, &WELL).await;
@@ -258,12 +258,12 @@ async fn breaths_that_a_nurse_found_worse_than_the_device_still_count_after_a_re
         let score = bed.ward.observations().news2(Some(&id("P001"))).unwrap().remove(0);
         let breaths = score.parts.iter().find(|part| part.part == Part::Respiration).unwrap();
         assert_eq!(breaths.points.unwrap_or_default(), points, "{counted:?}");
-        assert!(!score.due.contains(&Part::Respiration), "the device has had its turn since");
+        assert!(!score.due.contains(&Part::Respiration), "respiration is not due, because the device measures it");
     }
 }
 
 #[tokio::test]
-async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
+async fn high_news2_alarms_again_when_standby_ends() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &ILL).await;
     observe(&bed.ward, at_the_bed()).await;
@@ -280,7 +280,7 @@ async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
 }
 
 #[tokio::test]
-async fn an_observation_of_the_wrong_patient_is_withdrawn_and_counts_no_more_also_after_a_restart() {
+async fn withdrawn_observation_stays_excluded_after_restart() {
     let (mut bed, patient, by) = (Bed::new().await, id("P001"), Actor::program("Nurse B"));
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, at_the_bed()).await;
@@ -314,11 +314,11 @@ async fn an_observation_of_the_wrong_patient_is_withdrawn_and_counts_no_more_als
     assert_eq!(bed.hear(BODY, &WELL).await.news2.unwrap().total, Some(1));
 
     bed.ward.observations().withdraw_observation(&patient, numbers[1], &by).await.unwrap();
-    assert!(bed.hear(BODY, &WELL).await.news2.is_none(), "as if nobody had observed anything");
+    assert!(bed.hear(BODY, &WELL).await.news2.is_none(), "there is no score once all observations are withdrawn");
 }
 
 #[tokio::test]
-async fn a_fever_that_somebody_measured_stands_at_the_bed_until_it_is_measured_again_or_due() {
+async fn observed_fever_alarms_until_remeasured_or_due() {
     let mut bed = Bed::new().await;
     let fever = Observation { temperature: Some(39.6), ..at_the_bed() };
     let said =
@@ -337,7 +337,7 @@ async fn a_fever_that_somebody_measured_stands_at_the_bed_until_it_is_measured_a
     assert_eq!(said(bed.hear(BODY, &WELL).await.needs), [(Urgency::Low, "observation due".into())]);
 }
 
-/// Observes this a moment later, and withdraws it.
+/// Waits one second, records the observation, then withdraws it.
 async fn mistake(bed: &mut Bed, observation: Observation) -> News2View {
     bed.wait(1);
     observe(&bed.ward, observation).await;
@@ -350,19 +350,19 @@ async fn mistake(bed: &mut Bed, observation: Observation) -> News2View {
 }
 
 #[tokio::test]
-async fn withdrawing_a_good_value_brings_back_the_bad_one_that_it_replaced() {
+async fn withdrawal_restores_the_replaced_abnormal_value() {
     let good = Observation {
         respiration: Some(16.0),
         spo2: Some(97.0),
         pulse: Some(75.0),
         ..Observation::default()
     };
-    // Of a person, against a device that finds nothing.
+    // The abnormal value was observed by a nurse, while the device reads normal.
     let mut bed = Bed::new().await;
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, Observation { respiration: Some(26.0), ..at_the_bed() }).await;
     assert_eq!(mistake(&mut bed, good.clone()).await.total, Some(4));
-    // Of a device whose sensor has slipped since.
+    // The abnormal values came from a device whose sensor has since slipped.
     let mut bed = Bed::new().await;
     bed.hear(BODY, &ILL).await;
     observe(&bed.ward, at_the_bed()).await;
@@ -370,7 +370,7 @@ async fn withdrawing_a_good_value_brings_back_the_bad_one_that_it_replaced() {
     bed.hear(BODY, &slipped).await;
     assert_eq!(mistake(&mut bed, good).await.shown, 7);
     assert!(has_alarm_after(&mut bed, &slipped, 0).await);
-    // Of which only an alarm knows, after a restart.
+    // After a restart, the abnormal score survives only in its alarm.
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert_eq!(
@@ -380,7 +380,7 @@ async fn withdrawing_a_good_value_brings_back_the_bad_one_that_it_replaced() {
 }
 
 #[tokio::test]
-async fn an_observed_value_is_held_against_its_limit_whatever_a_device_says() {
+async fn observed_value_alarms_regardless_of_device_readings() {
     let mut bed = Bed::new().await;
     let device = [(KnownQuantity::SPO2, Ok(91))];
     bed.hear(BODY, &device).await;
@@ -406,7 +406,7 @@ async fn an_observed_value_is_held_against_its_limit_whatever_a_device_says() {
 }
 
 #[tokio::test]
-async fn what_a_withdrawn_observation_caused_does_not_read_as_true_afterwards() {
+async fn history_marks_the_effects_of_a_withdrawn_observation() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
     let collapsed = Observation {
         systolic: Some(70.0),
@@ -434,7 +434,7 @@ async fn what_a_withdrawn_observation_caused_does_not_read_as_true_afterwards() 
 }
 
 #[tokio::test]
-async fn a_mistake_leaves_neither_its_urgency_nor_its_deadline_and_takes_no_true_alarm_with_it() {
+async fn withdrawal_undoes_only_its_own_priority_and_deadline() {
     let collapsed =
         Observation { systolic: Some(70.0), consciousness: "U".parse().ok(), ..Observation::default() };
     let urgencies = |needs: Vec<AlarmView>| {
@@ -457,14 +457,14 @@ async fn a_mistake_leaves_neither_its_urgency_nor_its_deadline_and_takes_no_true
     assert_eq!(
         urgencies(bed.hear(BODY, &ILL).await.needs),
         [(Condition::Score, Urgency::Medium)],
-        "of devices alone"
+        "device readings alone still raise the alarm"
     );
     bed.ward.write_journal().await.unwrap();
     assert_eq!(bed.ward.monitoring().alarm(1).await.unwrap().alarm.origin, None);
 }
 
 #[tokio::test]
-async fn a_mistake_from_before_a_restart_takes_its_alarm_with_it() {
+async fn withdrawal_after_a_restart_clears_its_alarm() {
     let mut bed = Bed::new().await;
     observe(
         &bed.ward,

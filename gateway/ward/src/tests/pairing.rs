@@ -1,10 +1,10 @@
-//! Offers, new pairings and settings.
+//! Tests of pairing codes, re-pairing and wearable settings.
 
 use super::*;
 use crate::fixtures::{DEVICE, admitted, here, offer, pair_as, proved, restarted, started};
 
 #[tokio::test]
-async fn the_code_and_network_of_an_offer_are_forgotten_when_it_has_expired() {
+async fn expired_offer_discards_its_code_and_network() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let network = NetworkCredentials::new("Ward 7".into(), "correct horse".to_owned().into()).unwrap();
@@ -25,7 +25,7 @@ async fn the_code_and_network_of_an_offer_are_forgotten_when_it_has_expired() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_settings_that_two_people_make_at_once_the_device_is_told_last_what_is_kept() {
+async fn concurrent_settings_leave_device_and_store_in_agreement() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let mut device = admitted(&ward, "ABC-DEF-GH2").await;
@@ -54,16 +54,16 @@ async fn of_settings_that_two_people_make_at_once_the_device_is_told_last_what_i
 }
 
 #[tokio::test]
-async fn a_wearable_that_is_paired_anew_begins_with_the_default_intervals() {
+async fn pairing_again_resets_intervals_to_the_default() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(id) = DEVICE else { unreachable!() };
     let _first = admitted(&ward, "ABC-DEF-GH2").await;
     let default = Ok(Some(Instruction::Settings(Settings::LIVE)));
-    assert_eq!(ward.devices().standing_instruction(id).await, default, "another gateway may have set it");
+    assert_eq!(ward.devices().standing_instruction(id).await, default, "defaults are sent, because another gateway may have changed them");
     ward.devices().set(&DEVICE.to_string(), every(300), &Actor::program("a test")).await.unwrap();
     let _next = admitted(&ward, "BCD-EFG-HJ3").await;
-    assert_eq!(ward.devices().standing_instruction(id).await, default, "the device may have kept the others");
+    assert_eq!(ward.devices().standing_instruction(id).await, default, "defaults are sent, because the device may still have the old intervals");
     assert_eq!(
         noted(&ward, |h| matches!(h, JournalEvent::Settings { .. })).await,
         [
@@ -74,11 +74,11 @@ async fn a_wearable_that_is_paired_anew_begins_with_the_default_intervals() {
 }
 
 #[tokio::test]
-async fn a_wearable_has_the_intervals_of_the_one_that_it_replaces_and_of_no_other() {
+async fn wearable_inherits_intervals_only_from_the_one_it_replaces() {
     let folder = tempfile::tempdir().unwrap();
     let (ward, by) = (started(folder.path()).await, fixtures::by());
     let device = |n| DeviceId::from_bytes([n; 16]);
-    // What it begins with; then it is slowed.
+    // Pairs a wearable, sets it to 60 s intervals, and returns the intervals that it started with.
     let comes = async |n: u8| {
         let client = pair_as(&ward, &format!("AB{n}-DEF-GH2"), "P001", ClientId::Wearable(device(n))).await;
         ward.sessions().admit(proved(&ward, client).await, here(1)).await.unwrap();
@@ -93,14 +93,14 @@ async fn a_wearable_has_the_intervals_of_the_one_that_it_replaces_and_of_no_othe
     let again = pair_as(&ward, "BCD-EFG-HJ3", "P001", ClientId::Wearable(device(3))).await;
     ward.sessions().admit(proved(&ward, again).await, here(2)).await.unwrap();
     let told = ward.store.read(move |view| view.settings(device(3))).await.unwrap();
-    assert_eq!(told, Some(Settings::LIVE), "paired again, it replaces only itself");
-    assert_eq!(comes(4).await, Settings::LIVE, "beside another, it replaces none");
+    assert_eq!(told, Some(Settings::LIVE), "a device that is paired again inherits nothing");
+    assert_eq!(comes(4).await, Settings::LIVE, "an additional device inherits nothing");
     ward.admissions().discharge(&people::id("P001"), &by).await.unwrap();
-    assert_eq!(comes(5).await, Settings::LIVE, "of another stay");
+    assert_eq!(comes(5).await, Settings::LIVE, "nothing is inherited from an earlier stay");
 }
 
 #[tokio::test]
-async fn who_is_paired_and_offline_is_not_called_unpaired_when_old_keys_knock() {
+async fn old_keys_do_not_list_a_paired_client_as_unpaired() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let computer = |id| ClientId::Patient(people::id(id));
@@ -116,7 +116,7 @@ async fn who_is_paired_and_offline_is_not_called_unpaired_when_old_keys_knock() 
 }
 
 #[tokio::test]
-async fn an_offer_is_audited_with_its_network_but_no_passphrase_and_its_end_only_if_it_was_open() {
+async fn offer_is_logged_without_passphrase_and_cancelled_once() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let login = LoginKey::generate(ClientKind::Patient, &mut system_rng()).unwrap().verifying_key();

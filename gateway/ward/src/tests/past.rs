@@ -1,4 +1,4 @@
-//! Lists of the past filter first and cut afterwards.
+//! Tests that history lists apply their filter before their limit.
 
 use ::alarms::{Condition, Finding, Priority};
 use gateway_model::{observation::Observation, view::AlertKind};
@@ -63,7 +63,7 @@ async fn messages_do_not_push_an_emergency_out_of_the_handover() {
 }
 
 #[tokio::test]
-async fn the_handover_says_when_observations_are_cut() {
+async fn handover_notes_truncated_observations() {
     let clinic = arrest_and(0, "P001", Priority::Low).await;
     for (count, is_cut) in [(99, false), (2, true)] {
         for _ in 0..count {
@@ -84,7 +84,7 @@ async fn hidden_patients_do_not_use_up_the_list_of_past_alarms() {
 }
 
 #[tokio::test]
-async fn late_alarms_count_in_the_shift_that_was_called() {
+async fn late_alarms_count_in_the_shift_that_was_notified() {
     let clinic = arrest_and(600, "P001", Priority::High).await;
     clinic.ward.write_journal().await.unwrap();
     let calls = clinic.ward.records().shifts().await.unwrap().shifts.remove(0).calls;

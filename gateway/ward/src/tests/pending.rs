@@ -37,7 +37,7 @@ fn accept(ward: &Ward, number: u64) {
     ward.with_alarms(|state, now| state.monitor.alarms_mut().take(number, "Ann", now)).unwrap();
 }
 
-/// Numbers, owners and timers of the alarms that call.
+/// Returns the numbers, owners and timers of the alarms that notify staff.
 fn calls(ward: &Ward) -> Vec<String> {
     let state = ward.state();
     let called = state.monitor.alarms().iter().filter(|alarm| alarm.is_called());
@@ -45,7 +45,7 @@ fn calls(ward: &Ward) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn calling_alarms_and_numbers_survive_a_crash_even_if_low_alarms_overflow() {
+async fn calling_alarms_survive_a_crash_despite_overflow() {
     let folder = tempfile::tempdir().unwrap();
     let (ward, data_dir, pending) = start(folder.path()).await;
     raise(&ward, 1, Priority::High);

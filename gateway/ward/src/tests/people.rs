@@ -1,4 +1,4 @@
-//! Patients as people: entered, moved, away for a while, discharged.
+//! Tests of patient admission, editing, standby and discharge.
 
 use gateway_model::{
     person::Details,
@@ -41,14 +41,14 @@ fn request(text: &str, to: Option<&str>) -> AlertRequest {
 }
 
 #[tokio::test]
-async fn a_patient_is_found_in_any_case_and_ids_that_differ_by_capitals_alone_stay_apart() {
+async fn id_lookup_ignores_case_unless_ambiguous() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     assert_eq!([enter(&ward, "A").await.id, enter(&ward, "B").await.id], ["P001", "P002"]);
     let found = async |typed: &str| ward.admissions().named(typed).await.map(|id| id.to_string());
     assert_eq!(found(" p001 ").await.unwrap(), "P001");
-    assert_eq!(found("p009").await.unwrap(), "p009", "a new one stays as it is");
-    // An earlier version let both in.
+    assert_eq!(found("p009").await.unwrap(), "p009", "an unknown id is returned unchanged");
+    // An earlier version allowed ids that differ only in case.
     let twin = Person::new("p002".parse().unwrap(), ward.now().wall);
     ward.store.write(move |ledger| ledger.keep_person(&twin)).await.unwrap();
     let ward = restarted(&ward).await;
@@ -64,7 +64,7 @@ async fn a_patient_is_found_in_any_case_and_ids_that_differ_by_capitals_alone_st
 }
 
 #[tokio::test]
-async fn an_id_never_becomes_somebody_else_s() {
+async fn patient_id_is_never_reused() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let first = enter(&ward, "Patient A").await;
@@ -73,15 +73,15 @@ async fn an_id_never_becomes_somebody_else_s() {
         let details = Details { name: Some(name.into()), ..Details::default() };
         ward.admissions().admit_person(Some(id.clone()), details, &by()).await
     };
-    assert_eq!(again("Patient A").await.unwrap_err().code(), "id_taken", "is here");
+    assert_eq!(again("Patient A").await.unwrap_err().code(), "id_taken", "the patient is already admitted");
     ward.admissions().discharge(&id, &by()).await.unwrap();
-    assert!(again("Patient B").await.unwrap_err().to_string().contains("was Patient A"));
+    assert!(again("Patient B").await.unwrap_err().to_string().contains("belonged to Patient A"));
     assert_eq!(enter(&ward, "Patient B").await.id, "P002");
-    assert_eq!(again("patient a").await.unwrap().discharged, None, "comes back");
+    assert_eq!(again("patient a").await.unwrap().discharged, None, "the same patient can be readmitted");
 }
 
 #[tokio::test]
-async fn what_is_told_of_patients_names_ids_alone() {
+async fn patient_events_contain_no_personal_details() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let mut events = ward.subscribe();
@@ -102,7 +102,7 @@ async fn what_is_told_of_patients_names_ids_alone() {
 }
 
 #[tokio::test]
-async fn who_has_no_computer_is_named_and_gets_what_still_matters_with_the_first_one() {
+async fn alerts_wait_for_patients_without_a_computer() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "A").await;
@@ -112,7 +112,7 @@ async fn who_has_no_computer_is_named_and_gets_what_still_matters_with_the_first
         (0, 0, &["P001".into()][..])
     );
     assert_eq!(alert(&ward, "You", Some("P001")).await.no_computer, ["P001"]);
-    // Who is admitted later is meant by what was for all, not by what was for somebody else.
+    // A patient admitted later receives ward-wide alerts, but not those addressed to another patient.
     enter(&ward, "B").await;
     let now = ward.now().wall;
     let due = ward.store.read(move |view| view.undelivered(&"P002".parse().unwrap(), now)).await.unwrap();
@@ -120,7 +120,7 @@ async fn who_has_no_computer_is_named_and_gets_what_still_matters_with_the_first
 }
 
 #[tokio::test]
-async fn a_discharge_frees_the_bed_and_shuts_the_wearable_out() {
+async fn discharge_frees_the_bed_and_disconnects_the_wearable() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let person = enter(&ward, "A").await;
@@ -132,11 +132,11 @@ async fn a_discharge_frees_the_bed_and_shuts_the_wearable_out() {
     assert!(session.end.initialized());
     assert_eq!(beds().await, 0);
     assert_eq!(ward.admissions().discharge(&id, &by()).await.unwrap_err().code(), "discharged");
-    assert!(ward.admissions().people(true).await.unwrap()[0].discharged.is_some(), "but known still");
+    assert!(ward.admissions().people(true).await.unwrap()[0].discharged.is_some(), "the record is retained");
 }
 
 #[tokio::test]
-async fn an_emergency_can_be_called_off_though_somebody_was_discharged_since() {
+async fn emergency_can_be_cancelled_after_a_discharge() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "A").await;
@@ -146,17 +146,17 @@ async fn an_emergency_can_be_called_off_though_somebody_was_discharged_since() {
     let request = AlertRequest { cancels: Some(fire), ..request("All clear", None) };
     let off = ward.broadcasts().raise_alert(request).await.unwrap();
     assert_eq!(ward.broadcasts().report(off).await.unwrap().no_computer, ["P001"]);
-    // Whoever gets a first computer now has not seen what is called off.
+    // A newly paired computer never showed the alert, so it needs no cancellation.
     pair_computer(&ward, "P001").await;
     let now = ward.now().wall;
     assert!(ward.store.read(move |view| view.undelivered(&id("P001"), now)).await.unwrap().is_empty());
-    // With a clock that fell back nobody can tell, and one call-off too many does no harm.
+    // If the clock was set back, the order is uncertain, so the cancellation is sent; an extra one is harmless.
     let yesterday = UnixMillis(now.0 - 86_400_000);
     let due = ward.store.read(move |view| view.undelivered(&id("P001"), yesterday)).await.unwrap();
     assert_eq!(due.iter().map(Alert::id).collect::<Vec<_>>(), [off]);
 }
 
-/// As far as a computer's first login.
+/// Stores a confirmed pairing for a patient's computer, as its first login would.
 pub(super) async fn pair_computer(ward: &Ward, patient: &str) {
     let login = LoginKey::generate(ClientKind::Patient, &mut system_rng()).unwrap();
     let client = ClientId::Patient(id(patient));
@@ -179,7 +179,7 @@ pub(super) async fn pair_computer(ward: &Ward, patient: &str) {
 }
 
 #[tokio::test]
-async fn who_is_admitted_while_an_emergency_waits_for_the_disk_gets_it() {
+async fn patient_admitted_during_a_disk_stall_gets_the_emergency() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "A").await;
@@ -189,7 +189,7 @@ async fn who_is_admitted_while_an_emergency_waits_for_the_disk_gets_it() {
         drop(held);
         fire
     };
-    // Asked for first, so it is done first when the disk goes on.
+    // The admission is queued first, so it commits before the alert when the disk resumes.
     let (comes, fire) = tokio::join!(enter(&ward, "B"), fire);
     assert_eq!(comes.id, "P002");
     ward.broadcasts().write_pending().await;
@@ -197,7 +197,7 @@ async fn who_is_admitted_while_an_emergency_waits_for_the_disk_gets_it() {
 }
 
 #[tokio::test]
-async fn an_exact_id_never_means_somebody_whose_id_has_other_capitals() {
+async fn exact_id_wins_over_a_case_insensitive_match() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "A").await;
@@ -208,7 +208,7 @@ async fn an_exact_id_never_means_somebody_whose_id_has_other_capitals() {
 }
 
 #[tokio::test]
-async fn a_code_for_somebody_who_left_is_refused_until_they_are_admitted_again() {
+async fn pairing_code_is_refused_until_readmission() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "Patient A").await;
@@ -229,7 +229,7 @@ async fn a_code_for_somebody_who_left_is_refused_until_they_are_admitted_again()
 }
 
 #[tokio::test]
-async fn whoever_comes_back_by_pairing_has_their_name_on_screens() {
+async fn patient_readmitted_by_pairing_retains_their_name() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let gone = Details { name: Some("Patient A".into()), ..Details::default() };
@@ -241,7 +241,7 @@ async fn whoever_comes_back_by_pairing_has_their_name_on_screens() {
 }
 
 #[tokio::test]
-async fn an_edit_beside_a_discharge_leaves_no_ghost() {
+async fn concurrent_edit_does_not_undo_a_discharge() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "A").await;

@@ -1,4 +1,4 @@
-//! Who can be reached, as far as that is proved.
+//! Tests of reachability probes and test broadcasts.
 
 use gateway_model::{person::Details, view::ReachView};
 use protocol::{
@@ -13,7 +13,7 @@ use crate::{
     state::{broadcasts::reach::Drill, sessions::roster::SessionHandle},
 };
 
-/// A computer in session, without its connection.
+/// A patient client with an open session but no network connection.
 struct Computer {
     patient: PatientId,
     key: SigningKey,
@@ -69,7 +69,7 @@ fn counts(ward: &Ward, now: Monotonic) -> (usize, usize, usize) {
 }
 
 #[tokio::test]
-async fn who_has_not_answered_for_two_rounds_is_not_reached_and_an_older_program_is_not_asked() {
+async fn only_recent_probe_responses_count_as_reachable() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let at = |seconds: u64| Monotonic(1_000_000 + seconds * 1_000);
@@ -77,17 +77,17 @@ async fn who_has_not_answered_for_two_rounds_is_not_reached_and_an_older_program
     let mut good = enter(&ward, "P001", 1, true, at(0)).await;
     let mut silent = enter(&ward, "P002", 2, true, at(0)).await;
     let mut old = enter(&ward, "P003", 3, false, at(0)).await;
-    assert_eq!(counts(&ward, at(0)), (3, 0, 3), "nobody was asked yet");
+    assert_eq!(counts(&ward, at(0)), (3, 0, 3), "no client has been probed yet");
     for second in [0, 10, 20] {
         let probe = ask(second).unwrap();
-        assert!(ask(second + 9).is_none(), "all were asked a moment ago");
+        assert!(ask(second + 9).is_none(), "no probe is due yet");
         assert!(good.was_asked() && silent.was_asked() && !old.was_asked());
         assert!(good.answer(&ward, &probe, at(second)));
     }
-    assert_eq!(counts(&ward, at(20)), (3, 1, 1), "the silent one counts as not reached");
+    assert_eq!(counts(&ward, at(20)), (3, 1, 1), "the silent client counts as unreachable");
     assert_eq!(counts(&ward, at(39)), (3, 1, 1));
-    assert_eq!(counts(&ward, at(40)), (3, 0, 1), "nothing is silently stale");
-    // With a new session everything is to be proved anew.
+    assert_eq!(counts(&ward, at(40)), (3, 0, 1), "an old response expires");
+    // A new session must prove its reachability again.
     let again = enter(&ward, "P001", 4, true, at(41)).await;
     assert_eq!(counts(&ward, at(41)), (3, 0, 2));
     let probe = ask(41).unwrap();
@@ -95,11 +95,11 @@ async fn who_has_not_answered_for_two_rounds_is_not_reached_and_an_older_program
     assert_eq!(counts(&ward, at(41)), (3, 1, 1));
     let probe = ask(51).unwrap();
     ward.broadcasts().take_no_receipt(probe.id(), &again.patient, NoReceipt::NOT_KEPT);
-    assert_eq!(counts(&ward, at(51)), (3, 0, 2), "its disk is full now");
+    assert_eq!(counts(&ward, at(51)), (3, 0, 2), "the client's disk is now full");
 }
 
 #[tokio::test]
-async fn a_drill_ends_when_all_have_answered_and_names_who_has_not() {
+async fn drill_ends_when_all_clients_have_responded() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let now = ward.now().mono;
@@ -112,5 +112,5 @@ async fn a_drill_ends_when_all_have_answered_and_names_who_has_not() {
     let Drill { receipts, cannot_keep, .. } = ward.state().broadcasts.end_drill(probe.id()).unwrap();
     assert!(receipts.keys().map(PatientId::as_str).eq(["P001"]));
     assert!(cannot_keep.iter().map(PatientId::as_str).eq(["P002"]));
-    assert_eq!(counts(&ward, now), (2, 1, 1), "a full disk keeps no emergency off the screen");
+    assert_eq!(counts(&ward, now), (2, 1, 1), "a client with a full disk can still display an emergency");
 }

@@ -1,4 +1,4 @@
-//! Who works here and who is on duty.
+//! Tests of staff members and duties.
 
 use gateway_model::{actor::Role, pin::Hash};
 
@@ -21,7 +21,7 @@ async fn admitted(ward: &Ward, name: &str) {
 }
 
 #[tokio::test]
-async fn those_for_one_patient_are_asked_first_and_then_those_for_the_ward_in_the_order_they_came() {
+async fn duty_order_is_patient_staff_then_ward_staff_by_start() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     for (name, role) in [("C", Role::Nurse), ("B", Role::Doctor), ("A", Role::Nurse), ("T", Role::Technician)]
@@ -39,7 +39,7 @@ async fn those_for_one_patient_are_asked_first_and_then_those_for_the_ward_in_th
         let patient = patient.map(|patient| patient.parse().unwrap());
         ward.state().directory.on_duty(patient.as_ref()).join(" ")
     };
-    // The next start knows it, too.
+    // The duty order survives a restart.
     let restarted = Ward::new(Arc::clone(&ward.identity), ward.store.clone(), Clock::start());
     restarted.take_over(&Default::default()).await.unwrap();
     for ward in [&ward, &restarted] {
@@ -48,15 +48,15 @@ async fn those_for_one_patient_are_asked_first_and_then_those_for_the_ward_in_th
     }
 
     duty(&ward, "B", false, None).await.unwrap();
-    assert_eq!(on_duty(&ward, Some("P001")), "C A", "who goes home answers for nobody");
+    assert_eq!(on_duty(&ward, Some("P001")), "C A", "going off duty ends all of a member's duties");
     ward.admissions().discharge(&"P001".parse().unwrap(), &Actor::program("a test")).await.unwrap();
-    assert_eq!(on_duty(&ward, Some("P001")), "A", "whoever comes under this id again is not C's");
+    assert_eq!(on_duty(&ward, Some("P001")), "A", "discharge ends the duties for that patient");
     ward.personnel().remove_member("a", &Actor::program("a test")).await.unwrap();
     assert_eq!((on_duty(&ward, None), ward.personnel().staff().len()), (String::new(), 3));
 }
 
 #[tokio::test]
-async fn a_name_that_was_somebodys_is_not_silently_somebody_elses() {
+async fn staff_name_is_not_reused_without_confirmation() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     add(&ward, " Ömer\tK ", Role::Nurse, false).await.unwrap();

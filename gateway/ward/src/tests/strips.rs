@@ -22,7 +22,7 @@ fn is_asked(bed: &mut Bed) -> bool {
     })
 }
 
-/// Half a minute of a fast heart that ended `ago` seconds ago. Returns its alarm.
+/// Sends 30 seconds of tachycardia that ended `ago` seconds ago, and returns the alarm's number.
 fn episode(bed: &mut Bed, patient: &str, ago: u64) -> u64 {
     for second in (0..30).rev() {
         let sample = bed.sample(ago + second, &[(HEART, Ok(170)), ANALYSED]);
@@ -33,7 +33,7 @@ fn episode(bed: &mut Bed, patient: &str, ago: u64) -> u64 {
     alarms.find(|alarm| alarm.condition.is_cardiac() && alarm.patient == Some(id(patient))).unwrap().number
 }
 
-/// 30 s in batches of a second, and the empty batch that ends them.
+/// Builds a 30-second ECG strip in one-second batches, followed by the empty batch that ends it.
 fn strip(bed: &Bed, began_ago: u64) -> Vec<Waveform> {
     let start = bed.ward.now().wall.0 - began_ago * 1_000;
     let batch = |second: u64| Waveform {
@@ -67,7 +67,7 @@ async fn ecg(bed: &Bed, alarm: u64) -> Option<EcgView> {
 }
 
 #[tokio::test]
-async fn only_a_device_with_rhythm_analysis_is_asked_and_its_strip_is_bounded() {
+async fn strips_require_rhythm_analysis_and_are_bounded() {
     let mut bed = Bed::new().await;
     let strip = strip(&bed, 30);
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
@@ -76,7 +76,7 @@ async fn only_a_device_with_rhythm_analysis_is_asked_and_its_strip_is_bounded() 
     assert!(is_asked(&mut bed));
     bed.ward.devices().take_waveform(BODY, &strip[30]).unwrap();
     bed.wait(5);
-    assert!(!is_asked(&mut bed), "it keeps no strips");
+    assert!(!is_asked(&mut bed), "the device has no stored strips");
     assert_eq!((0..99).filter(|_| bed.ward.devices().take_waveform(BODY, &strip[0]).is_ok()).count(), 64);
 }
 

@@ -1,10 +1,10 @@
-//! Samples: the picture of a bed, the past, and what is said of them.
+//! Tests of samples: bed readings, history, and the journal events about uploads.
 
 use super::*;
 use crate::fixtures::{DEVICE, admitted, here, pair_for, proved};
 
 #[tokio::test]
-async fn a_bed_stays_while_a_wearable_sends_for_it_though_the_patient_s_computer_is_revoked() {
+async fn bed_with_a_wearable_is_listed_without_a_computer() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -21,11 +21,11 @@ async fn a_bed_stays_while_a_wearable_sends_for_it_though_the_patient_s_computer
     ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
     let beds = ward.overview().patients().await.unwrap();
     assert_eq!((beds.len(), beds[0].has_computer, beds[0].readings[0].current), (1, false, true));
-    assert_eq!(beds[0].without, None, "one is current");
+    assert_eq!(beds[0].without, None, "the bed has a current reading");
 }
 
 #[tokio::test]
-async fn a_sample_without_a_time_of_a_device_that_was_lost_is_in_no_record_until_a_day_after_it_was_found() {
+async fn undated_samples_of_a_found_device_are_dropped_for_a_day() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -48,7 +48,7 @@ async fn a_sample_without_a_time_of_a_device_that_was_lost_is_in_no_record_until
 }
 
 #[tokio::test]
-async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_has_seen() {
+async fn no_samples_are_pruned_right_after_start_up() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -56,7 +56,7 @@ async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_
     let taken = SampleTime { since_boot_ms: 1, wall: None };
     let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
     let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
-    // Its clock is 50 years ahead now.
+    // Store a sample dated 1970, as if the gateway's clock had since jumped 50 years ahead.
     let then = UnixMillis(1);
     ward.store.write(move |ledger| ledger.append_vitals(device, &batch, None, then)).await.unwrap();
     while ward.store.keep_up(then, true).await.unwrap() {}
@@ -66,14 +66,14 @@ async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_
         }
     };
     tokio::select! {
-        () = ward.maintenance().run_store_upkeep() => unreachable!("it never returns"),
+        () = ward.maintenance().run_store_upkeep() => unreachable!("store upkeep never returns"),
         () = measured => {}
     }
     assert_eq!(ward.state().health.storage().samples, 1);
 }
 
 #[tokio::test]
-async fn compacting_ends_though_samples_keep_coming() {
+async fn compaction_finishes_while_samples_arrive() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -90,7 +90,7 @@ async fn compacting_ends_though_samples_keep_coming() {
         }
     };
     let compacted = tokio::select! {
-        () = come => unreachable!("they keep coming"),
+        () = come => unreachable!("the sample loop never ends"),
         compacted = ward.maintenance().compact() => compacted.unwrap(),
     };
     assert!(compacted.done);
@@ -98,7 +98,7 @@ async fn compacting_ends_though_samples_keep_coming() {
 }
 
 #[test]
-fn whoever_pages_through_the_past_gets_on_beyond_a_time_that_no_calendar_has() {
+fn out_of_range_sample_time_round_trips_for_paging() {
     for wild in [UnixMillis(u64::MAX), UnixMillis(1 << 60), UnixMillis(1_790_000_000_123)] {
         let taken = SampleTime { since_boot_ms: 1, wall: Some(wild) };
         let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
@@ -108,7 +108,7 @@ fn whoever_pages_through_the_past_gets_on_beyond_a_time_that_no_calendar_has() {
 }
 
 #[tokio::test]
-async fn a_long_past_is_read_in_parts_and_never_all_at_once() {
+async fn sample_history_is_read_in_bounded_pages() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -134,7 +134,7 @@ async fn a_long_past_is_read_in_parts_and_never_all_at_once() {
 }
 
 #[tokio::test]
-async fn samples_that_are_late_or_discarded_are_told_and_audited_once_for_each_batch() {
+async fn late_and_discarded_samples_are_logged_once_per_batch() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -170,12 +170,12 @@ async fn samples_that_are_late_or_discarded_are_told_and_audited_once_for_each_b
         ]
     );
     let late = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::LateSamples { patient, count: 1, .. }) if patient.as_str() == "P001");
-    assert_eq!(told(&mut events, late), 2, "the one that was counted anew, too");
-    assert!(ward.sessions().refusals(9)[0].reason.contains("numbers began again"));
+    assert_eq!(told(&mut events, late), 2, "the renumbered sample is also reported");
+    assert!(ward.sessions().refusals(9)[0].reason.contains("sequence numbers restarted"));
 }
 
 #[tokio::test]
-async fn a_batch_that_does_not_follow_the_one_before_is_told() {
+async fn broken_hash_chain_is_reported_once() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -189,21 +189,21 @@ async fn a_batch_that_does_not_follow_the_one_before_is_told() {
         ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
     }
     let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::BrokenChain { .. }));
-    assert_eq!(told(&mut events, is_told), 1, "once, however often it is sent");
-    let [listed] = &ward.sessions().refusals(9)[..] else { panic!("whoever makes the device is told, too") };
+    assert_eq!(told(&mut events, is_told), 1, "a resent batch is not reported again");
+    let [listed] = &ward.sessions().refusals(9)[..] else { panic!("the error must also be listed in the refusals") };
     assert!(listed.reason.contains("hash") && listed.client == DEVICE.to_string(), "{listed:?}");
     assert_eq!(noted(&ward, is_about_samples).await.len(), 1);
 }
 
 #[tokio::test]
-async fn a_year_is_drawn_from_what_the_store_keeps_of_each_hour_and_a_late_sample_changes_it() {
+async fn trend_uses_hourly_summaries_and_includes_late_samples() {
     const HOUR: u64 = 3_600_000;
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
     let _session = admitted(&ward, "ABC-DEF-GH2").await;
     let patient: PatientId = "P001".parse().unwrap();
-    // Whole hours, a month ago.
+    // Start on an hour boundary, 30 days ago.
     let began = (ward.now().wall.0 / HOUR - 720) * HOUR;
     let keep = async |seqs: std::ops::Range<u64>, rate: fn(u64) -> i32| {
         let sample = |seq: u64| Sample {
@@ -231,10 +231,10 @@ async fn a_year_is_drawn_from_what_the_store_keeps_of_each_hour_and_a_late_sampl
     }
     let read = heart(600_000).await;
     ward.records().draw_hours().await.unwrap();
-    assert_eq!(heart(600_000).await, read, "as it is read from samples");
+    assert_eq!(heart(600_000).await, read, "the summaries match the raw samples");
     assert_eq!(read[..3], [Some((61.0, 69.0)), Some((70.0, 79.0)), Some((80.0, 89.0))]);
     keep(180..181, |_| 200).await;
-    assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)), "it came late, and is there at once");
+    assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)), "a late sample appears immediately");
     ward.records().draw_hours().await.unwrap();
     assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)));
     let year = ward

@@ -1,10 +1,10 @@
-//! What wearables tell of themselves, updates and signals.
+//! Tests of wearable status reports, firmware updates and waveforms.
 
 use super::*;
 use crate::fixtures::{DEVICE, admitted, here, pair_as, proved, started};
 
 #[tokio::test]
-async fn a_flood_of_updates_is_told_once_a_second_with_the_last_in_any_case() {
+async fn update_progress_is_throttled_without_losing_the_last() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let mut events = ward.subscribe();
@@ -30,7 +30,7 @@ async fn a_flood_of_updates_is_told_once_a_second_with_the_last_in_any_case() {
 }
 
 #[tokio::test]
-async fn a_wearable_that_says_nothing_after_its_login_is_told_to_be_overdue() {
+async fn wearable_silent_after_login_is_reported_overdue() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let _device = admitted(&ward, "ABC-DEF-GH2").await;
@@ -45,7 +45,7 @@ async fn a_wearable_that_says_nothing_after_its_login_is_told_to_be_overdue() {
 }
 
 #[tokio::test]
-async fn how_an_update_ended_is_audited_once_however_often_the_device_says_so() {
+async fn repeated_update_result_is_logged_once() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -70,7 +70,7 @@ async fn how_an_update_ended_is_audited_once_however_often_the_device_says_so() 
 }
 
 #[tokio::test]
-async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
+async fn update_result_is_retained_if_its_write_fails() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
@@ -97,7 +97,7 @@ async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
 }
 
 #[tokio::test]
-async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
+async fn waveform_request_is_logged_only_if_sent() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let device = admitted(&ward, "ABC-DEF-GH2").await;
@@ -122,8 +122,8 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
             "a test watched the ECG of P001"
         ]
     );
-    assert_eq!(noted(&ward, |h| h.shown_to().is_some()).await.len(), 1, "the patient gets a row an hour");
-    // An auditor who asks for the patient finds who watched.
+    assert_eq!(noted(&ward, |h| h.shown_to().is_some()).await.len(), 1, "the patient's access log gets one row per hour");
+    // An audit search by patient shows who viewed the waveform.
     let filter = gateway_model::arguments::Filter {
         patient: Some("P001".into()),
         readings: true,
@@ -134,7 +134,7 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
 }
 
 #[tokio::test]
-async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_is_there() {
+async fn update_refused_for_low_battery_is_offered_again() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let ClientId::Wearable(id) = DEVICE else { unreachable!() };
@@ -168,7 +168,7 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
         let queued = std::iter::from_fn(|| device.queue.try_recv().ok()).map(|said| *said);
         queued.filter(|said| matches!(said, Outbound::Instruction(Instruction::Offer(_)))).count()
     };
-    assert_eq!(offers(), 1, "when it is published");
+    assert_eq!(offers(), 1, "the image is offered on publication");
     let now = ward.now().mono;
     ward.updates().offer_again(now + Duration::from_secs(590)).await;
     assert_eq!(offers(), 0);
@@ -177,7 +177,7 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
 }
 
 #[tokio::test]
-async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_for_all() {
+async fn trial_image_reaches_only_the_named_wearables() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let (named, other) = (DeviceId::from_bytes([7; 16]), DeviceId::from_bytes([8; 16]));
@@ -226,7 +226,7 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
         assert_eq!(piece.bytes, wanted);
     }
     publish(b"another of that version", &[]).await.unwrap_err();
-    assert_eq!(ward.store.list(|view| view.firmware()).await.unwrap(), [], "no later start knows it");
+    assert_eq!(ward.store.list(|view| view.firmware()).await.unwrap(), [], "a trial image is not stored");
     ward.updates().withdraw_firmware(image, &by).await.unwrap();
     assert!(!is_offered(&ward, named).await);
 
@@ -240,13 +240,13 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
     assert_eq!(publish(b"new", &["0707"]).await.unwrap().behind, Some(newer.image));
     assert_eq!(offers(), [0, 0]);
     ward.updates().withdraw_firmware(newer.image, &by).await.unwrap();
-    assert_eq!(offers(), [1, 0], "what waited behind it");
-    assert_eq!(publish(b"new", &["0808"]).await.unwrap().only.len(), 2, "a few more");
+    assert_eq!(offers(), [1, 0], "the older image is offered once the newer is withdrawn");
+    assert_eq!(publish(b"new", &["0808"]).await.unwrap().only.len(), 2, "a trial can be extended to more devices");
     offers();
     publish(b"new", &[]).await.unwrap();
     assert_eq!(offers(), [1, 1]);
     assert_eq!(ward.updates().firmware().await.unwrap().len(), 1);
-    assert!(publish(b"new", &["0707"]).await.unwrap_err().to_string().contains("offered to all already"));
+    assert!(publish(b"new", &["0707"]).await.unwrap_err().to_string().contains("already offered to all wearables"));
     let said = noted(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
     assert!(said[0].contains("is published to W1 only"), "{said:?}");
 }

@@ -1,5 +1,5 @@
-//! Alerts on their way: who has not returned a receipt yet, and when to send again. The store holds the truth across
-//! restarts; this is the part of it that is being waited for.
+//! Tracks alerts in flight: which receipts are outstanding and when to resend. This state is in memory only; the store
+//! is authoritative across restarts.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,24 +15,24 @@ use protocol::{
     time::{Monotonic, Now, UnixMillis},
 };
 
-/// A patient in session whose receipt is missing this long is sent the alert again, in its own session.
+/// If a connected patient sends no receipt within this time, the alert is resent over that patient's own session.
 const RESEND_AFTER: Duration = Duration::from_secs(3);
-/// The same where the patient's program shows the alert and cannot keep it.
+/// The resend interval for a patient client that displays an alert but cannot store it.
 const SHOWN_AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// While receipts of an alert come in, the others' are taken to be on their way: at most this long.
+/// Maximum time that a resend is postponed while other patients' receipts are still arriving.
 const RECEIPTS_LIMIT: Duration = Duration::from_secs(30);
 
-/// Alerts that are followed at once; beyond, those that everybody has are forgotten first.
+/// Maximum number of tracked alerts. Fully delivered alerts are evicted first.
 const REMEMBERED: usize = 1_024;
 
-/// How far an alert is with somebody who has not confirmed to have opened it.
+/// An alert's delivery state for a recipient who has not sent a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Waiting {
-    /// Absent: it is sent when they come back.
+    /// The patient is offline; the alert is sent when they reconnect.
     Absent,
-    /// They are back, and had no room for it.
+    /// The patient has reconnected, but their outbound queue was full.
     NoRoom,
-    /// It was sent at that time.
+    /// The alert was last sent at this time.
     Sent(Monotonic),
 }
 
@@ -40,22 +40,22 @@ enum Waiting {
 struct InFlight {
     alert: Arc<Alert>,
     epoch: Option<Epoch>,
-    /// How old it was when it was taken up here: more than nothing after a restart of the gateway.
+    /// The alert's age when tracking began, which is non-zero if it was reloaded from the store.
     age: Duration,
-    /// When it was taken up.
+    /// When tracking of this alert began.
     since: Monotonic,
-    /// When the last receipt came; before the first, when it was taken up.
+    /// When the last receipt arrived, or when tracking began if none has.
     heard: Monotonic,
     waiting: BTreeMap<PatientId, Waiting>,
-    /// Who has not confirmed to have read it.
+    /// Recipients who have not confirmed reading the alert.
     unread: BTreeSet<PatientId>,
-    /// Why patients' programs give no receipt.
+    /// The reasons that patient clients gave for sending no receipt.
     no_receipts: BTreeMap<PatientId, NoReceipt>,
-    /// Milliseconds from raising to the stored receipt.
+    /// For each receipt, the milliseconds from raising the alert to storing the receipt.
     latencies: Vec<u64>,
 }
 
-/// Alerts that were raised since this start, or that a patient still waits for.
+/// The delivery state of alerts raised since start-up, and of older alerts that a patient has yet to receive.
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
     alerts: BTreeMap<AlertId, InFlight>,
@@ -79,7 +79,7 @@ impl Latencies {
 }
 
 impl Deliveries {
-    /// An alert is on its way: `sent` were sent it just now, the other `recipients` are absent.
+    /// Starts tracking an alert that was just sent to the patients in `sent`. The other `recipients` are offline.
     pub(crate) fn raise(
         &mut self,
         alert: Arc<Alert>,
@@ -97,7 +97,7 @@ impl Deliveries {
         }
         let waits = |patient| if sent.contains(patient) { Waiting::Sent(now) } else { Waiting::Absent };
         let waiting = recipients.iter().map(|patient| (patient.clone(), waits(patient))).collect();
-        // What is called off waits on no screen any more.
+        // A cancelled alert no longer waits to be read.
         if let Some(cancelled) = alert.cancels().and_then(|id| self.alerts.get_mut(&id)) {
             cancelled.unread.clear();
         }
@@ -108,7 +108,8 @@ impl Deliveries {
         self.alerts.insert(on_its_way.alert.id(), on_its_way);
     }
 
-    /// A patient that came back waits for an alert from the store: `sent` just now, or [`Self::send_due`] will.
+    /// Tracks a stored alert for a patient who has reconnected. If it was not `sent` just now, [`Self::send_due`] sends
+    /// it.
     pub(crate) fn catch_up(&mut self, alert: &Arc<Alert>, patient: &PatientId, sent: bool, now: Now) {
         let Now { wall, mono: now } = now;
         let on_its_way = self.alerts.entry(alert.id()).or_insert_with(|| InFlight {
@@ -127,17 +128,17 @@ impl Deliveries {
         on_its_way.waiting.insert(patient.clone(), waiting);
     }
 
-    /// A receipt came, and will be stored. Returns how long after the alert that was, if that is on its way.
+    /// Records a receipt's arrival, before it is stored. Returns the alert's age if the alert is tracked.
     pub(crate) fn hear(&mut self, alert: AlertId, patient: &PatientId, now: Monotonic) -> Option<Duration> {
         let on_its_way = self.alerts.get_mut(&alert)?;
-        // Who repeats a receipt does not make the others wait.
+        // A duplicate receipt must not postpone resends to other patients.
         if on_its_way.waiting.contains_key(patient) {
             on_its_way.heard = now;
         }
         Some(on_its_way.age + now.since(on_its_way.since))
     }
 
-    /// A patient's program says why there is no receipt.
+    /// Records a patient client's reason for sending no receipt.
     pub(crate) fn explain(&mut self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
         let on_its_way = self.alerts.get_mut(&alert);
         if let Some(on_its_way) = on_its_way.filter(|on| on.waiting.contains_key(patient)) {
@@ -145,12 +146,12 @@ impl Deliveries {
         }
     }
 
-    /// What it said last.
+    /// Returns the latest reason that a patient client gave for sending no receipt.
     pub(crate) fn no_receipt(&self, alert: AlertId, patient: &PatientId) -> Option<NoReceipt> {
         self.alerts.get(&alert)?.no_receipts.get(patient).copied()
     }
 
-    /// A receipt is stored.
+    /// Updates an alert's delivery state after a receipt has been stored.
     pub(crate) fn confirm(&mut self, alert: AlertId, patient: &PatientId, stage: Stage, now: Monotonic) {
         let Some(on_its_way) = self.alerts.get_mut(&alert) else { return };
         let after = on_its_way.age + now.since(on_its_way.since);
@@ -162,8 +163,8 @@ impl Deliveries {
         }
     }
 
-    /// Sends again what is due, as far as `send` takes it: false where the patient is absent (it gets its alerts when
-    /// it comes back) or has no room (it gets them when it has read others).
+    /// Resends the alerts that are due. `send` returns `false` if the patient is offline or their queue is full, in
+    /// which case the alert stays due.
     pub(crate) fn send_due(
         &mut self,
         now: Monotonic,
@@ -175,7 +176,8 @@ impl Deliveries {
             let patience = if are_coming { RECEIPTS_LIMIT } else { RESEND_AFTER };
             for (patient, waiting) in &mut on_its_way.waiting {
                 let patience = match on_its_way.no_receipts.get(patient) {
-                    // It is shown there, and may be kept when somebody has made room.
+                    // The client already displays the alert. Resend less often, so that it can store the alert once
+                    // disk space is freed.
                     Some(&NoReceipt::NOT_KEPT) => SHOWN_AGAIN_AFTER,
                     _ => patience,
                 };
@@ -191,7 +193,8 @@ impl Deliveries {
         }
     }
 
-    /// Whether a patient still has an earlier emergency on the screen, as far as is known since this start.
+    /// Whether an earlier unread emergency alert still occupies the patient's screen. Only alerts tracked since
+    /// start-up are considered.
     pub(crate) fn is_behind(&self, alert: AlertId, patient: &PatientId) -> bool {
         let now = self.alerts.get(&alert).map(|on| on.alert.created());
         let mut earlier = self.alerts.range(..alert).map(|(_, on)| on);
@@ -201,17 +204,18 @@ impl Deliveries {
         })
     }
 
-    /// Whether every recipient's device is known to have opened it; an alert of an earlier start counts as such.
+    /// Whether every recipient has decrypted the alert. An untracked alert, such as one from a previous run, counts as
+    /// complete.
     pub(crate) fn is_complete(&self, alert: AlertId) -> bool {
         self.alerts.get(&alert).is_none_or(|on_its_way| on_its_way.waiting.is_empty())
     }
 
-    /// Whom it was for, if it is remembered.
+    /// The alert's audience, if the alert is still tracked.
     pub(crate) fn audience(&self, alert: AlertId) -> Option<Audience> {
         self.alerts.get(&alert).map(|on_its_way| on_its_way.alert.audience())
     }
 
-    /// The group epoch that it was broadcast under.
+    /// The group key epoch in which the alert was broadcast.
     pub(crate) fn epoch(&self, alert: AlertId) -> Option<Epoch> {
         self.alerts.get(&alert).and_then(|on_its_way| on_its_way.epoch)
     }
@@ -251,10 +255,10 @@ mod tests {
     }
 
     #[test]
-    fn a_receipt_after_a_restart_counts_from_when_the_alert_was_raised() {
+    fn latency_after_restart_counts_from_alert_creation() {
         let [patient, _] = patients();
         let mut deliveries = Deliveries::default();
-        // The monotonic clock begins anew with the gateway.
+        // The monotonic clock restarts with the gateway.
         let back = Now { wall: UnixMillis(50_000), mono: Monotonic(100) };
         deliveries.catch_up(&alert(1), &patient, true, back);
         let id = AlertId::from_bytes([1; 16]);
@@ -267,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_was_sent_it_and_has_not_confirmed_is_sent_it_again() {
+    fn only_unconfirmed_deliveries_are_resent() {
         let [present, absent] = patients();
         let mut deliveries = Deliveries::default();
         deliveries.raise(
@@ -287,7 +291,7 @@ mod tests {
         };
         assert_eq!(due(&mut deliveries, at(2_999)), []);
         assert_eq!(due(&mut deliveries, at(3_000)), std::slice::from_ref(&present));
-        assert_eq!(due(&mut deliveries, at(3_001)), [], "not before it is overdue again");
+        assert_eq!(due(&mut deliveries, at(3_001)), [], "no resend until the timeout passes again");
         deliveries.catch_up(&alert(1), &absent, true, at(4_000));
         deliveries.confirm(AlertId::from_bytes([1; 16]), &present, Stage::Decrypted, Monotonic(5_000));
         assert_eq!(due(&mut deliveries, at(9_000)), [absent]);
@@ -295,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn while_receipts_come_in_nobody_is_sent_it_again_but_not_for_ever() {
+    fn incoming_receipts_postpone_resends_up_to_a_limit() {
         let [slow, quick] = patients();
         let mut deliveries = Deliveries::default();
         let both = BTreeSet::from([slow.clone(), quick.clone()]);
@@ -309,14 +313,14 @@ mod tests {
             });
             count
         };
-        assert_eq!(sent(3_000, 2_000), 0, "one came a second ago");
-        assert_eq!(sent(5_000, 2_000), 2, "none for three seconds");
+        assert_eq!(sent(3_000, 2_000), 0, "a receipt arrived a second ago");
+        assert_eq!(sent(5_000, 2_000), 2, "no receipt for three seconds");
         assert_eq!(sent(34_999, 34_000), 0);
-        assert_eq!(sent(35_000, 34_000), 2, "however many others come");
+        assert_eq!(sent(35_000, 34_000), 2, "the limit applies even while receipts arrive");
     }
 
     #[test]
-    fn what_found_no_room_is_tried_again_until_it_does() {
+    fn alert_is_retried_until_the_queue_has_room() {
         let [patient, _] = patients();
         let mut deliveries = Deliveries::default();
         for n in 1..=3 {
@@ -334,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn an_emergency_is_behind_another_until_that_is_read_or_called_off() {
+    fn emergency_waits_behind_an_earlier_unread_one() {
         let [patient, _] = patients();
         let all = BTreeSet::from([patient.clone()]);
         let mut deliveries = Deliveries::default();
@@ -348,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn latencies_are_ranked() {
+    fn latency_percentiles_are_computed() {
         let ids: BTreeSet<PatientId> = (0..100).map(|n| format!("P{n}").parse().unwrap()).collect();
         let mut deliveries = Deliveries::default();
         deliveries.raise(alert(1), &ids, &ids, None, Monotonic(0));

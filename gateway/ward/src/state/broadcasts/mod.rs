@@ -31,7 +31,7 @@ use super::sessions::roster::Roster;
 pub(crate) struct Broadcasts {
     deliveries: Deliveries,
     pending: PendingAlerts,
-    /// The newest last.
+    /// Recently sent reachability probes, newest last.
     probes: VecDeque<Probe>,
     drills: BTreeMap<AlertId, Drill>,
     last_sequence: u64,
@@ -84,12 +84,12 @@ impl Broadcasts {
         self.deliveries.send_due(now.mono, now.wall, |patient, alert| roster.direct_if_room(patient, alert));
     }
 
-    /// A receipt has arrived. Returns the time since the alert was sent, if that is known.
+    /// Records a receipt's arrival. Returns the time since the alert was sent, if known.
     pub(crate) fn hear(&mut self, alert: AlertId, patient: &PatientId, now: Monotonic) -> Option<Duration> {
         self.deliveries.hear(alert, patient, now)
     }
 
-    /// A receipt is stored or queued.
+    /// Updates an alert's delivery state after a receipt has been stored or queued for storage.
     pub(crate) fn confirm(&mut self, alert: AlertId, patient: &PatientId, stage: Stage, now: Monotonic) {
         self.deliveries.confirm(alert, patient, stage, now);
     }

@@ -13,30 +13,30 @@ use protocol::{
     time::UnixMillis,
 };
 
-/// An alert, whom it is for, and who asked for it.
+/// An alert with its recipients and sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Raised {
     pub(crate) alert: Arc<Alert>,
     pub(crate) recipients: BTreeSet<PatientId>,
-    /// Those whom it concerns and who have no computer.
+    /// Addressed patients who have no paired computer.
     pub(crate) without: BTreeSet<PatientId>,
     pub(crate) by: Option<Actor>,
 }
 
-/// A receipt that came.
+/// A receipt received from a patient client.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Received {
     pub(crate) receipt: Receipt,
-    /// When it came.
+    /// When the receipt arrived.
     pub(crate) at: UnixMillis,
-    /// What is told of it, and of those that it went further than before they were written.
+    /// The journal events for this receipt and for any unstored earlier-stage receipt that it replaced.
     pub(crate) happenings: Vec<JournalEvent>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct PendingAlerts {
     alerts: BTreeMap<AlertId, Raised>,
-    /// The receipt that goes furthest, of each patient.
+    /// The most advanced unstored receipt for each alert and patient.
     receipts: BTreeMap<(AlertId, PatientId), Received>,
 }
 
@@ -53,12 +53,12 @@ impl PendingAlerts {
         self.alerts.get(&id)
     }
 
-    /// The newest first.
+    /// The unstored alerts, newest first.
     pub(crate) fn alerts(&self) -> impl DoubleEndedIterator<Item = &Raised> {
         self.alerts.values().rev()
     }
 
-    /// Whether a receipt tells something new.
+    /// Queues a receipt for storage and returns whether it is new or a duplicate.
     pub(crate) fn receive(&mut self, patient: PatientId, mut received: Received) -> ReceiptOutcome {
         let key = (received.receipt.alert(), patient);
         let known = self.receipts.get(&key);
@@ -70,7 +70,7 @@ impl PendingAlerts {
         ReceiptOutcome::New
     }
 
-    /// Whether a patient need not get an alert any more: they have it, or it was called off.
+    /// Whether an alert no longer needs sending to a patient, because they received it or it was cancelled.
     pub(crate) fn is_settled(&self, id: AlertId, patient: &PatientId) -> bool {
         self.receipts.contains_key(&(id, patient.clone())) || self.is_called_off(id)
     }
@@ -79,18 +79,18 @@ impl PendingAlerts {
         self.alerts.values().any(|later| later.alert.cancels() == Some(id))
     }
 
-    /// Whether the disk lacks something of an alert.
+    /// Whether an alert or any of its receipts is still waiting to be stored.
     pub(crate) fn holds(&self, id: AlertId) -> bool {
         self.alerts.contains_key(&id) || self.receipts.keys().any(|(alert, _)| *alert == id)
     }
 
-    /// Alerts for a patient who comes in.
+    /// Returns the unstored, unexpired alerts to send to a patient who has just connected.
     pub(crate) fn undelivered(&self, patient: &PatientId, now: UnixMillis) -> Vec<Arc<Alert>> {
         let is_due = |raised: &&Raised| raised.recipients.contains(patient) && raised.alert.expires() > now;
         self.alerts.values().filter(is_due).map(|raised| Arc::clone(&raised.alert)).collect()
     }
 
-    /// How far an alert has come that the store does not know.
+    /// Builds the delivery progress of an alert that has not been stored yet.
     pub(crate) fn progress(&self, id: AlertId) -> Option<AlertProgress> {
         let Raised { recipients, without, .. } = self.alerts.get(&id)?;
         let recipient = |patient: &PatientId| RecipientProgress {
@@ -104,7 +104,7 @@ impl PendingAlerts {
         Some(AlertProgress { recipients: recipients.union(without).map(recipient).collect() })
     }
 
-    /// A copy that has an alert's receipts and nothing else.
+    /// Returns a copy containing only one alert's pending receipts.
     pub(crate) fn receipts_of(&self, id: AlertId) -> Self {
         let receipts = self.receipts.iter().filter(|((alert, _), _)| *alert == id);
         Self {
@@ -113,7 +113,7 @@ impl PendingAlerts {
         }
     }
 
-    /// Adds what the store does not know of an alert's receipts.
+    /// Adds an alert's unstored receipts to its delivery progress.
     pub(crate) fn complete(&self, id: AlertId, progress: &mut AlertProgress) {
         for recipient in &mut progress.recipients {
             if let Some(Received { receipt, at, .. }) = self.receipts.get(&(id, recipient.patient.clone())) {
@@ -125,7 +125,7 @@ impl PendingAlerts {
         }
     }
 
-    /// Those whose alerts are written: to the store, a receipt of any other is nobody's.
+    /// Returns the pending receipts whose alerts are stored. The store would reject the others as unknown.
     pub(crate) fn receipts(&self) -> Vec<(PatientId, Received)> {
         let due = self.receipts.iter().filter(|((alert, _), _)| !self.alerts.contains_key(alert));
         due.map(|((_, patient), received)| (patient.clone(), received.clone())).collect()
@@ -135,7 +135,7 @@ impl PendingAlerts {
         self.alerts.remove(&id);
     }
 
-    /// These are written; what has come since stays.
+    /// Removes receipts that have been stored, retaining any newer ones that arrived during the write.
     pub(crate) fn are_written(&mut self, written: &[(PatientId, Received)]) {
         for (patient, received) in written {
             let key = (received.receipt.alert(), patient.clone());

@@ -1,5 +1,6 @@
-//! Whether an emergency would arrive, known before there is one. Every patient's program that can answer is asked every ten seconds,
-//! all that are due at once with one probe, sealed under the group key as an emergency is. Who answered is kept in memory alone.
+//! Continuously checks which patients an emergency alert would reach. Each patient client that supports probes gets one
+//! every ten seconds, encrypted with the group key like a real alert. Clients that are due together share one probe.
+//! Results are held only in memory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,12 +26,12 @@ use crate::state::{
     sessions::roster::{Asked, Roster},
 };
 
-/// How often somebody is asked.
+/// Interval between reachability probes to each patient client.
 const EVERY: Duration = Duration::from_secs(10);
-/// Probes that answers may still come to: more than are sent while somebody waits for a drill.
+/// Number of recent probes for which responses are accepted. It exceeds the number sent during one drill.
 const REMEMBERED: usize = 512;
 
-/// A probe that was sent.
+/// A reachability probe that has been sent.
 #[derive(Debug)]
 pub(crate) struct Probe {
     id: AlertId,
@@ -38,15 +39,15 @@ pub(crate) struct Probe {
     at: Monotonic,
 }
 
-/// A probe that somebody waits for.
+/// A test broadcast in progress.
 #[derive(Debug)]
 pub(crate) struct Drill {
     since: Monotonic,
-    /// Those whom it was sent to and who have not answered.
+    /// Patients who were sent the probe and have not responded.
     pub(crate) waiting: BTreeSet<PatientId>,
-    /// Receipts, and after how many milliseconds they came.
+    /// Each patient's receipt and its latency in milliseconds.
     pub(crate) receipts: BTreeMap<PatientId, (Receipt, u64)>,
-    /// Those whose computers can keep nothing.
+    /// Patients whose computers reported that they cannot store alerts.
     pub(crate) cannot_keep: BTreeSet<PatientId>,
     answered: Arc<Notify>,
 }
@@ -61,7 +62,7 @@ impl Drill {
 }
 
 impl Broadcasts {
-    /// Probes all who can answer. The result is notified when they have.
+    /// Sends a drill probe to all clients that support it. The returned `Notify` fires when all have responded.
     pub(crate) fn begin_drill(&mut self, roster: &mut Roster, probe: &Alert, now: Now) -> Arc<Notify> {
         let answered = Arc::new(Notify::new());
 
@@ -81,12 +82,12 @@ impl Broadcasts {
         answered
     }
 
-    /// Takes a drill that is over.
+    /// Ends a drill and returns its results.
     pub(crate) fn end_drill(&mut self, drill: AlertId) -> Option<Drill> {
         self.drills.remove(&drill)
     }
 
-    /// A receipt came. False: it is of no probe.
+    /// Handles a receipt for a probe. Returns `false` if it matches no recent probe.
     pub(crate) fn receive_probe_receipt(
         &mut self,
         roster: &mut Roster,
@@ -111,7 +112,7 @@ impl Broadcasts {
         true
     }
 
-    /// A patient's program says why there is no receipt.
+    /// Records a patient client's reason for sending no receipt for an alert or probe.
     pub(crate) fn explain(
         &mut self,
         roster: &mut Roster,
@@ -130,7 +131,8 @@ impl Broadcasts {
         }
     }
 
-    /// Patients in session whose programs can answer, by whether they are due.
+    /// Returns the connected patients whose clients support probes. If `now` is given, returns only those due for a
+    /// probe.
     pub(crate) fn can_answer(roster: &Roster, now: Option<Monotonic>) -> BTreeSet<PatientId> {
         let is_due = |asked: &Asked| now.is_none_or(|now| now.since(asked.last) >= EVERY);
         let able = roster.patients().filter(|(_, session)| session.takes_probes);
@@ -138,7 +140,8 @@ impl Broadcasts {
         due.map(|(patient, _)| patient.clone()).collect()
     }
 
-    /// Sends a probe to these. Who has no room for it now has been asked, too: that is no sign of life.
+    /// Sends a probe to these patients. A client whose queue is full also counts as probed, so that it shows as
+    /// unresponsive.
     pub(crate) fn ask(
         &mut self,
         roster: &mut Roster,
@@ -147,7 +150,7 @@ impl Broadcasts {
         now: Monotonic,
     ) {
         if let Err(fault) = roster.probe(probe, patients, now, &mut system_rng()) {
-            tracing::error!(%fault, "a probe could not be sealed");
+            tracing::error!(%fault, "cannot encrypt a reachability probe");
         }
         for patient in patients {
             if let Some(asked) = roster.asked(patient) {
@@ -161,13 +164,13 @@ impl Broadcasts {
         self.probes.push_back(Probe { id: probe.id(), content: probe.content_hash(), at: now });
     }
 
-    /// How many can be reached.
+    /// Counts the patients that an emergency alert would reach.
     pub(crate) fn reach(cx: Context<'_>, now: Monotonic) -> ReachView {
         let is_fresh = |at: &Monotonic| now.since(*at) < PROVED_FOR;
         let mut view = ReachView { patients: cx.directory.people().len(), ..ReachView::default() };
         for (_, handle) in cx.sessions.roster().patients() {
             let asked = handle.asked.as_ref();
-            // A disk that has filled up since takes it back.
+            // A later report that the client cannot store alerts invalidates its successful probe.
             let proved =
                 asked.and_then(|asked| asked.proved.filter(|proved| asked.cannot_keep < Some(*proved)));
             let proved = proved.filter(is_fresh);

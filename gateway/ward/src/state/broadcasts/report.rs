@@ -14,7 +14,7 @@ use protocol::{
 use super::Broadcasts;
 use crate::state::{context::Context, sessions::Absence};
 
-/// What the store knows of an alert.
+/// A stored alert with its delivery progress and any cancellation.
 pub(crate) struct History {
     pub(crate) alert: Alert,
     pub(crate) progress: AlertProgress,
@@ -35,7 +35,7 @@ impl Broadcasts {
         let later = self.pending.alerts().find(|later| later.alert.cancels() == Some(alert.id()));
         let cancelled_by = cancelled_by.or_else(|| later.map(|later| later.alert.id()));
         let is_valid = alert.expires() > now && cancelled_by.is_none();
-        // A clock that fell back puts the pairing after the end of the alert.
+        // Count current pairings too: if the clock was set back, a pairing may be dated after the alert's expiry.
         let gets_it = |recipient: &&RecipientProgress| {
             recipient.had_computer || recipient.is_paired && alert.expires() > now
         };
@@ -108,14 +108,14 @@ impl Broadcasts {
         }
     }
 
-    /// Why somebody has not confirmed to have read an alert, in the words of who asks for it.
+    /// Returns the reason, as shown to staff, why a patient has not confirmed reading an alert.
     fn why_unread(&self, cx: Context<'_>, alert: &Alert, recipient: &RecipientProgress) -> String {
         let RecipientProgress { patient, decrypted, is_paired, last_seen, .. } = recipient;
         if !is_paired {
             return "has no computer any more".into();
         }
         let is_on = cx.sessions.roster().patient(patient).is_some();
-        // What calls another one off waits as a message does.
+        // A cancellation does not take over the patient's screen; it waits like an announcement.
         let takes_the_screen = alert.priority() == Priority::High && alert.cancels().is_none();
         let is_out = cx.sessions.absence(patient) > Some(Absence::LinkLost);
         match (is_on, decrypted) {

@@ -2,18 +2,18 @@
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Capabilities {
-    /// It measures the heart or breathing, so its readings show that it is on a patient.
+    /// The source measures the heart or breathing, so its readings show that it is on a patient.
     pub detects_contact: bool,
-    /// It measures blood pressure and oxygen supply.
+    /// The source reports blood pressure and supplemental oxygen.
     pub reports_pressure: bool,
-    /// A reading counts as a spot reading until a series follows.
+    /// The source may send single measurements, so a reading counts as a spot reading until a series follows.
     pub may_send_spots: bool,
-    /// It rejects artefacts itself, so an extreme value needs no note of doubt.
+    /// The source rejects artefacts itself, so its extreme values are not flagged as doubtful.
     pub validates_values: bool,
-    /// Its readings can always be forged.
+    /// The source's link is unauthenticated, so its readings can be forged.
     pub has_insecure_link: bool,
     pub sends_waveforms: bool,
-    /// It has a login, and accepts settings and requests.
+    /// The source logs in, and accepts settings and requests.
     pub accepts_commands: bool,
     pub uses_broker: bool,
 }

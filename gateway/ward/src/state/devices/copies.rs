@@ -1,26 +1,27 @@
-//! Two devices with the same keys: somebody has copied a wearable's memory. Each would throw the other out, without end. So the one
-//! that is in session stays as soon as that is noticed, and the other is told to come back later.
+//! Detects cloned wearables: two devices with the same keys would displace each other's sessions endlessly. Once a
+//! clone is detected, the connected device stays and the other is asked to retry later.
 //!
-//! A single device whose link broke logs in anew as well, while its old session still looks open from here. But that one says
-//! nothing any more, and gives way.
+//! A single device that reconnects after a link failure also logs in while its old session appears open. That session
+//! is silent, however, so it is replaced.
 
 use std::time::Duration;
 
 use protocol::{endpoint::HEARTBEAT_INTERVAL, time::Monotonic};
 
-/// A device in session has said something after so long. A login that waits for it is still answered in time.
+/// A connected device sends at least one frame within this time. A competing login can wait this long without timing
+/// out.
 const SIGN_OF_LIFE: Duration = HEARTBEAT_INTERVAL.saturating_add(Duration::from_secs(1));
-/// How long a contested session and a copy are remembered. Longer than any device waits between two logins.
+/// How long competing logins and detected clones are remembered. Longer than any device's reconnection delay.
 const MEMORY: Duration = Duration::from_secs(600);
 
 /// Signs that a wearable's keys are on two devices.
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
-    /// When the device in session last said something.
+    /// When the connected device last sent data.
     heard: Option<Monotonic>,
-    /// When somebody last logged in with its keys while it was in session.
+    /// When a login last used this wearable's keys while it was already connected.
     contested: Option<Monotonic>,
-    /// When such a login was last refused.
+    /// When a login was last refused as coming from a clone.
     refused: Option<Monotonic>,
 }
 
@@ -29,15 +30,16 @@ impl Copies {
         self.heard = Some(now);
     }
 
-    /// Somebody logs in with the keys of the device in session: how long that one has to give a sign of life. The first time
-    /// none: mostly it is the same device.
+    /// Records a login with a connected device's keys, and returns how long to wait for activity on the existing
+    /// session. The first such login does not wait, because it is usually the same device reconnecting.
     pub(crate) fn contest(&mut self, now: Monotonic) -> Duration {
         let before = self.contested.replace(now).filter(|before| now.since(*before) < MEMORY);
         let heard = self.heard.filter(|_| before.is_some());
         heard.map_or(Duration::ZERO, |heard| (heard + SIGN_OF_LIFE).since(now))
     }
 
-    /// Whether the device in session has spoken since another connected with its keys.
+    /// Whether the existing session has sent data since the competing connection opened, which proves that there are
+    /// two devices.
     pub(crate) fn are_two(&mut self, connected: Monotonic, now: Monotonic) -> bool {
         let are_two = self.heard > Some(connected);
         if are_two {
@@ -50,7 +52,7 @@ impl Copies {
         self.refused = Some(now);
     }
 
-    /// Whether there was a copy lately.
+    /// Whether a clone was detected recently.
     pub(crate) fn are_known(&self, now: Monotonic) -> bool {
         self.refused.is_some_and(|refused| now.since(refused) < MEMORY)
     }
@@ -65,10 +67,10 @@ mod tests {
     }
 
     #[test]
-    fn a_device_that_goes_on_speaking_while_its_keys_log_in_again_has_a_copy() {
+    fn activity_during_a_second_login_reveals_a_clone() {
         let mut copies = Copies::default();
         copies.hear(at(100));
-        assert_eq!(copies.contest(at(101)), Duration::ZERO, "the first comes in at once");
+        assert_eq!(copies.contest(at(101)), Duration::ZERO, "the first competing login does not wait");
         copies.hear(at(102));
         assert_eq!(copies.contest(at(103)).as_secs(), 5);
         copies.hear(at(107));
@@ -77,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_whose_link_breaks_often_is_no_copy_of_itself() {
+    fn frequent_reconnects_are_not_mistaken_for_a_clone() {
         let mut copies = Copies::default();
         for minute in 0..100 {
             let breaks = at(minute * 60 + 9);
@@ -90,7 +92,7 @@ mod tests {
         assert_eq!(
             copies.contest(long_gone),
             Duration::ZERO,
-            "a silence that is long enough already is not waited for"
+            "no wait if the old session has been silent for long enough"
         );
         assert!(!copies.are_known(long_gone));
     }

@@ -1,5 +1,5 @@
-//! A wearable as the ward knows it since this start: what it told of itself, when its samples came, which signals somebody asked
-//! for. A value; it knows no session, no store and no watcher.
+//! A wearable's in-memory state: its reported status, upload times and requested waveforms. It does not depend on
+//! sessions, the store or subscribers.
 
 use std::{
     collections::BTreeSet,
@@ -20,30 +20,31 @@ use protocol::{
 
 use super::{copies::Copies, strips::Transfer, update::Update, uptime::Uptime, waveforms::Waveforms};
 
-/// What a wearable told of itself, and when.
+/// A wearable's status report and its arrival time.
 #[derive(Debug)]
 struct Told {
     status: DeviceStatus,
     at: Monotonic,
 }
 
-/// A wearable since this start.
+/// A wearable's state since the gateway started.
 #[derive(Debug)]
 pub(crate) struct Device {
     told: Option<Told>,
-    /// Its cadence until it tells one.
+    /// The sampling and upload intervals assumed until the device reports its own.
     pub(crate) expected: Cadence,
-    /// When its last samples came; before the first of a session, when that began.
+    /// When the last samples arrived, or when the session began if it has sent none.
     uploaded: Monotonic,
-    /// When its last sample came, and whether that was simulated.
+    /// When the device's last sample arrived, and whether it was simulated.
     pub heard: Option<(Monotonic, bool)>,
-    /// Whether it can be told to take this gateway's time, whatever it heard before.
+    /// Whether the device supports the command that forces its clock to the gateway's time.
     pub(crate) takes_clock: bool,
-    /// Whether it was last sent live intervals because of its patient's limits.
+    /// Whether the device was last set to upload continuously because of its patient's alarm limits.
     pub(crate) kept_live: bool,
     /// When a replayed reading last arrived.
     pub(crate) replayed_at: Option<Monotonic>,
-    /// Its present run, if that has reported a rhythm. After a restart it may run older firmware.
+    /// The device's current boot id, if it has reported a heart rhythm since booting. After a reboot it may run older
+    /// firmware.
     rhythm_boot: Option<BootId>,
     pub(crate) uptime: Uptime,
     pub(crate) wearers: Wearers,
@@ -51,7 +52,7 @@ pub(crate) struct Device {
     pub(crate) unassigned: BTreeSet<Seq>,
     /// For a source that does not number its samples: its assignment, and the next number.
     numbering: Option<(KeyId, Arc<AtomicU64>)>,
-    /// From when on its last samples wait for the disk longer than they should, unless they are stored by then.
+    /// The time at which the device's latest samples count as delayed by the disk, unless they are stored by then.
     pub(crate) late_from: Option<Monotonic>,
     pub(crate) copies: Copies,
     pub(crate) update: Update,
@@ -60,7 +61,7 @@ pub(crate) struct Device {
 }
 
 impl Device {
-    /// One whose session begins.
+    /// Creates the state for a device whose first session is starting.
     pub(crate) fn new(now: Monotonic) -> Self {
         Self {
             told: None,
@@ -83,7 +84,8 @@ impl Device {
         }
     }
 
-    /// Its session begins. What was asked for in an earlier one, it forgot; its samples are due from now on.
+    /// Resets the state for a new session. Requests from earlier sessions are dropped, and the upload deadline
+    /// restarts.
     pub(crate) fn enter(&mut self, takes_clock: bool, wearers: Wearers, now: Monotonic) {
         self.wearers = wearers;
         self.uploaded = now;
@@ -93,13 +95,14 @@ impl Device {
         self.strips = Transfer::default();
     }
 
-    /// The counter, if an earlier session still has samples to store.
+    /// The sample sequence counter, if an earlier session still has samples to store.
     pub(crate) fn pending_counter(&self) -> Option<Arc<AtomicU64>> {
         self.numbering.as_ref().map(|(_, next)| next).filter(|next| Arc::strong_count(next) > 1).cloned()
     }
 
-    /// The counter for a new session. It continues, so that lost samples leave a gap. After a reassignment it restarts from the
-    /// `stored` number, unless writes are pending: samples that were refused for the previous patient are not missing for this one.
+    /// Returns the sample sequence counter for a new session. Numbering continues, so that lost samples leave a gap.
+    /// After a reassignment it restarts from `stored`, unless writes are pending, so that samples refused for the
+    /// previous patient do not appear as a gap for the new one.
     pub(crate) fn counter(&mut self, assignment: KeyId, stored: Seq) -> Arc<AtomicU64> {
         let known =
             self.numbering.take().filter(|(known, next)| *known == assignment || Arc::strong_count(next) > 1);
@@ -108,7 +111,7 @@ impl Device {
         next
     }
 
-    /// Its samples came; `is_live`: one that it had just taken, ahead of what waits.
+    /// Records an upload. `is_live` marks a new sample sent ahead of the device's backlog.
     pub(crate) fn upload(&mut self, samples: &[Sample], is_live: bool, now: Monotonic) {
         self.uploaded = now;
         self.heard = samples.last().map(|sample| (now, sample.simulated)).or(self.heard);
@@ -121,44 +124,45 @@ impl Device {
         }
     }
 
-    /// When a sample was taken that says no time itself, as far as that is known.
+    /// Estimates when a sample without a wall-clock timestamp was measured, if possible.
     pub(crate) fn date(&self, sample: &Sample, now: Now) -> Option<UnixMillis> {
         self.uptime.switched_on(now)?.date(sample)
     }
 
-    /// It told of itself.
+    /// Records the device's status report.
     pub(crate) fn tell(&mut self, status: DeviceStatus, now: Monotonic) {
         self.update.hear(status.update, now);
         self.uptime.expect(status.waiting);
         self.told = Some(Told { status, at: now });
     }
 
-    /// How often it measures and sends.
+    /// The device's sampling and upload intervals.
     pub(crate) fn cadence(&self) -> Cadence {
         self.told.as_ref().map_or(self.expected, |told| told.status.cadence)
     }
 
-    /// Whether it may hold abnormal values until its next upload. Only firmware with rhythm analysis is known not to.
+    /// Whether the device may hold back abnormal values until its next upload. Only firmware with rhythm analysis is
+    /// known to send them immediately.
     pub(crate) const fn may_delay_alarms(&self) -> bool {
         self.heard.is_some() && self.rhythm_boot.is_none()
     }
 
-    /// How much charge it has, if it told.
+    /// The device's battery state, if reported.
     pub(crate) fn battery(&self) -> Option<Battery> {
         self.told.as_ref()?.status.battery
     }
 
-    /// What it runs, if it told.
+    /// The device's running firmware, if reported.
     pub(crate) fn firmware(&self) -> Option<&Firmware> {
         self.told.as_ref().map(|told| &told.status.firmware)
     }
 
-    /// Whether its samples should have come by now, were it in session.
+    /// Whether the device's next upload is overdue, assuming that it is connected.
     pub(crate) fn is_overdue(&self, now: Monotonic) -> bool {
         now.since(self.uploaded) > self.cadence().age_limit()
     }
 
-    /// What it told, for people.
+    /// The device's last status report, formatted for display.
     pub(crate) fn view(&self, now: Monotonic) -> Option<StatusView> {
         let Told { status, at } = self.told.as_ref()?;
         let DeviceStatus { cadence: Cadence { sample_ms, upload_ms }, battery, link, firmware, .. } = status;
@@ -199,23 +203,23 @@ mod tests {
     }
 
     #[test]
-    fn an_upload_is_overdue_when_its_values_are_too_old_to_be_shown_and_not_before() {
+    fn upload_is_overdue_once_its_values_are_stale() {
         let mut device = Device::new(Monotonic(1_000));
         device.tell(status(Cadence { sample_ms: 1_000, upload_ms: 300_000 }), Monotonic(0));
-        assert!(!device.is_overdue(Monotonic(301_000)), "by design");
+        assert!(!device.is_overdue(Monotonic(301_000)), "one upload interval is not overdue");
         assert!(!device.is_overdue(Monotonic(613_000)));
         assert!(device.is_overdue(Monotonic(613_001)));
     }
 
     #[test]
-    fn a_wearable_that_never_tells_of_itself_is_overdue_like_one_that_is_live() {
+    fn wearable_without_status_uses_the_live_deadline() {
         let device = Device::new(Monotonic(1_000));
         assert!(!device.is_overdue(Monotonic(13_000)));
         assert!(device.is_overdue(Monotonic(13_001)));
     }
 
     #[test]
-    fn after_a_long_outage_the_first_upload_is_given_its_time() {
+    fn upload_deadline_restarts_after_reconnecting() {
         let mut device = Device::new(Monotonic(0));
         device.upload(&[], false, Monotonic(5_000));
         device.enter(false, Wearers::default(), Monotonic(3_600_000));

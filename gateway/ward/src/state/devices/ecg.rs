@@ -1,5 +1,5 @@
-//! The ECG of an alarm: half a minute that is recorded live when it begins, and the strips that the device has stored
-//! around the onset.
+//! ECG recordings for alarms: 30 seconds recorded live when an alarm starts, and the strips that the device stored
+//! around its onset.
 
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use protocol::{
 use super::{Devices, strips::Transfer};
 use crate::state::{journal::JournalQueue, sessions::Sessions};
 
-/// For so long, in seconds.
+/// Length of an alarm's live ECG recording, in seconds.
 pub(crate) const SECONDS: u16 = 30;
-/// What is on its way may still come.
+/// Extra time after a recording ends, for batches still in transit.
 const SLACK: Duration = Duration::from_secs(5);
-/// Recordings at once: each is some kilobytes.
+/// Maximum number of concurrent ECG recordings. Each uses a few kilobytes.
 const MOST: usize = 1_000;
 
 #[derive(Debug)]
@@ -32,7 +32,7 @@ struct Recording {
     batches: Vec<Waveform>,
 }
 
-/// The signals that are coming for alarms.
+/// The live ECG recordings in progress for alarms.
 #[derive(Debug, Default)]
 pub(crate) struct Recordings(Vec<Recording>);
 
@@ -52,7 +52,7 @@ impl Recordings {
         }
     }
 
-    /// Those that are over.
+    /// Removes the finished recordings and returns those with samples, each with its alarm number.
     pub(crate) fn take_done(&mut self, now: Monotonic) -> Vec<(u64, Vec<Waveform>)> {
         let done = self.0.extract_if(.., |recording| now > recording.until + SLACK);
         let kept = done.filter(|recording| recording.batches.iter().any(|batch| !batch.samples.is_empty()));
@@ -61,7 +61,7 @@ impl Recordings {
 }
 
 impl Devices {
-    /// Takes a batch of a live signal or of a stored strip. Returns whether it is live.
+    /// Handles a batch of a live waveform or of a stored ECG strip. Returns whether the batch is live.
     pub(crate) fn receive_waveform(
         &mut self,
         device: DeviceId,
@@ -76,9 +76,9 @@ impl Devices {
         Ok(true)
     }
 
-    /// Starts the recording of an alarm, if this step calls for one.
+    /// Starts a live ECG recording if this alarm step requires one.
     pub(crate) fn record_ecg(&mut self, sessions: &Sessions, alarm: &Alarm, step: Option<&Step>, now: Now) {
-        // The present ECG does not show an episode that is over.
+        // Record only ongoing alarms, because a live ECG cannot show a past episode.
         let is_live = alarm.is_ongoing()
             && (step == Some(&Step::Began {})
                 || step == Some(&Step::Again {}) && alarm.recurrences == 0 && alarm.is_late);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn strips_and_the_live_signal_form_one_recording_for_each_episode() {
+    fn strips_and_live_ecg_merge_into_one_recording_per_episode() {
         let at = |ms| SampleTime { since_boot_ms: ms, wall: Some(UnixMillis(1_000 + ms)) };
         let strip = |ms, samples| Waveform {
             signal: Signal::ECG_STRIPS,
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_minute_is_kept_with_its_gaps_and_nothing_after_it() {
+    fn recording_preserves_gaps_and_stops_after_30_seconds() {
         let mut recordings = Recordings::default();
         recordings.begin(7, DEVICE, Monotonic(0));
         recordings.hear(DEVICE, &batch(105, &[4, 5]), Monotonic(2_000));

@@ -29,7 +29,7 @@ use self::{
 };
 use super::sessions::Sessions;
 
-/// So long after it was given to a patient, a device without a login that never sent is missed.
+/// A device without a login counts as missing if it has sent nothing this long after being assigned to a patient.
 const EXPECTED: Duration = Duration::from_secs(300);
 
 /// A device that is assigned to a patient.
@@ -37,7 +37,7 @@ const EXPECTED: Duration = Duration::from_secs(300);
 pub(crate) struct Worn {
     pub(crate) device: DeviceId,
     name: Option<String>,
-    /// Whether it has ever been connected, or should have been.
+    /// Whether the device has ever connected, or is overdue for its first connection.
     pub(crate) was_here: bool,
 }
 
@@ -52,7 +52,7 @@ type Assignments = BTreeSet<(PatientId, DeviceId)>;
 #[derive(Debug, Default)]
 pub(crate) struct Devices {
     known: BTreeMap<DeviceId, Device>,
-    /// Of all sources but our own wearables.
+    /// The capabilities of all sources other than Vitalward wearables.
     capabilities: BTreeMap<DeviceId, Capabilities>,
     worn: BTreeMap<PatientId, Vec<Worn>>,
     is_loaded: bool,
@@ -97,7 +97,7 @@ impl Devices {
         self.get(&device).map_or(Cadence::UNTOLD, Device::cadence)
     }
 
-    /// The time of a sample that has none, from its device's uptime.
+    /// Estimates the time of a sample that has no timestamp, from its device's uptime.
     pub(crate) fn date(&self, device: DeviceId, sample: &Sample, now: Now) -> Option<UnixMillis> {
         self.get(&device)?.date(sample, now)
     }

@@ -7,11 +7,11 @@ use protocol::{
     error::Fault, opcode::Opcode, rhythm::Rhythm, time::Monotonic, vitals::Sample, waveform::Waveform,
 };
 
-/// A strip waits this long for the alarms of its finding to be raised.
+/// Delay before storing an ECG strip, so that the alarms that it belongs to are raised first.
 const HOLD: Duration = Duration::from_secs(3);
 const MOST_BATCHES: usize = 64;
 
-/// The state of the transfer in a device's session.
+/// The state of the ECG strip transfer in a device's session.
 #[derive(Debug, Default)]
 pub(crate) enum Transfer {
     /// No sample has shown that the device analyses rhythms.
@@ -30,7 +30,7 @@ impl Transfer {
         }
     }
 
-    /// Takes a batch. An empty one ends a strip, or says that the device keeps none.
+    /// Handles a batch of an ECG strip. An empty batch ends the strip, or means that the device has none stored.
     pub(crate) fn receive(&mut self, batch: &Waveform, now: Monotonic) -> Result<(), Fault> {
         let Self::Receiving(batches) = self else {
             return Err(Fault::PeerOutOfOrder {
@@ -50,7 +50,7 @@ impl Transfer {
         Ok(())
     }
 
-    /// The strip that is ready to be stored.
+    /// Removes and returns the received ECG strip once it is ready to be stored.
     pub(super) fn take_strip(&mut self, now: Monotonic) -> Option<Vec<Waveform>> {
         let strip = match self {
             Self::Received(batches, due) if now >= *due => mem::take(batches),

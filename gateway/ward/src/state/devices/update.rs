@@ -1,5 +1,5 @@
-//! How far a wearable is with an image: what of it is told to watchers, and when; and when an image that it could not take at
-//! its time is offered again. A value; it knows no store and no watcher.
+//! Tracks a wearable's firmware update: when to publish its progress, and when to repeat an offer that the device
+//! deferred. Performs no I/O.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -9,48 +9,49 @@ use protocol::{
     time::Monotonic,
 };
 
-/// Shortest time between two times that something is told of a wearable's update.
+/// Minimum interval between progress events for one wearable's update.
 const PACE: Duration = Duration::from_secs(1);
-/// Ends of updates that may wait to be told; of more, the oldest gives way.
+/// Maximum number of update results waiting to be published. The oldest is dropped first.
 const ENDS: usize = 4;
-/// How long after a wearable could not take an image now it is offered again.
+/// Delay before repeating a firmware offer that a wearable deferred because it was busy or its battery was low.
 pub const OFFER_AGAIN: Duration = Duration::from_secs(10 * 60);
 
-/// The last update that a wearable heard of.
+/// The state of a wearable's most recent firmware update.
 #[derive(Debug, Default)]
 pub(crate) struct Update {
     newest: Option<FirmwareStatus>,
-    /// How updates ended that watchers and the audit were not told yet, the oldest first.
+    /// Final update results that have not been journalled and published yet, oldest first.
     ends: VecDeque<FirmwareStatus>,
-    /// What watchers were told last.
+    /// The update status that was last published.
     told: Option<FirmwareStatus>,
-    /// When there was something to tell last.
+    /// When a poll last returned a status to publish.
     polled: Option<Monotonic>,
-    /// The version that it could not take at that time, and since when or since the last offer.
+    /// The firmware version that the device deferred, and when it was deferred or last offered again.
     put_off: Option<(u32, Monotonic)>,
-    /// Whether the last that it said of an update was that pieces come.
+    /// Whether the device's last report was that it was downloading an image.
     was_receiving: bool,
-    /// Restarts for an image that cut off its word of them, and its goodbye: each was taken for a lost connection.
+    /// The number of update reboots that occurred before the device's announcement arrived. Each was counted as a lost
+    /// connection.
     pub(crate) unannounced: u64,
 }
 
-/// Whether an update is over with this.
+/// Whether this status is final: confirmed, rolled back or refused.
 pub(crate) fn is_end(update: &FirmwareStatus) -> bool {
     [UpdateState::CONFIRMED, UpdateState::ROLLED_BACK, UpdateState::REFUSED].contains(&update.state)
 }
 
 impl Update {
-    /// How far it is.
+    /// The latest update status reported by the device.
     pub(crate) const fn newest(&self) -> Option<FirmwareStatus> {
         self.newest
     }
 
-    /// Whether it has all of an image, and so is about to restart.
+    /// Whether the device has verified a complete image and is about to reboot.
     pub(crate) fn restarts(&self) -> bool {
         self.newest.is_some_and(|newest| newest.state == UpdateState::VERIFIED)
     }
 
-    /// The wearable says how far it is; `None`: it knows of no update.
+    /// Records a wearable's update status. `None` means that it reports no update.
     pub(crate) fn hear(&mut self, update: Option<FirmwareStatus>, now: Monotonic) {
         self.newest = update;
         let Some(update) = update else { return };
@@ -66,14 +67,14 @@ impl Update {
         let is_put_off = matches!(update.refusal, Some(Refusal::BATTERY | Refusal::BUSY));
         match self.put_off {
             Some((known, _)) if known == update.version && is_put_off => {}
-            // It speaks of what kept it from taking this one.
+            // This status concerns an older update, so the newer version stays deferred.
             Some((known, _)) if known > update.version => {}
             _ => self.put_off = is_put_off.then_some((update.version, now)),
         }
     }
 
-    /// What watchers are to be told now: every end, then how far it is. What comes faster gives way to what comes after it;
-    /// the last of it is told. It is due again in a second until it is [`Self::told`].
+    /// Returns the statuses to publish, at most once a second: all final results, then the latest progress.
+    /// Intermediate progress is skipped. The statuses are returned again until they are passed to [`Self::told`].
     pub(crate) fn poll_news(&mut self, now: Monotonic) -> Vec<FirmwareStatus> {
         if self.polled.is_some_and(|at| now.since(at) < PACE) {
             return Vec::new();
@@ -87,13 +88,13 @@ impl Update {
         news
     }
 
-    /// Watchers are being told this.
+    /// Marks these update statuses as published.
     pub(crate) fn told(&mut self, news: &[FirmwareStatus]) {
         self.ends.retain(|end| !news.contains(end));
         self.told = news.last().copied().or(self.told);
     }
 
-    /// Whether an image is to be offered again now.
+    /// Whether a deferred firmware offer should be repeated now.
     pub(crate) fn poll_offer(&mut self, now: Monotonic) -> bool {
         let due = self.put_off.as_mut().filter(|(_, since)| now.since(*since) >= OFFER_AGAIN);
         due.map(|(_, since)| *since = now).is_some()
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_flood_the_newest_is_told_once_a_second_and_the_last_in_any_case() {
+    fn latest_progress_is_published_once_a_second() {
         let mut update = Update::default();
         let mut told = Vec::new();
         for ms in 0..2_500 {
@@ -130,24 +131,24 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_told_also_if_the_next_update_has_begun_and_until_it_is() {
+    fn update_result_is_retained_until_published() {
         let end = |version| FirmwareStatus { state: UpdateState::ROLLED_BACK, version, ..received(0) };
         let mut update = Update::default();
         update.hear(Some(end(2)), Monotonic(0));
         update.hear(Some(received(7)), Monotonic(0));
         let news = update.poll_news(Monotonic(0));
         assert_eq!(news, [end(2), received(7)]);
-        assert_eq!(update.poll_news(Monotonic(1_000)), news, "it could not be written down");
+        assert_eq!(update.poll_news(Monotonic(1_000)), news, "unpublished statuses are returned again");
         update.told(&news);
         for version in 0..99 {
             update.hear(Some(end(version)), Monotonic(1_500));
         }
-        assert_eq!(tell(&mut update, 2_000), [95, 96, 97, 98].map(end), "a flood of ends has its bound, too");
+        assert_eq!(tell(&mut update, 2_000), [95, 96, 97, 98].map(end), "the number of queued results is bounded");
         assert_eq!(tell(&mut update, 9_000), []);
     }
 
     #[test]
-    fn an_image_that_could_not_be_taken_at_its_time_is_offered_again_every_ten_minutes() {
+    fn deferred_update_is_offered_every_ten_minutes() {
         let refused = |version, refusal| {
             Some(FirmwareStatus {
                 state: UpdateState::REFUSED,
@@ -160,7 +161,7 @@ mod tests {
         let (minute, mut update) = (60_000, Update::default());
         update.hear(refused(3, Refusal::BUSY), Monotonic(0));
         update.hear(refused(3, Refusal::BUSY), Monotonic(5 * minute));
-        // What it was busy with.
+        // The device finishes the older update that made it busy.
         update.hear(
             Some(FirmwareStatus { state: UpdateState::CONFIRMED, ..received(0) }),
             Monotonic(6 * minute),
@@ -170,9 +171,9 @@ mod tests {
         assert!(!update.poll_offer(Monotonic(11 * minute)));
         assert!(update.poll_offer(Monotonic(20 * minute)));
         update.hear(refused(3, Refusal::OTHER_MAKER), Monotonic(20 * minute));
-        assert!(!update.poll_offer(Monotonic(99 * minute)), "no other time is better");
+        assert!(!update.poll_offer(Monotonic(99 * minute)), "a permanent refusal is not retried");
         update.hear(refused(3, Refusal::BATTERY), Monotonic(100 * minute));
         update.hear(Some(FirmwareStatus { version: 4, ..received(0) }), Monotonic(101 * minute));
-        assert!(!update.poll_offer(Monotonic(199 * minute)), "it takes a newer one");
+        assert!(!update.poll_offer(Monotonic(199 * minute)), "the device is downloading a newer version");
     }
 }

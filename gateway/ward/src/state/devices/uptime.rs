@@ -1,4 +1,5 @@
-//! How long a device has been running, from its newest sample: dates what it sends while it has no time of its own.
+//! Estimates a device's uptime from its newest sample, in order to timestamp samples while the device's clock is not
+//! set.
 
 use std::time::Duration;
 
@@ -9,20 +10,20 @@ use protocol::{
     vitals::Sample,
 };
 
-/// By so much, and a thousandth of the time between, a device's own count may lag from one sample to the next: a link may be slow for
-/// a moment, and clocks differ.
+/// How far a sample's uptime may trail the estimate and still count as new. This covers network delay; a further 0.1 %
+/// of the elapsed time is allowed for clock drift.
 const LAG: Duration = Duration::from_secs(2);
-/// An upload in several batches is over after this.
+/// The time allowed for all batches of one upload to arrive.
 const UPLOAD: Duration = Duration::from_secs(1);
 
-/// What a sample said that had just been taken.
+/// The uptime reported by a freshly measured sample, used as the reference for timestamps.
 #[derive(Debug)]
 struct Newest {
     boot: BootId,
     since_boot_ms: u64,
     has_time: bool,
     at: Monotonic,
-    /// From when on samples are dated by it.
+    /// The time from which this reference may be used to timestamp samples.
     counts: Monotonic,
 }
 
@@ -36,7 +37,8 @@ impl Newest {
 #[derive(Debug)]
 pub(crate) struct Uptime {
     newest: Option<Newest>,
-    /// Samples that wait on the device: none is new before they have come. Unknown until the device tells.
+    /// The size of the device's backlog, or `u64::MAX` until it is reported. Uploads count as fresh only after the
+    /// backlog has arrived.
     waiting: u64,
 }
 
@@ -45,23 +47,24 @@ impl Uptime {
         Self { newest: None, waiting: u64::MAX }
     }
 
-    /// A session begins; the device's run may be the same.
+    /// Resets the backlog size for a new session. The uptime reference stays, because the device may not have rebooted.
     pub(crate) const fn enter(&mut self) {
         self.waiting = u64::MAX;
     }
 
-    /// The device told how many samples wait on it.
+    /// Records the backlog size reported by the device.
     pub(crate) const fn expect(&mut self, waiting: u64) {
         self.waiting = waiting;
     }
 
-    /// Samples came, oldest first; `is_live`: one that the device sent ahead of what waits.
+    /// Updates the uptime estimate from an upload, ordered oldest first. `is_live` marks a new sample sent ahead of the
+    /// backlog.
     pub(crate) fn hear(&mut self, samples: &[Sample], is_live: bool, now: Monotonic) {
         let count = u64::try_from(samples.len()).unwrap_or(u64::MAX);
         if let Some(newest) = samples.last().filter(|_| is_live || count > self.waiting) {
             let before = self.newest.as_ref().filter(|before| before.boot == newest.boot);
             let since_boot = Duration::from_millis(newest.taken.since_boot_ms);
-            // A later one has been told before: this one waited.
+            // A sample that trails the known uptime was delayed, and must not become the reference.
             let lag = |before: &Newest| LAG + now.since(before.at) / 1_000;
             let is_new = |before: &Newest| since_boot.saturating_add(lag(before)) >= before.uptime(now);
             if is_live || before.is_none_or(is_new) {
@@ -79,12 +82,12 @@ impl Uptime {
         }
     }
 
-    /// Whether the device does not know what time it is.
+    /// Whether the device's wall clock is unset.
     pub(crate) fn has_no_time(&self) -> bool {
         self.newest.as_ref().is_some_and(|newest| !newest.has_time)
     }
 
-    /// When it was switched on, by the gateway's clock as it is now.
+    /// When the device booted, according to the gateway's current clock.
     pub(crate) fn switched_on(&self, now: Now) -> Option<SwitchedOn> {
         let newest = self.newest.as_ref().filter(|newest| now.mono >= newest.counts)?;
         let uptime = u64::try_from(newest.uptime(now.mono).as_millis()).ok()?;
@@ -104,7 +107,7 @@ mod tests {
         Now { wall: UnixMillis(START + seconds * 1_000), mono: Monotonic(seconds * 1_000) }
     }
 
-    /// Taken so many seconds after the device was switched on.
+    /// A sample measured `second` seconds after the device booted.
     fn sample(boot: u64, second: u64) -> Sample {
         Sample {
             seq: Seq(second),
@@ -120,28 +123,28 @@ mod tests {
     }
 
     #[test]
-    fn a_device_without_a_time_is_dated_by_its_uptime_once_its_backlog_has_come() {
+    fn samples_are_dated_by_uptime_after_the_backlog() {
         let mut uptime = Uptime::new();
         uptime.hear(&[sample(1, 1)], false, at(100).mono);
-        assert_eq!(date(&uptime, &sample(1, 1), at(100)), None, "it may have waited for hours");
+        assert_eq!(date(&uptime, &sample(1, 1), at(100)), None, "the sample may be hours old");
         uptime.expect(20);
         let backlog: Vec<Sample> = (1..=20).map(|second| sample(1, second)).collect();
         uptime.hear(&backlog, false, at(101).mono);
         assert_eq!(date(&uptime, &sample(1, 20), at(101)), None);
         uptime.hear(&[sample(1, 90)], false, at(102).mono);
         assert!(uptime.has_no_time());
-        assert_eq!(date(&uptime, &sample(1, 90), at(102)), None, "the first of several batches, perhaps");
+        assert_eq!(date(&uptime, &sample(1, 90), at(102)), None, "more batches of this upload may follow");
         assert_eq!(date(&uptime, &sample(1, 90), at(110)), Some(at(102).wall));
         assert_eq!(
             date(&uptime, &sample(1, 50), at(110)),
             Some(at(62).wall),
-            "an earlier one that comes late"
+            "an earlier sample that arrives late"
         );
-        assert_eq!(date(&uptime, &sample(2, 50), at(110)), None, "another run");
+        assert_eq!(date(&uptime, &sample(2, 50), at(110)), None, "a sample from another boot");
     }
 
     #[test]
-    fn of_an_upload_in_several_batches_each_sample_gets_its_own_time() {
+    fn each_batch_of_an_upload_gets_its_own_time() {
         let mut uptime = Uptime::new();
         uptime.hear(&[sample(1, 300)], true, at(300).mono);
         uptime.expect(0);
@@ -152,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_that_was_sent_ahead_dates_those_that_wait() {
+    fn live_sample_dates_the_backlog() {
         let mut uptime = Uptime::new();
         uptime.hear(&[sample(1, 90)], true, at(102).mono);
         uptime.enter();
@@ -160,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_uptime_that_cannot_be_dates_nothing() {
+    fn impossible_uptime_gives_no_timestamp() {
         let mut uptime = Uptime::new();
         let taken = SampleTime { since_boot_ms: u64::MAX, wall: None };
         uptime.hear(&[Sample { taken, ..sample(1, 1) }], true, at(1).mono);

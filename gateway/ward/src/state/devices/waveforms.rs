@@ -1,5 +1,5 @@
-//! Signals that people asked a wearable for: by whom, until when they are taken, and how much of them. A value; it knows no session.
-//! Who has seen enough does not take the signal from the others.
+//! Tracks a wearable's waveform requests: who is viewing, until when, and how much data has arrived. One viewer
+//! stopping does not stop the stream for the others.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,30 +11,32 @@ use protocol::{
     waveform::{Signal, Waveform, WaveformRequest},
 };
 
-/// How much later than asked for, and how much ahead of its rate, a signal may come.
+/// How long a waveform may continue after its request expires, and how far it may run ahead of real time.
 const SLACK: Duration = Duration::from_secs(5);
-/// A sensor's own clock may be fast by a tenth.
+/// Divisor for the clock tolerance: a sensor's clock may run up to one tenth fast.
 const FAST: u32 = 10;
-/// A batch counts as at least so much of its signal: many small ones are a flood, too. At the highest rate the largest is longer.
+/// Minimum duration counted per batch, so that a flood of tiny batches is also limited. A full batch at the highest
+/// sample rate is longer than this.
 const SHORTEST: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 struct Asked {
-    /// Who waits for it, and until when.
+    /// The waveform's viewers, each with the time at which their request expires.
     viewers: Vec<(Actor, Monotonic)>,
     since: Monotonic,
     until: Monotonic,
-    /// How much of the signal came.
+    /// The duration of waveform data received since the last request.
     taken: Duration,
 }
 
-/// The signals of one wearable that were asked for in this session.
+/// The waveforms requested from one wearable in its current session.
 #[derive(Debug, Default)]
 pub(crate) struct Waveforms(BTreeMap<Signal, Asked>);
 
 impl Waveforms {
-    /// Somebody asks for a signal, or for no more of it; what the device is to be told for all who wait. What is on its way may still
-    /// come. Who has asked for nothing ends what the same person asked for from elsewhere.
+    /// Starts or stops (zero seconds) a viewer's waveform, and returns the combined request to send to the device.
+    /// Batches in transit are still accepted. A stop from a viewer with no request cancels the same person's requests
+    /// from other interfaces.
     pub(crate) fn ask(
         &mut self,
         WaveformRequest { signal, seconds }: WaveformRequest,
@@ -57,20 +59,21 @@ impl Waveforms {
         WaveformRequest { signal, seconds }
     }
 
-    /// Whether somebody waits for a signal already.
+    /// Whether this user is already viewing the waveform.
     pub(crate) fn are_watched_by(&self, signal: Signal, by: &Actor, now: Monotonic) -> bool {
         let viewers = self.0.get(&signal).into_iter().flat_map(|asked| &asked.viewers);
         viewers.into_iter().any(|(viewer, until)| viewer == by && *until > now)
     }
 
-    /// Whether a batch may be shown.
+    /// Checks a waveform batch against the active requests and the rate limit.
     ///
     /// # Errors
-    /// [`Fault::PeerOutOfOrder`] if nobody waits for it, [`Fault::PeerLimit`] if its signal comes faster than it is sampled.
+    /// [`Fault::PeerOutOfOrder`] if the waveform was not requested; [`Fault::PeerLimit`] if it arrives faster than its
+    /// sample rate.
     pub(crate) fn take(&mut self, waveform: &Waveform, now: Monotonic) -> Result<(), Fault> {
         const UNASKED: Fault = Fault::PeerOutOfOrder {
             opcode: Opcode::Waveform,
-            state: "in session, where nobody asked for this signal",
+            state: "in session, where this signal was not requested",
         };
         let asked = self.0.get_mut(&waveform.signal).filter(|asked| now <= asked.until + SLACK);
         let asked = asked.ok_or(UNASKED)?;
@@ -117,10 +120,10 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_is_taken_as_long_as_it_was_asked_for_and_no_other_is() {
+    fn waveform_is_accepted_only_while_requested() {
         let mut waveforms = asked(10);
         assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(1_000)).is_ok());
-        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_000)).is_ok(), "on its way");
+        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_000)).is_ok(), "a batch in transit is accepted");
         assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_001)).is_err());
         assert!(waveforms.take(&batch(Signal::PPG_RED, 100), Monotonic(1_000)).is_err());
         waveforms.ask(
@@ -128,25 +131,25 @@ mod tests {
             &Actor::program("a"),
             Monotonic(20_000),
         );
-        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(), "on its way");
+        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(), "a batch in transit is accepted");
         assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(25_001)).is_err());
     }
 
     #[test]
-    fn who_has_seen_enough_does_not_stop_the_others() {
+    fn one_viewer_stopping_does_not_stop_the_others() {
         let mut waveforms = Waveforms::default();
         let mut ask = |who, seconds, now| {
             let request = WaveformRequest { signal: Signal::ECG, seconds };
             waveforms.ask(request, &Actor::program(who), Monotonic(now)).seconds
         };
         assert_eq!(ask("a nurse", 60, 0), 60);
-        assert_eq!(ask("a doctor", 10, 1_000), 59, "the device goes on for who waits longest");
+        assert_eq!(ask("a doctor", 10, 1_000), 59, "the device streams until the last request expires");
         assert_eq!(ask("a doctor", 0, 2_000), 58);
         assert_eq!(ask("a nurse", 0, 3_000), 0);
     }
 
     #[test]
-    fn a_signal_that_comes_faster_than_it_is_sampled_is_not_taken() {
+    fn waveform_faster_than_its_sample_rate_is_rejected() {
         let mut waveforms = asked(600);
         let taken = |waveforms: &mut Waveforms, samples, now| {
             (0..1_000)
@@ -156,7 +159,7 @@ mod tests {
         assert_eq!(taken(&mut waveforms, 100, 0), 5);
         assert_eq!(taken(&mut waveforms, 100, 60_000), 66);
         let mut waveforms = asked(600);
-        assert_eq!(taken(&mut waveforms, 1, 0), 100, "small batches are no way around it");
+        assert_eq!(taken(&mut waveforms, 1, 0), 100, "small batches do not bypass the limit");
         assert_eq!(taken(&mut waveforms, 0, 1_000), 22);
     }
 }

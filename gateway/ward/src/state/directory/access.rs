@@ -19,22 +19,22 @@ use protocol::{
 
 use super::Directory;
 
-/// How somebody stands to a patient.
+/// The basis of a user's access to a patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tie {
-    /// Nobody was given the patient.
+    /// The patient has no care team, so all ward staff have access.
     Ward,
-    /// They were.
+    /// The user is on the patient's care team.
     Given,
-    /// Others were, and they have taken access in an emergency.
+    /// The user is not on the care team but has taken emergency access.
     Emergency,
-    /// Others were, and an alarm calls whoever can come.
+    /// The user is not on the care team, but one of the patient's alarms is calling staff.
     Alarm,
-    /// Others were.
+    /// The user is not on the care team and has no access.
     None,
 }
 
-/// An emergency access, and the word of it to the patient.
+/// An emergency access grant and its notice to the patient.
 #[derive(Debug, Clone)]
 pub(crate) struct EmergencyAccess {
     pub(crate) grant: Grant,
@@ -42,7 +42,7 @@ pub(crate) struct EmergencyAccess {
     pub(crate) by: Actor,
 }
 
-/// By patient and holder, as the disk had them last.
+/// Access grants by patient and holder, as last loaded from the store.
 #[derive(Debug, Default)]
 pub(crate) struct Grants(BTreeMap<PatientId, BTreeMap<String, Grant>>);
 
@@ -57,7 +57,8 @@ impl FromIterator<Grant> for Grants {
 }
 
 impl Directory {
-    /// `is_called`: whether one of the patient's alarms calls staff.
+    /// Returns the basis of a user's access to a patient. `is_called` reports whether one of the patient's alarms is
+    /// calling staff.
     pub(crate) fn tie(
         &self,
         by: &Actor,
@@ -74,7 +75,7 @@ impl Directory {
         let unwritten = unwritten.find(|grant| grant.patient == *patient && grant.holder == holder);
         match unwritten.or_else(|| grants.get(&holder)).map(|grant| (grant.since, grant.until)) {
             Some((_, None)) => Tie::Given,
-            // A clock that is set back makes it no longer.
+            // Check the start time too, so that setting the clock back cannot prolong emergency access.
             Some((since, Some(until))) if (since..until).contains(&now) => Tie::Emergency,
             _ if is_called() => Tie::Alarm,
             _ => Tie::None,
@@ -115,7 +116,7 @@ impl Directory {
         self.emergencies.retain(|taken| taken.entry.content().id != id);
     }
 
-    /// Patients who need something, and whom nobody on duty can see.
+    /// Returns the patients who need attention but have no care team member on duty.
     pub(crate) fn unattended(&self, needs_staff: impl Fn(&PatientId) -> bool) -> Vec<String> {
         let is_unattended = |(patient, grants): &(&PatientId, &BTreeMap<String, Grant>)| {
             let is_given = |name: &String| grants.get(&key(name)).is_some_and(|grant| grant.until.is_none());

@@ -58,7 +58,7 @@ impl Directory {
         self.people.contains_key(patient)
     }
 
-    /// Returns the previous record.
+    /// Adds or replaces a patient's record and returns the previous one.
     pub(crate) fn insert(&mut self, person: Person) -> Option<Person> {
         self.people.insert(person.patient.clone(), person)
     }
@@ -103,7 +103,7 @@ impl Directory {
         if has_order { Scale::Two } else { Scale::One }
     }
 
-    /// The ids that equal this one, ignoring case.
+    /// Returns the known patient ids that match `typed`, ignoring case.
     pub(crate) fn alike(&self, typed: &PatientId) -> BTreeSet<&PatientId> {
         let here = self.people.keys().chain(&self.paired);
         here.filter(|id| id.as_str().eq_ignore_ascii_case(typed.as_str())).collect()
@@ -113,7 +113,7 @@ impl Directory {
         self.people.contains_key(patient) || self.paired.contains(patient)
     }
 
-    /// What a patient's screen is told of names.
+    /// The clinic's name and telephone number and the patient's name, for display in the patient client.
     pub(crate) fn names(&self, patient: &PatientId) -> Names {
         let known = self.people.get(patient).and_then(|person| person.details.name.clone());
         Names {
@@ -128,7 +128,7 @@ impl Directory {
     }
 }
 
-/// Whether somebody is too young for the score; whose birthday is not known is taken for an adult.
+/// Whether a patient is too young for NEWS2. A patient with no date of birth counts as an adult.
 pub fn is_child(born: Option<&str>, now: UnixMillis) -> bool {
     let born = born.and_then(|born| born.parse::<Date>().ok());
     let today = local(now).map(|now| now.date());

@@ -14,7 +14,7 @@ use protocol::time::{Now, UnixMillis};
 
 use super::Directory;
 
-/// When the hours began that it is in now.
+/// Returns the start of the timetable's current period, or `None` if `now` is outside its hours.
 pub(crate) fn began(timetable: &Timetable, now: UnixMillis) -> Option<DateTime> {
     timetable.hours.began(local(now)?.datetime())
 }
@@ -24,7 +24,7 @@ impl Directory {
         self.staff.timetables.iter().filter(|timetable| timetable.kind == HoursKind::Rota)
     }
 
-    /// Each rota with the shift that it is in now.
+    /// Returns each rota with the start of its current shift, if one is in progress.
     pub(crate) fn shifts(&self, now: UnixMillis) -> impl Iterator<Item = (&Timetable, Option<String>)> {
         self.rotas().map(move |rota| (rota, began(rota, now).map(|began| began.to_string())))
     }

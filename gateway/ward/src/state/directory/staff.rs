@@ -16,9 +16,9 @@ use super::{Directory, access::Grants};
 
 #[derive(Debug, Default)]
 pub(crate) struct StaffRecords {
-    /// By their key.
+    /// Staff members, indexed by normalised name.
     pub(crate) members: BTreeMap<String, Member>,
-    /// In the order in which they began.
+    /// Current duties, in the order in which they began.
     pub(crate) duties: Vec<Duty>,
     pub(crate) access: Vec<Access>,
     pub(crate) grants: Grants,
@@ -36,7 +36,8 @@ impl Directory {
         self.shifts.clear();
     }
 
-    /// Nurses and doctors on duty: first those for this patient alone, then those for the ward, each in the order in which they came.
+    /// Returns the nurses and doctors on duty: first those assigned to this patient, then those for the whole ward,
+    /// each in the order in which they went on duty.
     pub(crate) fn on_duty(&self, patient: Option<&PatientId>) -> Vec<String> {
         let mut names = Vec::new();
         for whose in patient.map(Some).into_iter().chain([None]) {
@@ -50,7 +51,7 @@ impl Directory {
         names
     }
 
-    /// Those on duty for patients who have somebody of their own.
+    /// Returns the on-duty list of each patient who has individually assigned staff.
     pub(crate) fn duties_of_patients(&self) -> BTreeMap<PatientId, Vec<String>> {
         let patients = self.staff.duties.iter().filter_map(|duty| duty.patient.as_ref());
         patients.map(|patient| (patient.clone(), self.on_duty(Some(patient)))).collect()
@@ -62,7 +63,7 @@ impl Directory {
         members.map(|member| member.name.clone()).collect()
     }
 
-    /// What people call who has this key.
+    /// Returns a staff member's display name, given the normalised name.
     pub(crate) fn name_of(&self, member: &str) -> Option<&str> {
         self.staff.members.get(member).map(|member| member.name.as_str())
     }

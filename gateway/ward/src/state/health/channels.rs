@@ -13,7 +13,8 @@ use protocol::time::{Monotonic, Now, UnixMillis};
 use super::Health;
 use crate::state::directory::Directory;
 
-/// The journal hears at most so often that one channel is down: a webhook is sent those rows, too, and may fail at them.
+/// Minimum interval between journal events for one failing channel. Webhooks receive these events too, so their
+/// failures could otherwise cause a loop.
 const DOWN_NOTED_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default, Clone)]
@@ -21,12 +22,12 @@ pub(super) struct ChannelHealth {
     confirmed: Option<UnixMillis>,
     trouble: Option<String>,
     behind: u64,
-    /// Whether the journal's last word is that it is down, and when it last said so.
+    /// Whether the channel's last journal event reported it as down. `noted` is when a failure was last logged.
     is_noted: bool,
     noted: Option<Monotonic>,
 }
 
-/// What the way to one person is called.
+/// The display name of a staff member's notification channel.
 pub fn called(name: &str, kind: ChannelKind) -> String {
     format!("{name}'s {kind}")
 }
@@ -66,7 +67,7 @@ impl Health {
         self.servers.iter().any(|(_, kind, _)| *kind != ChannelKind::Webhook)
     }
 
-    /// Servers, then people; `is_shown`: whether somebody's address is.
+    /// Lists the notification servers, then the staff members' channels. `is_shown` decides whose address is included.
     pub(crate) fn channel_views(
         &self,
         directory: &Directory,
@@ -84,7 +85,7 @@ impl Health {
             let mut view = view(called(who, *kind), *kind, is_shown(who).then(|| address.clone()));
             if !servers.iter().any(|(_, known, _)| known == kind) {
                 view.trouble = Some(format!(
-                    "the settings have no [{kind}]; add it, or: gateway channel remove {who:?} {kind}"
+                    "the configuration file has no [{kind}] section; add it, or: gateway channel remove {who:?} {kind}"
                 ));
             }
             Some(ChannelView { who: Some(who.to_owned()), names: *names, ..view })

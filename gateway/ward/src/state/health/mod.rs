@@ -13,7 +13,8 @@ use gateway_store::upkeep::Figures;
 use self::channels::ChannelHealth;
 pub use self::channels::called;
 
-/// Journals the outcome of each link's first attempt, and after that only changes between connected and disconnected.
+/// The status of integrations and storage. A connection's first result is journalled; after that, only changes between
+/// connected and disconnected are.
 #[derive(Debug, Default)]
 pub struct Health {
     brokers: Vec<MqttStatus>,
@@ -23,13 +24,13 @@ pub struct Health {
     servers: Vec<(String, ChannelKind, String)>,
     channels: BTreeMap<String, ChannelHealth>,
     storage: Figures,
-    /// Since the gateway started.
+    /// The number of samples stored since start-up.
     samples_stored: u64,
     events: Vec<JournalEvent>,
 }
 
 impl Health {
-    /// Returns the broker's index.
+    /// Registers an MQTT broker and returns its index.
     pub fn add_broker(&mut self, broker: &str, topics: &str) -> usize {
         self.brokers.push(MqttStatus {
             broker: broker.into(),

@@ -3,18 +3,18 @@
 use gateway_model::{event::WardEvent, journal::JournalEvent};
 use tokio::sync::{Mutex, Notify, broadcast};
 
-/// Events that a slow subscriber may lag behind before it loses some.
+/// Number of events by which a slow subscriber may lag before it loses some.
 const CAPACITY: usize = 4_096;
 
 #[derive(Debug)]
 pub(crate) struct EventBus {
     all: broadcast::Sender<WardEvent>,
     journal_only: broadcast::Sender<JournalEvent>,
-    /// The queue has new entries.
+    /// Notified when the journal queue has new entries.
     pub(crate) queued: Notify,
-    /// The queue is empty.
+    /// Notified when the journal queue becomes empty.
     pub(crate) drained: Notify,
-    /// Held while the queue is written.
+    /// Held while the journal queue is being written to the store.
     pub(crate) writing: Mutex<()>,
 }
 

@@ -16,9 +16,9 @@ use protocol::{id::PatientId, time::UnixMillis, waveform::Waveform};
 
 pub(crate) use self::events::EventBus;
 
-/// The capacity for events and for alarms: a busy day on a ward of 300.
+/// The queue's capacity for events, and for alarms. Enough for a busy day on a 300-bed ward.
 const MOST: usize = 20_000;
-/// Rows of each kind in one transaction.
+/// Maximum number of rows of each kind per transaction.
 const AT_ONCE: usize = 256;
 
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl JournalQueue {
         &self.bus
     }
 
-    /// The patients who have a physiological alarm among the newest that are not stored yet.
+    /// Returns the patients with a physiological alarm among the most recent unstored alarms.
     pub(crate) fn patients_in_alarm(&self) -> impl Iterator<Item = &PatientId> {
         let newest = self.alarms().rev().take(AT_ONCE).map(|episode| &episode.alarm);
         newest.filter(|alarm| alarm.condition.is_physiological()).filter_map(|alarm| alarm.patient.as_ref())
@@ -70,7 +70,8 @@ impl JournalQueue {
         }
     }
 
-    /// The latest state of an alarm counts. Beyond the limit an ended alarm is dropped, a low one first; never an open one.
+    /// Queues an alarm's latest state. If the queue is full, drops the lowest-priority ended alarm, but never an open
+    /// one.
     pub(crate) fn keep(&mut self, episode: Episode) {
         let is_new = self.alarms.insert(episode.alarm.number, Arc::new(episode)).is_none();
         if is_new && self.alarms.len() > MOST {
@@ -83,7 +84,8 @@ impl JournalQueue {
         }
     }
 
-    /// A long disk failure loses live recordings. Strips need no limit: each device has at most one here.
+    /// Queues an ECG for storage. Live recordings are dropped if a long disk failure fills the queue. Strips need no
+    /// limit, because each device has at most one queued.
     pub(crate) fn keep_ecg(&mut self, source: Source, ecg: Vec<Waveform>) {
         if self.ecgs.len() < AT_ONCE || matches!(source, Source::Strip(_)) {
             self.ecgs.push((source, ecg));
@@ -108,12 +110,13 @@ impl JournalQueue {
         self.waiting.iter().filter(is_theirs).cloned().collect()
     }
 
-    /// By number.
+    /// The queued alarms, ordered by number.
     pub(crate) fn alarms(&self) -> impl DoubleEndedIterator<Item = &Arc<Episode>> {
         self.alarms.values()
     }
 
-    /// The store's version of alarms after the last write, committed or not. No row up to it is newer than the queued alarms.
+    /// The store's alarm version counter after the last write attempt. Stored alarms up to this version are no newer
+    /// than the queued ones.
     pub(crate) fn version(&self) -> Arc<AtomicI64> {
         Arc::clone(&self.version)
     }
@@ -130,7 +133,7 @@ impl JournalQueue {
         (!self.is_empty()).then(|| Batch {
             events: self.waiting.iter().take(AT_ONCE).cloned().collect(),
             alarms: self.alarms().take(AT_ONCE).cloned().collect(),
-            // An ECG is added to stored alarms, so those go first.
+            // An ECG is attached to a stored alarm, so write the alarms first.
             ecgs: if self.alarms.len() <= AT_ONCE { self.ecgs.clone() } else { Vec::new() },
             dropped: self.dropped,
         })

@@ -17,7 +17,8 @@ use super::{
 use crate::state::context::Context;
 
 impl Monitor {
-    /// Makes a change and evaluates the patient's values again. The alarms that this would end are interrupted instead.
+    /// Applies an administrative change and re-evaluates the patient's values. Alarms that the change would end are
+    /// marked as interrupted instead of resolved.
     pub(crate) fn administer(
         &mut self,
         cx: Context<'_>,
@@ -62,7 +63,7 @@ impl Monitor {
             self.change_monitoring(patient).set_standby(person.standby, now.wall);
             if person.standby.is_some() {
                 self.suspend(cx, patient, by, now);
-                // A high score calls again as soon as the standby is over.
+                // A high NEWS2 score must alarm again as soon as the standby ends.
                 self.alarms.expect(patient, Condition::Score, now);
             }
         }
@@ -96,7 +97,7 @@ impl Monitor {
         }
     }
 
-    /// A device no longer belongs to a patient.
+    /// Updates a patient's alarms and monitoring state after a device is unassigned.
     pub(crate) fn unassign_source(
         &mut self,
         cx: Context<'_>,
@@ -112,7 +113,7 @@ impl Monitor {
                 alarms.remove_device(patient, watch, device, now);
             }
             changed.insert(patient.clone(), now.mono);
-            // These may rest on the removed device. They return if they still apply.
+            // These alarms may depend on the removed device. They are raised again if they still apply.
             for condition in [Condition::DevicesDisagree, Condition::NoPulse].into_iter().chain(ECG_LOST) {
                 alarms.find(Some(patient), condition, None, now);
             }
@@ -152,7 +153,7 @@ impl Monitor {
         self.suspend(cx, patient, Some(by), now);
     }
 
-    /// Stops expecting a sign. Returns all signs that are stopped.
+    /// Stops monitoring one of a patient's vital signs. Returns all signs that are no longer monitored.
     pub(crate) fn unmonitor(
         &mut self,
         cx: Context<'_>,
@@ -179,7 +180,7 @@ impl Monitor {
         coverage.stopped().collect()
     }
 
-    /// Somebody answers for fewer patients than before, or for none.
+    /// Releases a staff member's accepted alarms for the patients whom they are no longer on duty for.
     pub(crate) fn release(&mut self, cx: Context<'_>, name: &str, now: Now) {
         self.alarms.release(
             name,
@@ -188,7 +189,8 @@ impl Monitor {
         );
     }
 
-    /// Somebody works here from now on: what strangers to the staff had taken goes to those who do.
+    /// After a clinician is added, releases the alarms accepted by users who are not clinical staff, so that they go to
+    /// the staff.
     pub(crate) fn release_strangers(&mut self, cx: Context<'_>, now: Now) {
         let all = cx.directory.clinicians();
         let owners = self.alarms.iter().filter_map(|alarm| alarm.call.owner().map(str::to_owned));

@@ -1,5 +1,5 @@
-//! The one picture of each bed: the newest of every quantity, from whichever device has it, how old it is, and whether it
-//! may be shown as what is so now. Screens, verbs and scripts only draw it; nothing is silently stale.
+//! The authoritative readings of each bed: the newest value of each quantity across devices, its age, and whether it is
+//! still current. Front ends only render this, so a stale value is never shown as current.
 
 use std::{
     cmp::Reverse,
@@ -21,50 +21,53 @@ use protocol::{
     vitals::{Code, KnownQuantity, Quantity, Sample},
 };
 
-/// A sample that was taken so far ahead of this clock has no time that can be believed: some gateway's clock was wrong once.
+/// A sample timestamp further in the future than this is not trusted. The device probably got its time from a wrong
+/// gateway clock.
 const AHEAD: Duration = Duration::from_secs(60);
-/// Samples that are kept of a device: one, unless it measures some quantities less often than others.
+/// Maximum number of samples retained per device. More than one is needed only if it measures some quantities less
+/// often than others.
 const KEPT: usize = 8;
 
-/// A sample that has the newest of some quantity of a device.
+/// A sample that holds a device's latest value of at least one quantity.
 #[derive(Debug, Clone)]
 pub(crate) struct Newest {
     pub(crate) device: DeviceId,
     pub(crate) sample: Sample,
-    /// When it was taken as the gateway reckons, if the device had no time.
+    /// The gateway's estimate of the measurement time, if the device's clock was unset.
     dated: Option<UnixMillis>,
     received: UnixMillis,
-    /// When it was taken, as far as that can be believed.
+    /// The measurement time, if it is known and plausible.
     taken: Option<UnixMillis>,
-    /// When it came.
+    /// When the sample arrived.
     at: Monotonic,
-    /// How old it was when it came.
+    /// The sample's age on arrival.
     lag: Duration,
     limit: Duration,
 }
 
 impl Newest {
-    /// How long ago it was taken; for a sample without a time, how long ago it came.
+    /// The time since the sample was measured, or since it arrived if it has no timestamp.
     pub(crate) fn age(&self, now: Monotonic) -> Duration {
         now.since(self.at).saturating_add(self.lag)
     }
 
-    /// How old it may grow and still be shown as what is so now. A sample that does not know when it was taken never may.
+    /// The maximum age at which the sample is shown as current. `None` for a sample without a timestamp, which is never
+    /// current.
     pub(crate) fn limit(&self) -> Option<Duration> {
         self.taken.map(|_| self.limit)
     }
 
-    /// How old it grows by design: until the next one is due.
+    /// The age that the sample normally reaches before the next one arrives.
     pub(crate) fn due(&self) -> Duration {
         self.limit.saturating_sub(Duration::from_secs(10)) / 2
     }
 
-    /// Whether it may be shown as what is so now.
+    /// Whether the sample is recent enough to be shown as current.
     pub(crate) fn is_current(&self, now: Monotonic) -> bool {
         self.limit().is_some_and(|limit| self.age(now) <= limit)
     }
 
-    /// For people. Many more samples come than are looked at.
+    /// Builds the sample's view on demand, because most samples are never displayed.
     pub(crate) fn view(&self) -> SampleView {
         SampleView::new(&self.device.to_string(), self.received, &self.sample, self.dated)
     }
@@ -73,7 +76,7 @@ impl Newest {
         self.sample.quantities.iter().map(|quantity| &quantity.code)
     }
 
-    /// Whether the device is on a body: it measures what only that has.
+    /// Whether the sample shows that the device is in contact with a body.
     pub(crate) fn is_worn(&self) -> bool {
         feels_body(&self.sample) == Some(true)
     }
@@ -84,13 +87,13 @@ impl Newest {
     }
 }
 
-/// The newest of a quantity.
+/// The latest value of one quantity, with the sample that it came from.
 pub(crate) struct Reading<'a> {
     pub(crate) from: &'a Newest,
     pub(crate) quantity: &'a Quantity,
 }
 
-/// What came for every patient since this start, by device, the newest first.
+/// The latest samples of each patient since start-up, by device and newest first.
 #[derive(Debug, Default)]
 pub(crate) struct Beds(BTreeMap<PatientId, BTreeMap<DeviceId, Vec<Newest>>>);
 
@@ -108,8 +111,8 @@ impl Beds {
         let taken = sample.taken.wall.or(dated).filter(|taken| taken.since(now.wall) <= AHEAD);
         let lag = taken.map_or(Duration::ZERO, |taken| now.wall.since(taken));
         let is_current = taken.is_some() && lag <= limit;
-        // A backlog comes oldest first and after newer ones: it does not replace them. One that a fast clock dated ahead must
-        // not hide what is so now.
+        // Older backlog samples must not replace newer ones. A sample dated in the future by a fast clock, however,
+        // must not hide current values.
         let gives_way = |newest: &Newest| {
             taken >= newest.taken || (is_current && newest.taken.is_some_and(|ahead| ahead > now.wall))
         };
@@ -119,14 +122,14 @@ impl Beds {
         let Some(kept) = self.0.get_mut(patient).map(|devices| devices.entry(device).or_default()) else {
             return;
         };
-        // One that is stored now was shown when it came.
+        // Ignore a sample that was already shown live and now arrives again for storage.
         let is_news = |newest: &Newest| newest.taken != taken || newest.sample != *sample;
         if !kept.first().is_none_or(|newest| gives_way(newest) && is_news(newest)) {
             return;
         }
         let newest =
             |sample| Newest { device, sample, dated, received: now.wall, taken, at: now.mono, lag, limit };
-        // Most devices measure the same each time: its codes and units need not be copied.
+        // Most devices send the same quantities every time, so reuse the allocated codes and units.
         if let Some(before) = kept.first_mut().filter(|before| kinds(&before.sample).eq(kinds(sample))) {
             let mut quantities = std::mem::take(&mut before.sample.quantities);
             quantities.iter_mut().zip(&sample.quantities).for_each(|(kept, new)| kept.reading = new.reading);
@@ -142,15 +145,14 @@ impl Beds {
         kept.truncate(KEPT);
     }
 
-    /// A wearable is nobody's any more, or somebody else's.
+    /// Removes a wearable's readings after it is unassigned or reassigned.
     pub(crate) fn forget(&mut self, client: &ClientId) {
         if let ClientId::Wearable(device) = client {
             self.0.values_mut().for_each(|devices| drop(devices.remove(device)));
         }
     }
 
-    /// The device that a patient wears told that it measures and sends at other intervals from now on. What is stale already
-    /// stays so.
+    /// Updates the age limit of a device's current samples after its intervals change. Stale samples stay stale.
     pub(crate) fn expect(&mut self, patient: &PatientId, device: DeviceId, cadence: Cadence, now: Monotonic) {
         let kept = self.0.get_mut(patient).and_then(|devices| devices.get_mut(&device));
         for newest in kept.into_iter().flatten().filter(|newest| newest.is_current(now)) {
@@ -158,13 +160,15 @@ impl Beds {
         }
     }
 
-    /// The newest sample of a patient: of a device that is worn, else of one that is current, else the newest that came.
+    /// Returns a patient's best sample: a current one from a worn device, or else any current one, or else the most
+    /// recent.
     pub(crate) fn newest(&self, patient: &PatientId, now: Monotonic) -> Option<&Newest> {
         let newest = self.0.get(patient)?.values().filter_map(|kept| kept.first());
         newest.rev().max_by_key(|newest| newest.rank(newest.is_worn(), now))
     }
 
-    /// Whether this device, whatever the patient's others say, tells that a sensor gives a signal now; absent: it does not tell.
+    /// Whether one of this device's sensors currently has a signal, regardless of other devices. `None` if the device
+    /// does not report that quantity.
     pub(crate) fn has_signal(
         &self,
         patient: &PatientId,
@@ -177,11 +181,12 @@ impl Beds {
         told.find(|told| told.code == known.code).map(|told| told.reading != Err(Reason::NO_SIGNAL))
     }
 
-    /// The newest of each quantity of a patient, in the order in which devices send them: a current value, else why a device has
-    /// none now, else the last there was. Of several devices the one that is worn counts, and always the same.
+    /// Returns a patient's latest reading of each quantity, in the order that devices send them. Prefers a current
+    /// value, then a current reason for having none, then a stale value. Among several devices, a worn one wins, and
+    /// the choice is stable.
     pub(crate) fn readings(&self, patient: &PatientId, now: Monotonic) -> Vec<Reading<'_>> {
         let mut readings = self.readings_of(patient, |code| *code != KnownQuantity::RHYTHM_RATE.code, now);
-        // A rhythm's rate ends with its finding, so both come from one sample.
+        // The rhythm rate is valid only with its rhythm finding, so take both from the same sample.
         if let Some(from) = rhythm_source(&readings) {
             let rate = find_quantity(&from.sample, &KnownQuantity::RHYTHM_RATE);
             readings.extend(rate.map(|quantity| Reading { from, quantity }));
@@ -189,7 +194,7 @@ impl Beds {
         readings
     }
 
-    /// The same of one quantity, if it is current.
+    /// Returns a patient's latest reading of one quantity, if it is current.
     pub(crate) fn current(
         &self,
         patient: &PatientId,
@@ -218,7 +223,7 @@ impl Beds {
             let mut seen = BTreeSet::new();
             for from in kept {
                 for quantity in from.sample.quantities.iter().filter(|quantity| is_wanted(&quantity.code)) {
-                    // What a device said before of the same is over.
+                    // Skip this device's older values of the same quantity.
                     if kept.len() > 1 && !seen.insert(&quantity.code) {
                         continue;
                     }
@@ -242,7 +247,7 @@ fn rhythm_source<'a>(readings: &[Reading<'a>]) -> Option<&'a Newest> {
     Some(readings.iter().find(|reading| reading.quantity.code == KnownQuantity::RHYTHM.code)?.from)
 }
 
-/// The rhythm of a bed with these readings.
+/// Derives a bed's heart rhythm display from its readings.
 pub(crate) fn rhythm(readings: &[Reading<'_>], now: Monotonic) -> RhythmView {
     match rhythm_source(readings) {
         Some(from) if from.is_current(now) => RhythmView::of(&from.sample.quantities),
@@ -253,7 +258,8 @@ pub(crate) fn rhythm(readings: &[Reading<'_>], now: Monotonic) -> RhythmView {
     }
 }
 
-/// Which of the four numbers of a bed are beyond their limits at this moment. An alarm waits whether that lasts; a screen need not.
+/// Returns which of a bed's four main vital signs are outside their limits now. Unlike an alarm, the display applies no
+/// delay.
 pub(crate) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) -> Vec<Sign> {
     const SHOWN: [(Sign, &[KnownQuantity]); 4] = [
         (Sign::HeartRate, &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE]),
@@ -266,7 +272,7 @@ pub(crate) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) 
             .iter()
             .find(|reading| reading.quantity.code == known.code && reading.from.is_current(now))?;
         let (value, range) = (Sign::measured(quantity)?.1, limits.rule(sign)?.range);
-        // As for alarms: cool skin says nothing of the body, and neither does a device on a table.
+        // As for alarms, ignore a low skin temperature and any value from a device that is not being worn.
         let is_low =
             range.low.is_some_and(|low| value < low) && quantity.code != KnownQuantity::SKIN_TEMPERATURE.code;
         let counts = feels_body(&from.sample) != Some(false);
@@ -287,7 +293,7 @@ fn kinds(sample: &Sample) -> impl Iterator<Item = (&Code, &String)> {
     sample.quantities.iter().map(|quantity| (&quantity.code, &quantity.unit))
 }
 
-/// Has a current value; the more serious rhythm; is current, worn; how old, where that still matters.
+/// Sort key for competing readings: has a current value, rhythm severity, is current, is worn, and age if stale.
 type Rank = (bool, Option<Rhythm>, (bool, bool, Reverse<Duration>));
 
 #[cfg(test)]
@@ -302,7 +308,7 @@ mod tests {
     const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
     const OTHER: DeviceId = DeviceId::from_bytes([2; 16]);
 
-    /// Of the only patient.
+    /// Returns the test patient's newest sample.
     fn of(live: &Beds) -> &Newest {
         live.newest(&"P1".parse().unwrap(), Monotonic(0)).unwrap()
     }
@@ -332,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_is_as_old_as_it_was_taken_and_replaces_nothing_newer() {
+    fn backlog_retains_its_age_and_replaces_nothing_newer() {
         let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(600_000));
         assert_eq!(of(&live).age(Monotonic(600_000)), Duration::from_secs(600));
         assert!(!of(&live).is_current(Monotonic(600_000)));
@@ -343,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_never_shown_in_the_unit_of_the_one_before() {
+    fn changed_unit_replaces_the_previous_unit() {
         let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(0));
         for (n, value, unit) in [(2, 90, "mg/dL"), (3, 95, "mg/dL"), (4, 5, "mmol/L")] {
             let glucose = Quantity { unit: unit.into(), ..KnownQuantity::GLUCOSE.measured(value, 0) };
@@ -360,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_before_a_longer_interval_was_told_is_not_stale_before_the_first_upload() {
+    fn longer_interval_extends_the_age_limit_of_current_values() {
         let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(0));
         let slower = Cadence { sample_ms: 1_000, upload_ms: 30_000 };
         live.expect(&patient, OTHER, slower, Monotonic(2_000));
@@ -372,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_from_the_future_is_not_current_and_does_not_stay_the_newest() {
+    fn future_sample_is_not_current_and_is_replaced() {
         let (mut live, patient) = live(Some(at(3_600_000).wall), Cadence::UNTOLD, at(0));
         assert!(!of(&live).is_current(Monotonic(0)));
         live.update(&patient, DEVICE, &sample(1, Some(at(1_000).wall)), None, Cadence::UNTOLD, at(1_000));
@@ -380,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_that_a_fast_clock_dated_ahead_does_not_hide_what_is_so_now() {
+    fn fast_clock_sample_does_not_hide_current_values() {
         let (mut live, patient) = live(Some(at(50_000).wall), Cadence::UNTOLD, at(0));
         assert!(of(&live).is_current(Monotonic(0)));
         let mut hear = |taken, seq, now| {
@@ -388,7 +394,7 @@ mod tests {
             live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(now));
             of(&live).sample.seq.0
         };
-        assert_eq!(hear(1_000, 2, 15_000), 1, "a backlog is still none of it");
+        assert_eq!(hear(1_000, 2, 15_000), 1, "a stale backlog sample does not replace it");
         assert_eq!(hear(15_000, 3, 16_000), 3);
         assert_eq!(hear(67_000, 4, 17_000), 4);
         assert_eq!(hear(18_000, 5, 18_000), 5);
@@ -396,13 +402,13 @@ mod tests {
     }
 
     #[test]
-    fn after_the_clock_was_set_the_next_sample_with_the_right_time_is_current() {
+    fn correct_sample_is_current_after_a_clock_change() {
         for by in [20_i64, -20, -90, 3_600, -3_600, 172_800, -172_800].map(|seconds| seconds * 1_000) {
             let wall = |ms: u64| UnixMillis(1_000_000_000 + ms);
             let set = |ms: u64| UnixMillis(wall(ms).0.saturating_add_signed(by));
             let (mut live, patient) =
                 live(Some(wall(0)), Cadence::UNTOLD, Now { wall: wall(0), mono: Monotonic(0) });
-            // The device has not heard the time yet when it takes the first of these.
+            // The device measures the first of these samples before it receives the new time.
             for (ms, taken) in [(1_000, wall(1_000)), (2_000, set(2_000)), (3_000, set(3_000))] {
                 let now = Now { wall: set(ms), mono: Monotonic(ms) };
                 live.update(&patient, DEVICE, &sample(ms, Some(taken)), None, Cadence::UNTOLD, now);
@@ -417,11 +423,11 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_that_waited_for_its_upload_is_current_until_the_next_upload_is_overdue() {
+    fn sample_is_current_until_the_next_upload_is_overdue() {
         let told = Cadence { sample_ms: 1_000, upload_ms: 300_000 };
         let (live, _) = live(Some(at(0).wall), told, at(1_000));
         let newest = of(&live);
-        assert!(newest.is_current(Monotonic(301_000)), "by design");
+        assert!(newest.is_current(Monotonic(301_000)), "still current after one upload interval");
         assert!(!newest.is_current(Monotonic(612_001)));
     }
 
@@ -453,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wearable_that_was_forgotten_in_a_drawer_pushes_no_value_away() {
+    fn unworn_device_does_not_displace_worn_values() {
         let patient = "P1".parse().unwrap();
         let worn =
             |ms| with(ms, &[("heart rate", Some(72)), ("body temperature", Some(36)), ("respiration", None)]);
@@ -472,14 +478,14 @@ mod tests {
             let seen = [("heart rate".into(), Some(72), true), ("body temperature".into(), Some(36), true)];
             assert_eq!(shown(&live, now)[..2], seen);
             assert!(live.newest(&patient, now).unwrap().is_worn());
-            // When it is the only one left, its reason is what is so now.
+            // Once only the unworn device is sending, its lead-off status is the current reading.
             live.update(&patient, drawer, &forgotten(20_000), None, Cadence::UNTOLD, at(20_000));
             assert_eq!(shown(&live, Monotonic(20_000))[0], ("heart rate".into(), None, true));
         }
     }
 
     #[test]
-    fn a_value_that_a_device_has_lost_does_not_come_back_with_what_it_measures_seldom() {
+    fn lost_value_is_not_revived_by_an_older_sample() {
         let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
         for (ms, sample) in [
             (0, with(0, &[("systolic", Some(120)), ("heart rate", Some(70))])),
@@ -492,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blood_pressure_that_comes_seldom_and_a_heart_rate_that_comes_often_stand_side_by_side() {
+    fn infrequent_pressure_is_shown_with_frequent_heart_rate() {
         let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
         let mut hear = |quantities: &[_], ms| {
             live.update(&patient, DEVICE, &with(ms, quantities), None, Cadence::UNTOLD, at(ms));
@@ -509,9 +515,9 @@ mod tests {
         assert_eq!(
             shown(&live, Monotonic(13_000))[1],
             ("LOINC systolic".into(), Some(120), false),
-            "each is as old as it is"
+            "each reading has its own age"
         );
-        // Whatever a device sends, it fills no memory.
+        // Memory stays bounded however many different quantities a device sends.
         for odd in 0..100_u64 {
             let sample = with(odd, &[(&format!("q{odd}"), None)]);
             live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(20_000 + odd));
@@ -520,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_serious_current_rhythm_is_shown_and_its_rate_ends_with_it() {
+    fn most_serious_current_rhythm_is_shown_with_its_rate() {
         let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
         let normal = [("rhythm", Some(0))];
         for (device, ms, quantities, text, count) in [

@@ -1,4 +1,5 @@
-//! What is known of a patient's signs, by whom and until when, and the score that it gives: a value, without a store or a clock.
+//! A patient's observation chart: the latest value of each vital sign, its source and validity, and the resulting NEWS2
+//! score. Uses no store or clock.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -13,58 +14,63 @@ use gateway_model::{
 };
 use protocol::time::{Monotonic, Now, UnixMillis};
 
-/// Hours of which the last score is known, for how it goes.
+/// Number of hourly NEWS2 scores retained for the trend.
 const HOURS: usize = 24;
 pub(crate) const HOUR: u64 = 3_600_000;
 
-/// What is known last of a sign.
+/// The last known value of a vital sign.
 #[derive(Debug, Clone)]
 pub(crate) struct Known {
     pub(crate) value: i16,
     pub(crate) at: Moment,
-    /// Who observed it; `None`: a device measured it, which counts as long as it does.
+    /// The staff member who observed the value. `None` for a device reading, which counts only while the device keeps
+    /// measuring.
     pub(crate) by: Option<String>,
-    /// For how long it counts: as the highest score since allows.
+    /// How long the observation is valid, as determined by the highest NEWS2 score since it was made.
     pub(crate) lasts: Duration,
 }
 
 impl Known {
-    /// The value of an entry in `Chart::found`.
+    /// Converts a value from `Chart::found`, which is in tenths, to a level.
     pub(crate) fn level(&self) -> Level {
         Level::of(f64::from(self.value) / 10.0)
     }
 
-    /// Whether people must observe it again.
+    /// Whether this manual observation is due to be repeated.
     pub(crate) fn is_due(&self, now: Monotonic) -> bool {
         self.by.is_some() && self.at.elapsed(now) >= self.lasts
     }
 }
 
-/// What is known of a patient's signs, and how the score goes.
+/// A patient's last known vital signs and NEWS2 history.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Chart {
     pub(crate) known: BTreeMap<Part, Known>,
-    /// What was known of a sign before its last observation, and when that was made: for when it is withdrawn.
+    /// For each sign, the time of its last observation and the value that it replaced, so that a withdrawal can restore
+    /// that value.
     replaced: BTreeMap<Part, (UnixMillis, Option<Known>)>,
-    /// When the last observation was made, and for how long the earlier ones counted until then, by their times.
+    /// The time of the last observation, and the validity periods that earlier observations (keyed by time) had before
+    /// it. A withdrawal restores them.
     unhurried: Option<(UnixMillis, BTreeMap<UnixMillis, Duration>)>,
-    /// What people found last of the signs that have limits, in tenths, whatever devices say.
+    /// The last manually observed value, in tenths, of each sign that has alarm limits. Device readings do not replace
+    /// these.
     pub(crate) found: BTreeMap<Sign, Known>,
-    /// What an alarm said when the gateway ended: so high the score is at least, until nothing is missing.
+    /// The score of the NEWS2 alarm that was open before a restart. The displayed score does not drop below it until
+    /// all parameters are known again.
     pub(crate) floor: Total,
-    /// The last score of each hour.
+    /// The last NEWS2 score of each hour.
     pub(crate) hours: VecDeque<(u64, u8)>,
 }
 
-/// How it stands with a patient's score.
+/// The result of assessing a patient's NEWS2.
 pub(crate) struct Assessed {
     pub(crate) signs: Signs,
     pub(crate) score: Score,
-    /// While something is missing, it counts as it was known last.
+    /// The score to display, in which missing parameters count at their last known values.
     pub(crate) shown: Total,
-    /// What people must observe again.
+    /// The parameters that staff are due to observe again.
     pub(crate) due: Vec<Part>,
-    /// When the next must be.
+    /// When the next observation is due.
     pub(crate) next: Option<UnixMillis>,
 }
 
@@ -78,7 +84,7 @@ impl Chart {
         }
     }
 
-    /// Takes note of what somebody observed.
+    /// Adds a manual observation to the chart.
     pub(crate) fn observe(&mut self, observation: &Observation, at: Moment, by: &str) {
         let signs = observation.signs().unwrap_or_default();
         self.unhurried = Some((at.wall, self.observed().map(|known| (known.at.wall, known.lasts)).collect()));
@@ -94,8 +100,9 @@ impl Chart {
         self.found.extend(observation.limited().map(|(sign, tenths)| (sign, known(tenths))));
     }
 
-    /// Takes back the signs that were observed then. `without`: what the other observations give. Deadlines are again what they were
-    /// before it, if it is the last and had points; else they stay, since something else may have called for them.
+    /// Removes the signs observed at `then`. `without` is the chart built from the other observations. Earlier due
+    /// times are restored only if the withdrawn observation was the latest and scored points; otherwise another cause
+    /// may have shortened them.
     pub(crate) fn withdraw(&mut self, signs: &Signs, then: UnixMillis, mut without: Self) {
         let has_points = signs.score(Scale::One).at_least().points > 0;
         let unhurried = self.unhurried.take_if(|(at, _)| *at == then).filter(|_| has_points);
@@ -103,14 +110,15 @@ impl Chart {
         for part in Part::ALL {
             let other = without.known.remove(&part);
             let before = if signs.get(part).is_none() {
-                // It may have made that due, and a device has taken its place.
+                // The withdrawn observation may have made this sign expire early, so that a device reading replaced
+                // it.
                 let is_lost = self.known.get(&part).is_some_and(|known| known.by.is_none());
                 let Some(lost) = other.filter(|other| is_lost && lasts.contains_key(&other.at.wall)) else {
                     continue;
                 };
                 Some(lost)
             } else if let Some((_, before)) = self.replaced.get_mut(&part).filter(|(at, _)| *at > then) {
-                // Observed again since.
+                // This sign was observed again after the withdrawn observation.
                 before.take_if(|known| known.by.is_some() && known.at.wall == then);
                 continue;
             } else {
@@ -120,7 +128,8 @@ impl Chart {
                     .and_then(|(_, before)| before)
                     .or(other)
             };
-            // What a device has measured since outdoes its earlier value; against a person's, `see` decides.
+            // A newer device reading replaces a restored device reading. A restored manual observation wins if it
+            // scores worse.
             let since = self.known.remove(&part).filter(|known| known.by.is_none());
             let is_worse = |known: &Known| {
                 let points = |value| Signs::default().with(part, Some(value)).score(Scale::One).points(part);
@@ -134,14 +143,14 @@ impl Chart {
         for (sign, known) in without.found {
             self.found.entry(sign).or_insert(known);
         }
-        // Nobody knows which of them it went into, and no trend is better than a wrong one.
+        // Clear the trend, because it is unknown which hourly scores included the withdrawn observation.
         self.hours.clear();
         for known in self.observed() {
             known.lasts = lasts.get(&known.at.wall).copied().unwrap_or(known.lasts);
         }
     }
 
-    /// All that people observed.
+    /// Iterates over all manually observed values in the chart.
     fn observed(&mut self) -> impl Iterator<Item = &mut Known> {
         let replaced = self.replaced.values_mut().filter_map(|(_, known)| known.as_mut());
         self.known
@@ -151,12 +160,13 @@ impl Chart {
             .filter(|known| known.by.is_some())
     }
 
-    /// A score that was so high calls for observations as often.
+    /// Shortens the validity of all observations to the interval that this NEWS2 score requires.
     pub(crate) fn hurry(&mut self, total: Total) {
         self.observed().for_each(|known| known.lasts = known.lasts.min(total.due()));
     }
 
-    /// What counts of what devices measure now: not what is better than somebody has found, as long as that is not due again.
+    /// Returns the device readings that count towards NEWS2. A reading is excluded while a still-valid manual
+    /// observation scores worse.
     pub(crate) fn counted(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Signs {
         let points = |part: Part, value: i16| measured.with(part, Some(value)).score(scale).points(part);
         let is_worse = |(part, known): &(&Part, &Known)| {
@@ -166,7 +176,7 @@ impl Chart {
         self.known.iter().filter(is_worse).fold(*measured, |signs, (part, _)| signs.with(*part, None))
     }
 
-    /// Takes note of what devices measure now.
+    /// Updates the chart with the current device readings.
     pub(crate) fn see(&mut self, measured: &Signs, scale: Scale, now: Now) {
         let measured = &self.counted(measured, scale, now.mono);
         self.take(measured, Moment::of(now), None);
@@ -177,7 +187,7 @@ impl Chart {
         }
     }
 
-    /// Takes note of a whole score.
+    /// Records a complete NEWS2 score in the hourly history.
     pub(crate) fn note(&mut self, total: Total, now: UnixMillis) {
         let hour = now.0 / HOUR;
         match self.hours.back_mut() {
@@ -189,7 +199,7 @@ impl Chart {
         }
     }
 
-    /// How the score stands against the last one of an earlier hour.
+    /// Compares a score with the last score from an earlier hour.
     pub(crate) fn trend(&self, points: u8, now: UnixMillis) -> Option<Trend> {
         let hour = now.0 / HOUR;
         let (_, before) = self.hours.iter().rev().find(|(known, _)| *known < hour)?;
@@ -200,7 +210,8 @@ impl Chart {
         })
     }
 
-    /// The least score at `time`: `measured`, completed by the observations made until then and by the last cuff pressure.
+    /// Returns the minimum NEWS2 score at `time`, from `measured` plus the observations made by then and the last cuff
+    /// pressure.
     pub(crate) fn score_at(&self, measured: Signs, scale: Scale, time: UnixMillis) -> Total {
         let complete = |signs: Signs, part: Part| {
             let earlier =
@@ -214,7 +225,8 @@ impl Chart {
         Part::ALL.into_iter().fold(measured, complete).score(scale).at_least()
     }
 
-    /// `measured`: what devices say now. Of that and what was observed the worse counts.
+    /// Computes NEWS2 from the current device readings (`measured`) and the observations. For each parameter, the worse
+    /// value counts.
     pub(crate) fn assess(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Assessed {
         let measured = &self.counted(measured, scale, now);
         let others = self.known.iter().filter(|(part, _)| measured.get(**part).is_none());
@@ -262,7 +274,7 @@ mod tests {
         Now { wall: NOW + later, mono: Monotonic(0) + later }
     }
 
-    /// What somebody observed at the beginning.
+    /// Builds a chart with one observation made at minute 0.
     fn chart(observation: &Observation) -> Chart {
         let mut chart = Chart::default();
         chart.take(&observation.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
@@ -276,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_observed_counts_until_it_is_due_by_the_score() {
+    fn observation_validity_depends_on_the_score() {
         for (observation, total, due) in [
             (well(), 0, 12 * 60),
             (Observation { pulse: Some(95.0), ..well() }, 1, 6 * 60),
@@ -295,14 +307,14 @@ mod tests {
             assert_eq!(
                 points(&chart, &Signs::default(), due),
                 (None, total),
-                "it stands until there is a new one"
+                "the score stays displayed until a new observation"
             );
             assert_eq!(at(due).due.len(), 7);
         }
     }
 
     #[test]
-    fn what_was_due_stays_so_when_devices_say_that_it_is_better() {
+    fn observation_stays_due_when_device_readings_improve() {
         let ill = Signs::default().with(Part::Pulse, Some(135)).with(Part::Respiration, Some(26));
         let mut chart = chart(&Observation { oxygen: Some(true), ..well() });
         chart.see(&ill, Scale::One, minutes(1));
@@ -312,8 +324,8 @@ mod tests {
     }
 
     #[test]
-    fn of_what_is_measured_and_what_was_observed_the_worse_counts() {
-        // Somebody counted 26 breaths, and then a device says 14 for a moment.
+    fn worse_of_measured_and_observed_value_counts() {
+        // A nurse counts 26 breaths per minute, then a device briefly reports 14.
         let mut counted = chart(&Observation { respiration: Some(26.0), ..well() });
         let better = Signs::default().with(Part::Respiration, Some(14));
         counted.see(&better, Scale::One, minutes(1));
@@ -328,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sensor_that_slips_before_all_was_observed_lowers_nothing() {
+    fn lost_sensor_does_not_lower_an_incomplete_score() {
         let mut chart = Chart::default();
         let oxygen = Observation { oxygen: Some(true), ..Observation::default() };
         chart.take(&oxygen.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
@@ -355,7 +367,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn taking_a_sign_away_never_lowers_what_is_shown(
+        fn missing_sign_never_lowers_the_displayed_score(
             values in prop::array::uniform7(0..1_000_u16),
             order in Just(Part::ALL.to_vec()).prop_shuffle(),
             later in prop::collection::vec(0..200_u64, 7),
@@ -369,7 +381,8 @@ mod tests {
             }
             let scale = if is_two { Scale::Two } else { Scale::One };
             let (mut chart, mut minute) = (chart(&well()), 0);
-            // All was observed of somebody who is well; then devices measured half of it, and the rest was observed again.
+            // Start from normal observations; then devices measure half of the parameters, and staff observe the rest
+            // again.
             let (mut measured, mut observed) = (Signs::default(), Signs::default());
             for (at, part) in Part::ALL.into_iter().enumerate() {
                 let signs = if at % 2 == 0 { &mut measured } else { &mut observed };

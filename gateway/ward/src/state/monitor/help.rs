@@ -1,5 +1,5 @@
-//! Patients who call for help, by a key of their computer or two presses on a wearable: an alarm of its own, which no standby hides,
-//! and the patient is told who has it.
+//! Calls for help, made with a key on the patient's computer or a double press on a wearable. A call raises its own
+//! alarm, even during standby, and the patient sees who has accepted it.
 
 use std::{borrow::Cow, time::Duration};
 
@@ -14,25 +14,28 @@ use protocol::{
 use super::{Incoming, Monitor};
 use crate::state::context::Context;
 
-/// Whoever has taken a call may need so long to come. Who presses again meanwhile calls nobody else.
+/// The time allowed for staff to arrive after accepting a call for help. Repeated calls within it notify no further
+/// staff.
 const ON_THE_WAY: Duration = Duration::from_secs(60);
-/// So long after somebody took it, a call is over by itself.
+/// A call for help closes automatically this long after it is accepted.
 const DEALT_WITH: Duration = Duration::from_secs(15 * 60);
-/// Messages may take so much longer than others. A program says again what was not heard.
+/// Tolerance for varying network delay when ordering calls and cancellations. The client repeats any message that had
+/// no effect.
 const JITTER: Duration = Duration::from_secs(2);
-/// Nobody has been calling for longer, whatever a client says.
+/// Upper bound on the age that a client may report for a call for help.
 const LONGEST: Duration = Duration::from_secs(30 * 86_400);
 
-/// What a patient was last answered. It answers all calls before it, so what is said again, or comes late, calls nobody anew.
+/// The last acceptance or cancellation of a patient's call for help. It covers all earlier calls, so repeated or
+/// delayed messages raise no new alarm.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Answered {
     at: Moment,
-    /// For how long it answers what comes after it.
+    /// How long after the response further calls count as already answered.
     covers: Duration,
 }
 
 impl Answered {
-    /// When somebody took a call, if it is still theirs.
+    /// Reconstructs when a call for help was accepted, if it still has an owner.
     pub(crate) fn of(alarm: &Alarm, now: Now) -> Option<Self> {
         alarm.call.owner()?;
         let is_taken = |step: &Step| matches!(step, Step::Call { standing: Standing::Taken { .. } });
@@ -52,7 +55,7 @@ fn is_call(sample: &Sample) -> bool {
         .any(|said| said.code == KnownQuantity::CALL_FOR_HELP.code && said.reading.is_ok())
 }
 
-/// What was measured in a sample: a call is over sooner than a value is old.
+/// Returns the sample without its call-for-help flag, which would otherwise stay on display after the call has ended.
 pub(crate) fn without_call(sample: &Sample) -> Cow<'_, Sample> {
     if !is_call(sample) {
         return Cow::Borrowed(sample);
@@ -72,7 +75,8 @@ impl Monitor {
         }
     }
 
-    /// Raises the call for help in a sample, however late it arrives; `worn`: since when the patient wears the device.
+    /// Raises an alarm if a sample contains a call for help, however late it arrives. `worn` is when the patient began
+    /// wearing the device.
     pub(crate) fn find_help_call(
         &mut self,
         cx: Context<'_>,
@@ -83,7 +87,8 @@ impl Monitor {
         let Incoming { device, patient, sample } = input;
         if is_call(sample) {
             let taken = sample.taken.wall.or_else(|| cx.devices.date(device, sample, now));
-            // Before, it was somebody else's. One that nobody can date is better heard in vain.
+            // Earlier calls belong to the previous wearer. Raise an undated call anyway: a false alarm is safer than a
+            // missed one.
             if taken.is_none_or(|taken| taken >= worn || worn > now.wall) {
                 let ago = taken.map_or(Duration::ZERO, |taken| now.wall.since(taken));
                 self.call_for_help(patient, ago, Some(device), now);
@@ -91,7 +96,8 @@ impl Monitor {
         }
     }
 
-    /// The patient takes back what they called before. Keys that are pressed in turn write nothing.
+    /// Cancels a patient's call for help. A cancellation right after the call is ignored, so that alternating key
+    /// presses cannot flood the journal.
     fn need_no_help(&mut self, patient: &PatientId, ago: Duration, now: Now) {
         let called = self.last.called.get(patient).map(|called| called.elapsed(now.mono));
         if called.is_some_and(|called| called < JITTER) {
@@ -122,10 +128,10 @@ impl Monitor {
         self.alarms.find(Some(patient), Condition::Help, Some(found), now);
     }
 
-    /// Something has become of a call.
+    /// Records the time at which staff accept a call for help.
     pub(crate) fn answer_call(&mut self, alarm: &Alarm, step: Option<&Step>, now: Now) {
         let Some(patient) = &alarm.patient else { return };
-        // One that the patient had taken back is only seen to be over: the next is another one.
+        // Accepting a call that the patient already cancelled must not suppress their next call.
         let is_on = alarm.gone.is_none();
         if let Some(Step::Call { standing: Standing::Taken { .. } }) = step.filter(|_| is_on) {
             let answered = Answered { at: Moment::of(now), covers: ON_THE_WAY };
@@ -136,14 +142,15 @@ impl Monitor {
     /// What a patient's screen shows of their call.
     pub(crate) fn help_state(&self, cx: Context<'_>, patient: &PatientId) -> HelpState {
         let call = self.alarms.get(Some(patient), Condition::Help);
-        // A reminder is not the patient's concern until it goes unanswered.
+        // During a staff reminder, the patient still sees the call as accepted, unless the reminder goes unanswered.
         let reminded = call.filter(|call| !call.is_unanswered()).and_then(|call| call.call.reminded());
         let (stage, by) =
             match call.filter(|call| call.gone.is_none()).map(|call| call.call.owner().or(reminded)) {
                 None => (HelpStage::OVER, None),
                 Some(None) if call.is_some_and(Alarm::is_unanswered) => (HelpStage::UNANSWERED, None),
                 Some(None) => (HelpStage::HEARD, None),
-                // Where nobody is entered as staff, it is a computer's user, which tells a patient nothing.
+                // Show only clinicians' names. Without registered staff the owner is a system account, which would
+                // mean nothing to a patient.
                 Some(Some(by)) => {
                     (HelpStage::COMING, cx.directory.clinicians().into_iter().find(|name| name == by))
                 }
@@ -151,7 +158,7 @@ impl Monitor {
         HelpState { stage, by: by.unwrap_or_default() }
     }
 
-    /// Ends the calls that somebody took long ago.
+    /// Closes the calls for help that were accepted at least 15 minutes ago.
     pub(crate) fn end_calls(&mut self, now: Now) {
         let is_over = |call: &&Alarm| {
             let answered = call.patient.as_ref().and_then(|patient| self.last.answered.get(patient));

@@ -1,4 +1,4 @@
-//! What is not in a patient's values, and so is looked for once a second: what is missing, loose, empty or wrong.
+//! Technical alarms, checked once a second: missing data, loose sensors, low batteries and wrong clocks.
 
 use std::time::Duration;
 
@@ -20,22 +20,22 @@ use crate::state::{
     sessions::Absence,
 };
 
-/// So much later than its samples are due, a device that is out of reach is missed.
+/// A disconnected device counts as missing once its samples are overdue by this long.
 const MISSED: Duration = Duration::from_secs(3);
-/// For so long it is said that samples were lost.
+/// How long the alarm for lost samples stays active.
 const GAP: Duration = Duration::from_secs(600);
 /// A wearable's sensors, by what they measure.
 const SENSORS: [KnownQuantity; 3] =
     [KnownQuantity::HEART_RATE, KnownQuantity::SPO2, KnownQuantity::SKIN_TEMPERATURE];
-/// For so long a replay is an alarm.
+/// How long the alarm for a replayed reading stays active.
 const REPLAY_SHOWN: Duration = Duration::from_secs(60);
-/// Wearables need so long to come back to a gateway that has just started.
+/// The time that wearables are given to reconnect after the gateway starts.
 pub(crate) const COMING_BACK: Monotonic = Monotonic(15_000);
-/// From here on a device says that it must be charged, and from there on that it was.
+/// Battery thresholds in percent: the alarm starts at or below the first and clears above the second.
 pub const BATTERY_LOW: (u8, u8) = (20, 23);
 
 impl Monitor {
-    /// Why there are no current vitals of a patient; absent: there are.
+    /// Returns why a patient has no current vital signs, or `None` if they have some.
     pub(crate) fn without(&self, cx: Context<'_>, patient: &PatientId, time: Now) -> Option<Without> {
         let now = time.mono;
         let newest = self.beds.newest(patient, now);
@@ -74,7 +74,7 @@ impl Monitor {
         !worn.is_empty() && worn.iter().all(|worn| self.is_spot_device(patient, worn.device))
     }
 
-    /// By how much the first sample is late of the devices that a patient has now.
+    /// How overdue the first sample from a patient's currently assigned devices is.
     fn first_is_late(&self, cx: Context<'_>, patient: &PatientId, now: Monotonic) -> Duration {
         let due = |worn: &Worn| {
             let known = cx.devices.get(&worn.device).filter(|_| !cx.devices.only_sends(worn.device));
@@ -84,7 +84,7 @@ impl Monitor {
         now.since(since).saturating_sub(cx.devices.worn_by(patient).iter().map(due).min().unwrap_or_default())
     }
 
-    /// For how long nobody has been monitoring a patient, if that is so.
+    /// How long a patient has been unmonitored, or `None` if monitoring has not been lost.
     fn unwatched(&self, cx: Context<'_>, patient: &PatientId, time: Now) -> Option<Duration> {
         let now = time.mono;
         let newest = self.beds.newest(patient, now);
@@ -93,10 +93,10 @@ impl Monitor {
         let without = self.without(cx, patient, time);
         let lost = match without {
             None => {
-                // Numbers are still shown, but a device that is out of reach sends no new ones.
+                // The last values are still displayed, but a disconnected device will send no new ones.
                 let is_there = |worn: &Worn| cx.sessions.is_connected(worn.device);
                 let is_gone = late > Some(MISSED) && !cx.devices.worn_by(patient).iter().any(is_there);
-                // A device that feels no body monitors nobody.
+                // A device without body contact is not monitoring the patient.
                 let felt = self.last.felt.get(patient).map(|felt| now.since(*felt).saturating_sub(due));
                 let is_bare = |felt: &Duration| *felt >= Duration::from_millis(self.times.unwatched_ms);
                 late.filter(|_| is_gone).or_else(|| felt.filter(is_bare))
@@ -107,7 +107,7 @@ impl Monitor {
             }
             Some(_) => None,
         };
-        // Whoever comes back from an examination was not forgotten there.
+        // Time on standby, for example during an examination, does not count as lost monitoring.
         let rested = self.last.rested.get(patient).map(|until| now.since(*until));
         lost.filter(|_| !self.has_only_spot_devices(cx, patient))
             .map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
@@ -115,7 +115,7 @@ impl Monitor {
 
     fn no_data(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) -> Option<Finding> {
         let lost = self.unwatched(cx, patient, now).map(|lost| {
-            // The alarm carries the time across a restart.
+            // Use the open alarm's onset, which preserves the duration across a restart.
             let open = self.alarms.get(Some(patient), Condition::NoData).filter(|alarm| alarm.is_ongoing());
             open.map_or(lost, |alarm| lost.max(alarm.onset().elapsed(now.mono)))
         });
@@ -128,7 +128,8 @@ impl Monitor {
         known.coverage.link(lost, times, now.mono)
     }
 
-    /// Whether a device is to be changed. A spare beside it ends the patient's alarm, and then somebody has to know which of the two goes.
+    /// Whether a device has a failed sensor and needs replacing. Adding a spare ends the patient's alarm, so staff need
+    /// this to identify the faulty device.
     pub(crate) fn has_dead_sensor(&self, patient: &PatientId, device: DeviceId, now: Monotonic) -> bool {
         let alarm = self.alarms.get(Some(patient), Condition::NoSignal);
         let is_named = alarm.is_some_and(|alarm| alarm.device == Some(device));
@@ -138,7 +139,7 @@ impl Monitor {
         })
     }
 
-    /// Notes which sensors work, also of a device whose values are not the ones shown.
+    /// Records which sensors have produced a signal, including on devices whose values are not displayed.
     fn note_sensors(&mut self, cx: Context<'_>, patient: &PatientId, now: Monotonic) {
         for Worn { device, .. } in cx.devices.worn_by(patient) {
             for (sensor, has_worked) in SENSORS.into_iter().zip(self.sensors.entry(*device).or_default()) {
@@ -148,8 +149,8 @@ impl Monitor {
         }
     }
 
-    /// Whether an ECG, oximeter or thermometer gives no signal; absent: no device tells. One that never gave any is not built in, unless
-    /// the first two both give none.
+    /// Checks for an ECG, oximeter or thermometer with no signal. Returns `None` if no device reports on them. A sensor
+    /// that never had a signal is assumed not to be fitted, unless both the ECG and the oximeter have none.
     fn dead_sensor(
         &mut self,
         cx: Context<'_>,
@@ -161,7 +162,8 @@ impl Monitor {
             Some((reading.from.device, reading.quantity.reading == Err(Reason::NO_SIGNAL)))
         });
         let is_sure = sensors.iter().take(2).all(|sensor| sensor.is_some_and(|(_, is_dead)| is_dead));
-        // After a start only the alarm knows what has worked, and it waits for its device.
+        // After a restart, only the open alarm records which sensors used to work. Leave it unchanged until its device
+        // sends again.
         let alarm = self.alarms.get(Some(patient), Condition::NoSignal);
         let (whose, failed) = alarm.map(|alarm| (alarm.device, alarm.failing)).unwrap_or_default();
         let is_awaited = |worn: &Worn| {
@@ -186,8 +188,8 @@ impl Monitor {
         Some((Condition::NoSignal, dead.device.map(|_| dead)))
     }
 
-    /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was;
-    /// only what each sample says anew, such as an electrode that is off, ends with the samples.
+    /// Evaluates a patient's technical alarms and NEWS2. A condition that cannot be determined stays unchanged, except
+    /// that per-sample conditions, such as ECG lead off, end when the samples stop.
     pub(crate) fn check_patient(&mut self, cx: Context<'_>, patient: &PatientId, time: Now) {
         let now = time.mono;
         self.check_question(cx, patient, time);
@@ -234,7 +236,7 @@ impl Monitor {
         let monitoring = self.monitoring.get(patient);
         let is_expected =
             |sign| monitoring.is_none_or(|known| known.coverage.stopped().all(|stopped| stopped != sign));
-        // After a restart, these last until the device is back or overdue.
+        // After a restart, sensor alarms stay open until the device reconnects or becomes overdue.
         if is_known {
             found.extend([
                 (Condition::LooseElectrode, loose),
@@ -274,7 +276,7 @@ impl Monitor {
         let first = |is_so: &dyn Fn(&Worn) -> bool| {
             worn.iter().find(|worn| is_so(worn)).map(|worn| of_device(worn.device))
         };
-        // Of the only one, the missing data tell.
+        // This applies only with several devices. If a patient's only device is off, the "no data" alarm covers it.
         let off = first(&|worn| {
             worn.was_here
                 && !self.is_spot_device(patient, worn.device)
@@ -285,7 +287,7 @@ impl Monitor {
         let replayed =
             first_known(&|device| device.replayed_at.is_some_and(|at| now.since(at) < REPLAY_SHOWN));
         let is_wrong = cx.clocks.of(&computer, time).is_some();
-        // After a start nobody knows that it was charged until the device has told.
+        // After a restart, leave a battery alarm open until the device reports its status.
         let is_untold = |worn: &Worn| {
             stands(Condition::Battery).is_some_and(|alarm| alarm.device == Some(worn.device))
                 && device(worn).and_then(Device::firmware).is_none()
@@ -302,7 +304,7 @@ impl Monitor {
         let is_explained = without.is_some() || no_data.flatten().is_some() || has_stopped;
         self.check_signs(patient, is_explained, time, &mut found);
         self.check_score(cx, patient, time);
-        // Of most there is nothing to tell.
+        // Fast path: most patients have no findings and no open alarms.
         if found.iter().all(|(_, found)| found.is_none()) && !self.alarms.concern(patient) {
             return;
         }

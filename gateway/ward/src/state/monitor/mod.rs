@@ -1,5 +1,5 @@
-//! Evaluates samples and observations, and owns the beds and their alarms. It reads the other owners through a [`Context`] and
-//! changes none of them: [`Monitor::take_changes`] returns what follows from its alarms.
+//! Evaluates samples and observations, and owns the beds and their alarms. It only reads the rest of the ward's state,
+//! through a [`Context`]; [`Monitor::take_changes`] returns the alarm changes for the caller to apply.
 
 mod administration;
 pub(crate) mod beds;
@@ -38,20 +38,21 @@ pub(crate) use self::{
 };
 use super::context::Context;
 
-/// When each of these last applied to a patient.
+/// For each patient, when various monitoring events last occurred.
 #[derive(Debug, Default)]
 struct LastSeen {
-    /// A device was assigned or removed. No data is missed from before that, unless an alarm says so.
+    /// When a device was last assigned or removed. Missing data is counted from then, unless an open alarm began
+    /// earlier.
     changed: BTreeMap<PatientId, Monotonic>,
-    /// A device detected contact with the body.
+    /// When a device last detected body contact.
     felt: BTreeMap<PatientId, Monotonic>,
-    /// The patient was on standby.
+    /// When the patient was last on standby.
     rested: BTreeMap<PatientId, Monotonic>,
-    /// Samples were found to be lost.
+    /// When lost samples were last detected.
     gaps: BTreeMap<PatientId, Monotonic>,
-    /// The patient called for help.
+    /// When the patient last called for help.
     called: BTreeMap<PatientId, Moment>,
-    /// That call was answered.
+    /// When the patient's call for help was last accepted or cancelled.
     answered: BTreeMap<PatientId, Answered>,
 }
 
@@ -64,9 +65,9 @@ pub(crate) struct Monitor {
     /// Beds with new values, in this round of screen updates and in the next. `None`: no screen is open.
     fresh: Option<[BTreeSet<PatientId>; 2]>,
     charts: BTreeMap<PatientId, Chart>,
-    /// Each patient's vital signs against their limits.
+    /// The evaluation of each patient's vital signs against their alarm limits.
     watches: BTreeMap<PatientId, Watch>,
-    /// The same for the backlog that a reassigned device still holds of an earlier wearer.
+    /// The evaluation of the backlog that a reassigned device still holds for its previous wearer.
     former: BTreeMap<DeviceId, (PatientId, Watch)>,
     monitoring: BTreeMap<PatientId, Monitoring>,
     /// Patients whose monitoring state has changed since it was stored.
@@ -111,7 +112,7 @@ impl Monitor {
         self.reminders = reminders;
     }
 
-    /// Returns how long the silence lasts.
+    /// Silences alarm sounds and returns how long the silence lasts.
     pub(crate) fn silence(&mut self, time: Duration, now: Monotonic) -> Duration {
         self.alarms.silence(time, now)
     }
@@ -135,7 +136,7 @@ impl Monitor {
 
     /// Runs reminders and expiry, and checks the gateway's own storage and clock.
     pub(crate) fn tick(&mut self, cx: Context<'_>, is_stuck: bool, now: Now) {
-        // Whose discharge or standby a crash cut off from its alarms.
+        // Find alarms left active because a crash interrupted a discharge or the start of a standby.
         let is_stranded = |alarm: &&Alarm| {
             let Some(patient) = alarm.patient.as_ref().filter(|_| alarm.gone.is_none()) else {
                 return false;

@@ -19,12 +19,12 @@ use serde::{Deserialize, Serialize};
 use super::{Monitor, help::Answered, spot::Spots};
 use crate::state::context::Context;
 
-/// The conditions of an ECG that cannot be analysed.
+/// The alarm conditions which mean that the ECG cannot be analysed.
 pub(super) const ECG_LOST: [Condition; 2] = [Condition::CannotAnalyse, Condition::HeartbeatUnconfirmed];
 
-/// Standby periods that are remembered for evaluating a backlog.
+/// Number of past standby periods retained for evaluating a backlog.
 const STANDBYS: usize = 16;
-/// Patients whose changes are written in one transaction.
+/// Maximum number of patients whose monitoring state is written per transaction.
 const AT_ONCE: usize = 500;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -34,7 +34,8 @@ pub(crate) struct Monitoring {
     pub(crate) spots: Spots,
     /// The end of each standby, by its start.
     standbys: BTreeMap<u64, UnixMillis>,
-    /// The limits that last rated the spot readings, if they changed during a standby.
+    /// The previous alarm limits, if they changed during a standby. Spot readings are re-evaluated when the standby
+    /// ends.
     pub(super) rated_by: Option<Limits>,
 }
 
@@ -54,7 +55,7 @@ impl Monitoring {
     }
 }
 
-/// What the monitor resumes from at a start.
+/// The stored alarms and settings that the monitor restores at start-up.
 pub(crate) struct StoredAlarms {
     pub(crate) alarms: Vec<Alarm>,
     /// The highest alarm number.
@@ -63,7 +64,7 @@ pub(crate) struct StoredAlarms {
     pub(crate) reminders: Reminders,
     pub(crate) monitoring: BTreeMap<PatientId, Monitoring>,
     pub(crate) departed: Vec<Person>,
-    /// The newest alarms of the ward, and those of patients with spot readings.
+    /// The ward's most recent alarms. `of_spots` has those of patients with spot readings.
     pub(crate) recent: Vec<Episode>,
     pub(crate) of_spots: Vec<Episode>,
 }
@@ -88,7 +89,7 @@ impl Monitor {
         }
         for alarm in resumed.iter().filter(|alarm| alarm.is_ongoing()) {
             let Some(patient) = &alarm.patient else { continue };
-            // Until devices are back, what stood still does.
+            // Physiological alarms stay active until the devices reconnect.
             if alarm.condition.is_of_body() {
                 self.last.felt.insert(patient.clone(), now.mono);
             }
@@ -123,7 +124,7 @@ impl Monitor {
         self.monitoring.get(patient).cloned()
     }
 
-    /// The changed states for one transaction.
+    /// Takes one transaction's worth of changed monitoring states.
     pub(crate) fn take_unsaved(&mut self) -> Vec<(Option<Monitoring>, PatientId)> {
         let patients = std::iter::from_fn(|| self.unsaved.pop_first()).take(AT_ONCE);
         patients.map(|patient| (self.monitoring.get(&patient).cloned(), patient)).collect()
@@ -178,7 +179,7 @@ impl Monitor {
     ) -> bool {
         let periods = || self.monitoring.get(patient).into_iter().flat_map(|known| &known.standbys);
         let is_now = cx.directory.is_on_standby(patient, now);
-        // Only a period that is over counts by itself, so a wrong clock cannot start a standby.
+        // Count only finished standby periods by their times, so that a wrong clock cannot start a standby.
         periods().any(|(start, end)| *end <= now && (*start..end.0).contains(&taken.0))
             || is_now && periods().next_back().is_none_or(|(start, _)| taken.0 >= *start || now.0 < *start)
     }

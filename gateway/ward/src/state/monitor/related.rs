@@ -1,4 +1,5 @@
-//! Related alarms share one call. Each keeps its own priority and number; the most urgent names the others and is answered with them.
+//! Related alarms share one notification to staff. Each retains its own priority and number; the most urgent lists the
+//! others, and a response to it applies to all.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -66,12 +67,13 @@ impl Monitor {
         alarm.patient.iter().flat_map(|patient| self.alarms.of(patient))
     }
 
-    /// The alarms that are named in this one's call, and answered with it.
+    /// The related alarms that this alarm's notification lists, and that are accepted or escalated with it.
     pub(crate) fn included_in<'a>(&'a self, alarm: &'a Alarm) -> impl Iterator<Item = &'a Alarm> {
         self.of_same_patient(alarm).filter(|other| self.includes(alarm, other))
     }
 
-    /// Whether an alarm has a call of its own. The call of a later event never replaces it, because it has escalated further.
+    /// Whether an alarm notifies staff separately. It is never merged into a later event's notification, because it has
+    /// already escalated further.
     pub(crate) fn makes_call(&self, alarm: &Alarm) -> bool {
         let replaces = |leader: &Alarm| {
             leader.call.so_far().0.0 < alarm.call.so_far().0.0 + ONE_EVENT_MS && self.includes(leader, alarm)
@@ -79,7 +81,7 @@ impl Monitor {
         alarm.is_called() && !self.of_same_patient(alarm).any(replaces)
     }
 
-    /// An alarm whose text also names the `included` ones.
+    /// Builds an alarm's view, with the `included` related alarms appended to its text.
     pub(crate) fn call_view<'a>(
         &self,
         cx: Context<'_>,
@@ -100,7 +102,7 @@ impl Monitor {
         alarm.into_iter().flat_map(|alarm| self.included_in(alarm)).map(|other| other.number).collect()
     }
 
-    /// Accepts an alarm, and those that its call includes.
+    /// Accepts an alarm and the related alarms grouped with it.
     pub(crate) fn accept(
         &mut self,
         cx: Context<'_>,
@@ -115,13 +117,13 @@ impl Monitor {
         Ok(self.call_view(cx, &accepted, &others, now))
     }
 
-    /// Passes on an alarm, and those that its call includes.
+    /// Escalates an alarm and the related alarms grouped with it.
     pub(crate) fn pass(&mut self, number: u64, name: &str, now: Now) -> Result<(), NotTaken> {
         let mut all = [number].into_iter().chain(self.included_numbers(number));
         all.try_for_each(|number| self.alarms.pass(number, name, now).map(drop))
     }
 
-    /// `None`: this gateway is off and calls no staff.
+    /// Returns the alarms that notify staff, most urgent first, or `None` on a superseded gateway or a backup viewer.
     pub(crate) fn calls(&self, cx: Context<'_>, now: Now) -> Option<Vec<Calling>> {
         let calling = |alarm: &Alarm| {
             let patient = alarm.patient.as_ref();
@@ -145,19 +147,19 @@ impl Monitor {
     }
 }
 
-/// An alarm that calls somebody, or that somebody has.
+/// An alarm that is notifying staff or has been accepted.
 #[derive(Debug, Clone)]
 pub struct Calling {
     pub alarm: AlarmView,
-    /// The related alarms that its text names, and that are answered with it.
+    /// The numbers of the related alarms that are listed in this one's text and answered with it.
     pub included: Vec<u64>,
-    /// With its number it is one alarm: a gateway that was restored gives numbers again.
+    /// The alarm's timestamp. It identifies the alarm together with the number, which a restored gateway may reuse.
     pub began: UnixMillis,
-    /// Since when people are asked; it changes when they are asked anew.
+    /// When the current round of escalation began.
     pub asked_since: UnixMillis,
     pub passed: BTreeSet<String>,
     pub on_duty: Vec<String>,
-    /// Whether it is or was of high priority; `alarm` shows a latched one as medium.
+    /// Whether the alarm is or was of high priority. `alarm` shows a latched high-priority alarm as medium.
     pub was_high: bool,
     pub simulated: bool,
 }
@@ -167,7 +169,7 @@ impl Calling {
         self.alarm.call == Some(Standing::Unanswered {})
     }
 
-    /// Whether it asks this nurse or doctor now.
+    /// Whether the alarm is currently calling this nurse or doctor.
     pub fn asks(&self, name: &str) -> bool {
         match &self.alarm.call {
             Some(Standing::Asked { who }) => who == name,
@@ -177,7 +179,8 @@ impl Calling {
         }
     }
 
-    /// Quiet hours only hold back a medium alarm that asks all staff while a colleague on duty may still accept it.
+    /// Whether the alarm overrides this person's quiet hours. They suppress only a medium-priority alarm sent to all
+    /// staff, and only while an on-duty colleague may still accept it.
     pub fn breaks_quiet_of(&self, name: &str) -> bool {
         self.was_high
             || self.alarm.call != Some(Standing::Everybody {})

@@ -15,11 +15,11 @@ use protocol::{
 use super::{LastSeen, Monitor, help::without_call};
 use crate::state::{context::Context, devices::device::Device};
 
-/// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, a lower device score
-/// reaches the alarm threshold of 5.
+/// Observation points from which a wearable must upload continuously. Firmware sends immediately only from 4 NEWS2
+/// points of its own; with this many added, a lower device score reaches the alarm threshold of 5.
 const HIDDEN_POINTS: u8 = 2;
 
-/// A shorter delay is within that of the alarms themselves.
+/// Upload delays up to this are not reported, because the alarm rules themselves wait as long.
 const NOTABLE_DELAY_MS: u64 = 5_000;
 
 /// Whether a value can be beyond these limits while it is within the defaults of every profile.
@@ -54,7 +54,7 @@ impl Monitor {
         dated
     }
 
-    /// Judges what a device measured; `dated`: when, if the device had no time.
+    /// Evaluates a sample for alarms. `dated` is its estimated time if the device's clock was unset.
     pub(crate) fn evaluate(
         &mut self,
         cx: Context<'_>,
@@ -80,10 +80,12 @@ impl Monitor {
             let limits = cx.directory.limits(patient);
             self.watches.insert(patient.clone(), Watch::new(limits));
         }
-        // An old device cannot feel a body: where nothing else is worn, that it sends is all that can be known.
+        // A legacy device cannot detect body contact. If the patient wears nothing else, receiving its data counts as
+        // contact.
         let cannot_feel = !cx.devices.wears_any(patient, |device| device.detects_contact);
         let may_send_spots = cx.devices.capabilities(device).may_send_spots;
-        // Else it only starts the time within which another device has to: it must not hide that one is missing.
+        // If the patient also has a contact-detecting device, a legacy sample only starts the timeout, so that it
+        // cannot mask that device's absence.
         let is_felt = sample.insecure_origin().is_some()
             && (cannot_feel && !is_replayed(sample) || !self.last.felt.contains_key(patient));
         let Self { watches, alarms, last: LastSeen { felt, .. }, monitoring, unsaved, .. } = self;

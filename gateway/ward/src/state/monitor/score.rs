@@ -1,4 +1,4 @@
-//! NEWS2 and typed observations: the chart of each patient, and the alarms that it raises.
+//! NEWS2 and manual observations: each patient's chart and the alarms that it raises.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::state::context::Context;
 
-/// From this share of oxygen on, in percent, it is more than the 21 of air.
+/// The inspired oxygen percentage from which a patient counts as on supplemental oxygen. Room air has 21 %.
 const ENRICHED: f64 = 21.5;
 
 impl Monitor {
@@ -67,7 +67,7 @@ impl Monitor {
         }
     }
 
-    /// A standby suspends the alarms from observations, until staff enter a new one.
+    /// Whether a patient's observations can raise alarms. A standby suspends them until staff enter a new observation.
     pub(super) fn observations_count(&self, cx: Context<'_>, patient: &PatientId, now: UnixMillis) -> bool {
         let mut typed = self.charts.get(patient).into_iter().flat_map(|chart| chart.known.values());
         let start = || self.monitoring.get(patient)?.standby_start();
@@ -77,7 +77,8 @@ impl Monitor {
         })
     }
 
-    /// A typed value takes effect at once. It replaces the last value of a silent device once that value's alarm has been seen.
+    /// Applies a manually entered value immediately. It supersedes a silent device's last value once staff have seen
+    /// that value's alarm.
     pub(crate) fn replace_reading(&mut self, patient: &PatientId, sign: Sign, now: Now) {
         let Self { alarms, watches, .. } = self;
         alarms.expect(patient, Condition::Observed(sign), now);
@@ -90,8 +91,8 @@ impl Monitor {
         }
     }
 
-    /// The last typed value of a condition, if it is abnormal. It expires when the next observation is due, unless
-    /// its alarm is still unanswered.
+    /// Returns a finding if the last manually entered value is abnormal. It expires when the next observation is due,
+    /// unless its alarm is still unanswered.
     fn abnormal(
         &self,
         cx: Context<'_>,
@@ -106,7 +107,8 @@ impl Monitor {
             let priority = rule.priority(value)?;
             (known, Finding { value: Some(value), limit: rule.passed_by(value), ..Finding::of(priority) })
         } else {
-            // NEWS2 gives an unresponsive adult only 3 points, and a child none.
+            // Reduced consciousness needs its own alarm: NEWS2 gives an unresponsive adult only 3 points, and a child
+            // none.
             let known = chart.known.get(&Part::Consciousness)?;
             match known.value {
                 value if value >= Consciousness::Pain.number() => (known, Finding::of(Priority::High)),
@@ -119,7 +121,8 @@ impl Monitor {
         (is_unanswered || !known.is_due(now.mono)).then_some(found)
     }
 
-    /// What devices measure now. Their thermometers feel the skin, whatever they call it.
+    /// Returns the current device readings for NEWS2. Temperature is excluded because devices measure the skin,
+    /// whatever they label it.
     pub(crate) fn measured(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Signs {
         let is_monitored = !cx.directory.is_on_standby(patient, now.wall);
         let current =
@@ -133,12 +136,12 @@ impl Monitor {
         chart.assess(&self.measured(cx, patient, now), cx.directory.scale(patient), now.mono)
     }
 
-    /// Whether there is a score: somebody has observed something, and the patient is no child.
+    /// Whether the patient has a NEWS2 score: they have an observation and are not a child.
     pub(crate) fn is_scored(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> bool {
         self.charts.contains_key(patient) && !cx.directory.is_child(patient, now)
     }
 
-    /// The score of a patient of whom something was observed, for screens.
+    /// Returns a patient's NEWS2 summary for display, if they have a score.
     pub(crate) fn score_view(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Option<News2View> {
         self.is_scored(cx, patient, now).then(|| self.news2_view(cx, patient, now, false))
     }
@@ -190,7 +193,7 @@ impl Monitor {
         if cx.directory.is_child(patient, now) { view.without_score() } else { view }
     }
 
-    /// The chart that these give, the oldest first; absent: none of them counts.
+    /// Builds a chart from stored observations, given oldest first. Returns `None` if all are withdrawn or invalid.
     fn chart_of(
         &self,
         cx: Context<'_>,
@@ -203,7 +206,7 @@ impl Monitor {
         let (mut made, mut outdone) = (None::<Chart>, BTreeMap::new());
         for (_, Observed { at, by, observation, score, withdrawn_by, .. }) in observed {
             let (Ok(signs), None) = (observation.signs(), withdrawn_by) else { continue };
-            // Devices may have measured these since, and nobody knows what.
+            // Devices may since have measured newer values of these parameters, which are not known here.
             let is_old = |part: Part| match part {
                 Part::Respiration | Part::SpO2 | Part::Pulse => true,
                 Part::Systolic => has_monitor,
@@ -221,14 +224,14 @@ impl Monitor {
                 outdone.insert(part, (is_measured && is_old(part)).then_some(is_good));
             }
         }
-        // That they were good counts no more; that they were bad does, until that is due.
+        // Of the possibly outdated observations, drop the normal ones and retain the abnormal ones until they are due.
         made.as_mut()?.known.retain(|part, known| {
             outdone.get(part).copied().flatten().is_none_or(|is_good| !is_good && !known.is_due(now.mono))
         });
         made
     }
 
-    /// Takes an observation out of a patient's chart. `all` has it as withdrawn.
+    /// Removes a withdrawn observation from a patient's chart. `all` must already mark it as withdrawn.
     pub(crate) fn forget_observed(
         &mut self,
         cx: Context<'_>,
@@ -239,17 +242,17 @@ impl Monitor {
         let Observed { patient, at, observation, .. } = wrong;
         let without = self.chart_of(cx, patient, all, now);
         let Some(chart) = self.charts.get_mut(patient) else { return };
-        // Somebody may have observed since `all` was read.
+        // A new observation may have been added since `all` was read.
         let is_new = |known: &Known| known.by.is_some() && known.at.wall > *at;
         let was_only = without.is_none() && !chart.known.values().any(is_new);
         chart.withdraw(&observation.signs().unwrap_or_default(), *at, without.unwrap_or_default());
-        // After a start it may be all that still tells of the mistake.
+        // After a restart, the restored minimum score may be the last trace of the mistaken observation, so reset it.
         if self.alarms.get(Some(patient), Condition::Score).is_some_and(|alarm| alarm.was_raised_at(*at)) {
             chart.floor = Total::default();
         }
         let rightly = priority(self.assess(cx, patient, now).shown);
         self.alarms.correct(patient, Condition::Score, *at, rightly, now);
-        // As if nobody had observed anything, unless devices alone call for somebody.
+        // If this was the only observation, remove the chart, unless device readings alone warrant a NEWS2 alarm.
         if was_only && rightly.is_none() {
             self.charts.remove(patient);
         }
@@ -307,7 +310,7 @@ pub(crate) fn scored_signs<'a>(
         let is_possible = quantity.is_plausible() || Sign::measured(quantity).is_some();
         Some(quantity.reading.ok().filter(|_| is_possible)?.value.to_f64())
     };
-    // Only a person can say "air": a device does not know of a tube in the nose.
+    // Only staff can record "air", because a device cannot detect a nasal cannula.
     let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= ENRICHED);
     let mut signs = Signs::default().with(Part::Oxygen, has_oxygen.then_some(1));
     for (part, known) in [
@@ -319,7 +322,8 @@ pub(crate) fn scored_signs<'a>(
     ] {
         let cuff = cuff.filter(|_| part == Part::Systolic);
         if let Some(value) = cuff.map(Level::to_f64).or_else(|| value(known)) {
-            // What would be a slip of the finger is, from a monitor, as bad as it can be.
+            // Clamp instead of rejecting: a value that would be a typing error from staff is a worst-case reading from
+            // a monitor.
             let (least, most) = part.range();
             signs.set(part, value.clamp(least.into(), most.into())).ok();
         }
@@ -327,7 +331,7 @@ pub(crate) fn scored_signs<'a>(
     signs
 }
 
-/// How urgent a score is; absent: it is no alarm.
+/// The alarm priority for a NEWS2 score, or `None` if it raises no alarm.
 pub(crate) fn priority(score: Total) -> Option<Priority> {
     match score.risk() {
         Risk::Low | Risk::Incomplete => None,
@@ -337,7 +341,7 @@ pub(crate) fn priority(score: Total) -> Option<Priority> {
     }
 }
 
-/// A value with its unit.
+/// Formats a NEWS2 parameter's value with its unit.
 fn said(part: Part, value: i16) -> String {
     match part {
         Part::Respiration | Part::Pulse => format!("{value} /min"),

@@ -20,7 +20,8 @@ use serde::{Deserialize, Serialize};
 use super::Monitor;
 use crate::state::context::Context;
 
-/// A spot reading counts for NEWS2 and for new limits for this long. After that it counts as the last known value.
+/// How long a spot reading counts towards NEWS2 and is checked against changed limits. After that it is only the last
+/// known value.
 const SCORED_FOR: Duration = Duration::from_secs(4 * 3_600);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -63,7 +64,7 @@ impl Spots {
         taken: UnixMillis,
         watch: &Watch,
     ) -> bool {
-        // A wearable's only spot readings are pressures, which come with their unit.
+        // Fast path: a wearable's only spot readings are blood pressures, which their unit identifies.
         let has_pressure =
             || sample.quantities.iter().any(|quantity| quantity.unit == KnownQuantity::SYSTOLIC.unit);
         if !may_send_spots
@@ -173,7 +174,8 @@ impl Monitor {
         }
     }
 
-    /// Applies the patient's limits to the readings that the limits `before` rated better. A standby defers this.
+    /// Raises alarms for spot readings that are worse under the patient's new limits than under `before`. During a
+    /// standby this is deferred.
     pub(super) fn reevaluate_spots(
         &mut self,
         cx: Context<'_>,
@@ -189,7 +191,8 @@ impl Monitor {
         });
     }
 
-    /// Evaluates the readings whose delay a restart interrupted: none of the `stored` alarms covers them.
+    /// After a restart, raises alarms for abnormal spot readings that no `stored` alarm covers because the restart
+    /// interrupted their alarm delay.
     pub(super) fn resume_spots(&mut self, cx: Context<'_>, stored: &[Episode], now: Now) {
         for patient in self.monitoring.keys().cloned().collect::<Vec<_>>() {
             self.raise_spots(cx, &patient, now, |sign, spot, (side, priority)| {

@@ -19,7 +19,7 @@ use protocol::{
 use super::{Monitor, beds::Newest};
 use crate::state::{context::Context, devices::Worn, monitor::beds, sessions::Absence};
 
-/// The signs that say something to a patient.
+/// The vital signs shown to patients on their own screen.
 const SIGNS: [KnownQuantity; 5] = [
     KnownQuantity::HEART_RATE,
     KnownQuantity::PULSE_RATE,
@@ -34,17 +34,17 @@ pub struct CountedBed {
     pub devices: Vec<DeviceId>,
     pub is_simulated: bool,
     pub without: Option<Without>,
-    /// What its devices have told of; empty for a bed without vitals.
+    /// The values reported by the bed's devices. Empty if the bed has no current vital signs.
     pub values: Vec<Value>,
     pub rhythm: Option<RhythmView>,
-    /// Those whose cause lasts.
+    /// The alarms whose condition is still present.
     pub alarms: Vec<(Condition, Priority)>,
 }
 
 #[derive(Debug)]
 pub struct Value {
     pub of: &'static KnownQuantity,
-    /// `None`: it is stale, or there is a reason in its place.
+    /// The current value, or `None` if it is stale or the device could not measure it.
     pub current: Option<f64>,
     pub is_plausible: bool,
     pub is_simulated: bool,
@@ -68,7 +68,7 @@ impl Monitor {
         let away = cx.sessions.absence(patient) == Some(Absence::SignedOut);
         let standby = person.and_then(|person| person.on_standby(time.wall));
         let readings = self.beds.readings(patient, now);
-        // On standby a device may lie on a table.
+        // Do not highlight values during standby, when the device may not be worn.
         let watched = person.filter(|_| standby.is_none());
         let beyond = watched.map(|person| beds::beyond(&readings, &person.limits, now)).unwrap_or_default();
         let rhythm = beds::rhythm(&readings, now);
@@ -109,7 +109,7 @@ impl Monitor {
         }
     }
 
-    /// The most urgent first; among equals a cardiac arrest, then the oldest.
+    /// Returns the open alarms, highest priority first. Within a priority, cardiac arrest comes first, then the oldest.
     pub(crate) fn alarm_views(&self, cx: Context<'_>, now: Now) -> Vec<AlarmView> {
         let mut alarms: Vec<&Alarm> = self.alarms.iter().collect();
         alarms.sort_by_cached_key(|alarm| {
@@ -118,7 +118,8 @@ impl Monitor {
                 std::cmp::Reverse(alarm.urgency()),
                 !alarm.is_ongoing(),
                 can_wait,
-                // Asystole stays open during fibrillation, but not the reverse.
+                // Sort fibrillation before asystole: an asystole alarm stays open during fibrillation, but not the
+                // reverse.
                 alarm.condition == Condition::NoHeartbeat,
                 !self.makes_call(alarm),
                 alarm.call.reminded().is_some(),
@@ -129,7 +130,8 @@ impl Monitor {
         alarms.into_iter().map(|alarm| self.alarm_view(cx, alarm, now)).collect()
     }
 
-    /// One that may be over, for who looks back. `is_mistake`: it got its urgency from an observation that was withdrawn.
+    /// Builds the history view of an open or ended alarm. `is_mistake` means that its priority came from a withdrawn
+    /// observation.
     pub(crate) fn episode_view(
         &self,
         cx: Context<'_>,
@@ -147,7 +149,7 @@ impl Monitor {
                 (view.course.advice, view.course.missing_sign) = (None, None);
                 AlarmView {
                     state: AlarmState::Off,
-                    // Nothing is to be done about it any more.
+                    // Omit the advice, because an ended alarm needs no action.
                     text: view.plain_text().to_owned(),
                     what: None,
                     ended: Some(rfc3339(ended)),
@@ -156,7 +158,7 @@ impl Monitor {
                 }
             },
         );
-        // A heart stood still until it beat again, not until somebody had seen the alarm.
+        // Report how long the condition lasted, not how long the alarm waited to be accepted.
         if let Some(gone) = alarm.gone {
             view.for_ms = gone.wall.0.saturating_sub(alarm.began.wall.0);
         }
@@ -170,7 +172,7 @@ impl Monitor {
         view
     }
 
-    /// The insecure link over which the value came that an alarm rests on, or a doubt about that value.
+    /// Returns a caveat about the value behind an alarm: that it came over an insecure link, or is implausibly extreme.
     fn origin_of(&self, cx: Context<'_>, alarm: &Alarm) -> Option<String> {
         let is_of_value = alarm.condition.sign().is_some();
         let is_insecure =
@@ -190,7 +192,7 @@ impl Monitor {
         is_doubtful.then(|| "extreme value: check the patient, then the sensor".into())
     }
 
-    /// An alarm for people.
+    /// Builds the view of an open alarm for display.
     pub(crate) fn alarm_view(&self, cx: Context<'_>, alarm: &Alarm, now: Now) -> AlarmView {
         let patient = alarm.patient.as_ref();
         let person =
@@ -204,9 +206,9 @@ impl Monitor {
         let lasts =
             match (alarm.condition, stopped, patient.and_then(|patient| self.beds.newest(patient, now.mono)))
             {
-                // Samples that come late say since when.
+                // Use the onset from the samples, which may have arrived late.
                 (Condition::NoHeartbeat, Some(stopped), _) => stopped,
-                // A device that feels no body still sends.
+                // A device without body contact still sends fresh samples, so consider the alarm's onset too.
                 (Condition::NoData, _, Some(newest)) if alarm.is_ongoing() => {
                     newest.age(now.mono).max(alarm.onset().elapsed(now.mono))
                 }
@@ -219,13 +221,14 @@ impl Monitor {
             None
         };
         let mut view = AlarmView::new(alarm, person, with, lasts, name.as_deref(), without);
-        // Else it stands beside a heart rate, and one of the two seems wrong. A device that has fallen silent since reassures nobody.
+        // Note that beats have resumed, or the asystole alarm would contradict the displayed heart rate. This does not
+        // apply if the device has since gone silent.
         if alarm.condition == Condition::NoHeartbeat
             && watch.is_some_and(|watch| watch.is_recovering(now.mono))
         {
             view.qualify(Advice::Beats);
         }
-        // Else a heart that has stopped since reads as one that is a little fast.
+        // Note that the sign is no longer measured, or a heart that has since stopped could still appear merely fast.
         if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
             && alarm.is_ongoing()
             && !sign.is_pressure()
@@ -242,7 +245,7 @@ impl Monitor {
         AlarmView { origin: self.origin_of(cx, alarm), ..view }
     }
 
-    /// What a patient's devices sent, if they ever did since the start.
+    /// Returns the vital signs for a patient's own screen, or `None` if no sample has arrived since start-up.
     pub(crate) fn own_vitals(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Option<OwnVitals> {
         let newest = self.beds.newest(patient, now.mono)?;
         let readings = self.beds.readings(patient, now.mono);
@@ -259,7 +262,8 @@ impl Monitor {
     }
 
     pub(crate) fn counted(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> CountedBed {
-        // On standby a device may lie on a table: what the ward does not judge, no rule shall.
+        // Export no values during standby, when the device may not be worn, so that external alerting rules do not
+        // fire.
         let standby = cx.directory.get(patient).and_then(|person| person.on_standby(now.wall));
         let without = standby.map(|_| Without::Standby).or_else(|| self.without(cx, patient, now));
         let readings = if without.is_none() { self.beds.readings(patient, now.mono) } else { Vec::new() };

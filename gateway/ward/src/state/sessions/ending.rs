@@ -7,7 +7,7 @@ use protocol::{
     message::Farewell,
 };
 
-/// Names a session that is over.
+/// Identifies a session that is ending.
 #[derive(Debug)]
 pub struct LeavingSession {
     pub client: ClientId,
@@ -15,14 +15,14 @@ pub struct LeavingSession {
     pub session: SessionId,
 }
 
-/// Why a session is over.
+/// The reason why a session ended.
 #[derive(Debug)]
 pub enum SessionEnd {
-    /// The client said so.
+    /// The client ended the session.
     ByClient(Farewell),
-    /// The ward said so.
+    /// The gateway ended the session.
     ByWard(Farewell),
-    /// The link broke, fell silent, or misbehaved.
+    /// The connection failed, timed out or violated the protocol.
     Lost(String),
 }
 

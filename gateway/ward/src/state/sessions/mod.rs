@@ -22,19 +22,19 @@ pub use self::ending::{LeavingSession, SessionEnd};
 pub(crate) use self::revocations::Revoked;
 use self::roster::{Outbound, Roster, SessionHandle};
 
-/// A client's connections since this start.
+/// A client's connection statistics and pending requests since start-up.
 #[derive(Debug, Default)]
 pub(crate) struct Link {
-    /// Whether its last session announced PROVISION.
+    /// Whether the client's last session announced support for provisioning commands (PROVISION).
     pub(crate) takes_orders: bool,
-    /// The same of CONSULT.
+    /// Whether the client's last session announced support for conversations (CONSULT).
     pub(crate) converses: bool,
     pub(crate) bytes: u64,
     pub(crate) errors: u64,
     pub(crate) renewal: Option<Renewal>,
-    /// Who waits to hear how many samples it has not sent.
+    /// Delivers the device's count of unsent samples to a waiting request.
     pub(crate) unsent: Option<oneshot::Sender<u64>>,
-    /// Who waits to hear that it erases itself.
+    /// Delivers the device's confirmation of a factory reset to a waiting request.
     pub(crate) erasing: Option<oneshot::Sender<()>>,
 }
 
@@ -50,7 +50,7 @@ impl Link {
     }
 }
 
-/// That a device was asked to take its next certificate.
+/// A certificate renewal that has been requested from a device.
 #[derive(Debug)]
 pub(crate) struct Renewal {
     pub(crate) at: Monotonic,
@@ -77,7 +77,8 @@ pub(crate) struct Sessions {
     revoked: Vec<Revoked>,
     /// Clients whose stored tokens are rejected because their invalidation could not be saved.
     void_tokens: BTreeSet<ClientId>,
-    /// For TLS. It may lag behind the store, which each login checks.
+    /// Revoked certificate serial numbers for the TLS handshake. This cache may lag behind the store, which each login
+    /// also checks.
     revoked_certificates: BTreeSet<[u8; 16]>,
     /// Installed certificates that have expired or soon will.
     certificates_ending: usize,
@@ -141,7 +142,7 @@ impl Sessions {
         was_current
     }
 
-    /// A connection is gone. Returns whether its session was still open.
+    /// Records that a connection has closed. Returns whether its session was still open.
     pub(crate) fn release(&mut self, client: &ClientId, session: SessionId, now: Monotonic) -> bool {
         self.connections -= 1;
         self.roster.leave(client, session, false, now)
@@ -159,7 +160,7 @@ impl Sessions {
         self.get(&ClientId::Wearable(device)).is_some()
     }
 
-    /// Returns whether the instruction was queued.
+    /// Queues an instruction for a wearable and returns whether that succeeded.
     pub(crate) fn instruct(&self, device: DeviceId, instruction: Instruction) -> bool {
         self.roster.send(&ClientId::Wearable(device), Outbound::Instruction(instruction))
     }
@@ -168,7 +169,7 @@ impl Sessions {
         &self.roster
     }
 
-    /// For the operations of the broadcast group.
+    /// Mutable access to the roster, for operations on the broadcast group.
     pub(crate) const fn roster_mut(&mut self) -> &mut Roster {
         &mut self.roster
     }
@@ -177,7 +178,7 @@ impl Sessions {
         self.links.get(client)
     }
 
-    /// Only for authenticated clients: it creates the entry.
+    /// Returns a client's link, creating it if needed. Call this only for authenticated clients.
     pub(crate) fn link_mut(&mut self, client: &ClientId) -> &mut Link {
         self.links.entry(client.clone()).or_default()
     }
@@ -238,7 +239,8 @@ impl Sessions {
         self.is_viewer = true;
     }
 
-    /// Whether devices cannot reach this gateway, so that their silence means nothing.
+    /// Whether this gateway is superseded or only views a backup. Devices cannot connect then, so missing data raises
+    /// no alarm.
     pub(crate) fn is_off(&self) -> bool {
         self.is_viewer || self.lives.replaced_since().is_some()
     }

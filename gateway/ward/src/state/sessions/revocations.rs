@@ -40,7 +40,7 @@ impl Sessions {
         self.revoked.iter().any(|revoked| revoked.client == *client && revoked.key == key)
     }
 
-    /// The patients whose computers are out though the disk still has them.
+    /// The patients whose computers are revoked in memory but not yet in the store.
     pub(crate) fn revoked_patients(&self) -> impl Iterator<Item = &PatientId> {
         self.revoked.iter().filter_map(|revoked| match &revoked.client {
             ClientId::Patient(patient) => Some(patient),

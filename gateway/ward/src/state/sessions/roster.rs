@@ -1,6 +1,5 @@
-//! Who is in session, and the group key that they share. A value: it owns membership and its order, pushes into
-//! bounded queues, and knows no socket and no store. The order in a queue is the promise: a GROUP_KEY is queued before
-//! the first broadcast that needs it, under one lock.
+//! The connected clients and the group key that patients share. The roster only writes to bounded queues and performs
+//! no I/O. It guarantees that a `GROUP_KEY` is queued before the first broadcast that needs it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,32 +25,32 @@ use tokio::sync::{SetOnce, mpsc};
 
 use crate::keyring::Trusted;
 
-/// Messages that may wait for one session. A patient's client reads one in microseconds; one that does not read for
-/// this long is gone, and must not make others wait.
+/// Capacity of a session's outbound queue. A healthy client reads a message in microseconds, so one with a full queue
+/// is disconnected instead of delaying others.
 pub(crate) const QUEUE: usize = 64;
 
-/// For this long, a lost link causes no new group key: its holder is still an authorised member.
+/// How long a patient who lost their connection stays in the broadcast group before the group key is replaced.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
 
-/// Something for a session to send.
+/// A message queued for sending to a client.
 #[derive(Debug, Clone)]
 pub enum Outbound {
     GroupKey(WrappedKey),
-    /// A whole ENC_MSG frame, the same bytes for all.
+    /// A complete `ENC_MSG` frame, shared by all recipients.
     Broadcast(Bytes),
-    /// The same of PROBE.
+    /// A complete `PROBE` frame, shared by all recipients.
     Probe(Bytes),
-    /// In the patient's own session.
+    /// An alert sent over the patient's own session instead of under the group key.
     Direct(Arc<Alert>),
-    /// To a wearable.
+    /// An instruction for a wearable.
     Instruction(Instruction),
-    /// To a patient's screen.
+    /// The clinic's and patient's names, for display in the patient client.
     Names(Arc<Names>),
-    /// To a patient's screen.
+    /// The patient's own vital signs, for display in the patient client.
     OwnVitals(Arc<OwnVitals>),
-    /// To a patient who calls for help.
+    /// The status of the patient's call for help.
     HelpState(HelpState),
-    /// To a patient in whose conversation something has changed.
+    /// Notifies a patient client that its conversation has changed.
     News,
     /// The gateway's newest keys.
     Keys(NextKeys),
@@ -60,30 +59,30 @@ pub enum Outbound {
 /// Why the ward ends a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// The peer is told.
+    /// The gateway closes the session and sends the client this reason.
     Farewell(Farewell),
-    /// The peer would not hear it.
+    /// The client's queue is full, so the session closes without a farewell message.
     NotReading,
 }
 
-/// What the ward holds of a session.
+/// The ward's handle to an open session.
 #[derive(Debug)]
 pub(crate) struct SessionHandle {
     pub(crate) session: SessionId,
     pub(crate) since: UnixMillis,
-    /// When its client was paired, and when its connection was accepted.
+    /// The client's pairing time and the connection's accept time. Of two competing sessions, the later one wins.
     pub(crate) order: (UnixMillis, Monotonic),
     pub(crate) source: String,
     pub(crate) post_quantum: bool,
-    /// Whether its program can say that it would get an emergency.
+    /// Whether the client supports reachability probes.
     pub(crate) takes_probes: bool,
-    /// What it has said of that.
+    /// The client's probe results in this session.
     pub(crate) asked: Option<Asked>,
-    /// By which keys it knows the gateway; `None`: it has no login.
+    /// The gateway keys that the client has pinned, or `None` for a source without a login.
     pub(crate) trusts: Option<Trusted>,
-    /// Whether it was handed newer ones.
+    /// Whether the client has been sent the rotated gateway keys in this session.
     pub(crate) has_next_keys: bool,
-    /// Of boxes: an empty queue keeps room for up to 64 of what it carries.
+    /// The outbound queue. Messages are boxed because even an empty channel retains up to 64 slots.
     pub(crate) queue: mpsc::Sender<Box<Outbound>>,
     pub(crate) end: Arc<SetOnce<End>>,
 }
@@ -102,15 +101,16 @@ impl SessionHandle {
     }
 }
 
-/// A broadcast that is queued.
+/// The result of queuing a broadcast.
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) epoch: Epoch,
-    /// Members whose queues took it.
+    /// The patients for whom the broadcast was queued.
     pub(crate) members: BTreeSet<PatientId>,
 }
 
-/// An alert, sealed once for each alert key that members trust. That is one, except for a while after a rotation.
+/// An alert encrypted once per alert key that the recipients trust. There are several keys only for a while after a
+/// rotation.
 struct Frames {
     epoch: Epoch,
     as_signed: Bytes,
@@ -124,7 +124,7 @@ impl Frames {
     }
 }
 
-/// Sessions by client, and the group of the patients among them.
+/// All open sessions by client, and the patients' broadcast group.
 #[derive(Debug)]
 pub(crate) struct Roster {
     sessions: BTreeMap<ClientId, SessionHandle>,
@@ -144,8 +144,8 @@ impl Roster {
         Self { sessions: BTreeMap::new(), group, lost: BTreeMap::new() }
     }
 
-    /// Takes a session in. An earlier one of the same client is ended. The newest pairing wins, then the newest connection, not
-    /// the login that is ready last: behind a slow disk, that is one which the client gave up.
+    /// Adds a session, ending any earlier one of the same client. The newest pairing wins, then the newest connection.
+    /// Completion order is ignored because, on a slow disk, an abandoned login may finish last.
     ///
     /// # Errors
     /// [`Fault::DeniedOvertaken`].
@@ -167,7 +167,7 @@ impl Roster {
         Ok(())
     }
 
-    /// The same for a client that is no member of the group.
+    /// Adds a session without joining the broadcast group, ending any earlier session of the same client.
     pub(crate) fn seat(&mut self, client: ClientId, handle: SessionHandle) -> Result<(), Fault> {
         if self.sessions.get(&client).is_some_and(|present| present.order > handle.order) {
             return Err(Fault::DeniedOvertaken);
@@ -178,8 +178,8 @@ impl Roster {
         Ok(())
     }
 
-    /// Lets a session go. A deliberate end takes effect on the group at once; a lost link has its grace. False if
-    /// the session was displaced before.
+    /// Removes a session. A deliberate disconnection leaves the broadcast group immediately; a lost connection gets a
+    /// grace period. Returns `false` if the session was already displaced.
     pub(crate) fn leave(
         &mut self,
         client: &ClientId,
@@ -201,8 +201,7 @@ impl Roster {
         current
     }
 
-    /// Ends a client's session and its membership: the group key changes before anything else is sealed or anybody
-    /// joins.
+    /// Ends a client's session and group membership. The group key changes before the next broadcast or join.
     pub(crate) fn expel(&mut self, client: &ClientId, farewell: Farewell) {
         if let Some(handle) = self.sessions.remove(client) {
             handle.end.set(End::Farewell(farewell)).ok();
@@ -217,8 +216,8 @@ impl Roster {
         }
     }
 
-    /// Gives the members a fresh key if one is due. When the grace of one lost link is over, all lost ones are expelled: none of them
-    /// gets that key, and one by one each would cost the whole ward another.
+    /// Rotates the group key if that is due. When one lost connection's grace period ends, all disconnected members are
+    /// removed together: none would receive the new key, and separate removals would each force another rotation.
     pub(crate) fn tick(&mut self, now: Monotonic, rng: &mut (impl CryptoRng + ?Sized)) {
         if self.lost.values().any(|(_, since)| now.since(*since) >= GRACE) {
             for (patient, (session, _)) in std::mem::take(&mut self.lost) {
@@ -236,7 +235,7 @@ impl Roster {
         self.deliver(rekeys);
     }
 
-    /// Queues new keys for at most so many sessions that were handed none yet, and for which there are some.
+    /// Queues rotated gateway keys for up to `most` sessions that need them and have not been sent them.
     pub(crate) fn hand_over(&mut self, most: usize, next: impl Fn(&ClientId, &Trusted) -> Option<NextKeys>) {
         let waiting = self.sessions.iter_mut().filter(|(_, handle)| !handle.has_next_keys);
         let due =
@@ -246,7 +245,7 @@ impl Roster {
         }
     }
 
-    /// Seals an alert for the group, and queues the new group keys that its frames need.
+    /// Encrypts an alert for the group, and queues any new group keys needed to decrypt it.
     fn seal(
         &mut self,
         alert: &Alert,
@@ -268,7 +267,7 @@ impl Roster {
         Ok(Frames { epoch: sealed.epoch, as_signed: sealed.frame.into(), others })
     }
 
-    /// Seals an alert once and queues the same bytes for every member.
+    /// Encrypts an alert once and queues the same bytes for every group member.
     ///
     /// # Errors
     /// See [`GroupOwner::seal`].
@@ -287,7 +286,7 @@ impl Roster {
         Ok(Sent { epoch: frames.epoch, members: reached.map(|(patient, _)| patient.clone()).collect() })
     }
 
-    /// Seals a probe once and queues the same bytes for some members, as far as that leaves half of their queues for what matters.
+    /// Encrypts a probe once and queues it for the given members, skipping those whose queues are half full.
     ///
     /// # Errors
     /// See [`GroupOwner::seal`].
@@ -305,30 +304,30 @@ impl Roster {
         Ok(())
     }
 
-    /// Queues an alert for one patient's own session; false if there is none.
+    /// Queues an alert on one patient's own session. Returns `false` if the patient is offline or the queue is full.
     pub(crate) fn direct(&self, patient: &PatientId, alert: &Arc<Alert>) -> bool {
         self.patient(patient).is_some_and(|handle| handle.send(Outbound::Direct(Arc::clone(alert))))
     }
 
-    /// Queues an alert for one patient's own session if it leaves half of the queue for what is new; false if not, or
-    /// if there is no session.
+    /// Queues an alert on one patient's own session, reserving half of the queue for new alerts. Returns whether it was
+    /// queued.
     pub(crate) fn direct_if_room(&self, patient: &PatientId, alert: &Arc<Alert>) -> bool {
         self.patient(patient).is_some_and(|handle| handle.send_if_room(Outbound::Direct(Arc::clone(alert))))
     }
 
-    /// Queues for a session what may as well be left out, if it leaves half of the queue for what matters.
+    /// Queues a non-essential message, unless the session's queue is already half full.
     pub(crate) fn send_if_room(&self, client: &ClientId, outbound: Outbound) {
         self.sessions.get(client).map(|handle| handle.send_if_room(outbound));
     }
 
-    /// Queues something for a client's session; false if there is none, or it does not read.
+    /// Queues a message for a client. Returns `false` if the client is offline or its queue is full.
     pub(crate) fn send(&self, client: &ClientId, outbound: Outbound) -> bool {
         self.sessions.get(client).is_some_and(|handle| handle.send(outbound))
     }
 
     fn deliver(&self, rekeys: Vec<Rekey>) {
         for Rekey { patient, session, key } in rekeys {
-            // One whose link is lost gets a key when it is back.
+            // A disconnected member receives the group key on reconnecting.
             if let Some(handle) = self.current(&patient, session) {
                 handle.send(Outbound::GroupKey(key));
             }
@@ -347,7 +346,7 @@ impl Roster {
         self.sessions.get(client)
     }
 
-    /// What a patient's program has answered to probes in its present session.
+    /// Returns a patient client's probe results in its current session.
     pub(crate) fn asked(&mut self, patient: &PatientId) -> Option<&mut Option<Asked>> {
         self.sessions.get_mut(&ClientId::Patient(patient.clone())).map(|handle| &mut handle.asked)
     }
@@ -367,7 +366,7 @@ impl Roster {
         })
     }
 
-    /// Ends every session of a kind of client.
+    /// Ends the sessions of all clients that match `which` and returns their number.
     pub(crate) fn end_all(&mut self, farewell: Farewell, which: impl Fn(&ClientId) -> bool) -> usize {
         let ended: Vec<ClientId> = self.sessions.keys().filter(|client| which(client)).cloned().collect();
         for client in &ended {
@@ -377,13 +376,14 @@ impl Roster {
     }
 }
 
-/// How it stands with a patient's program in its present session.
+/// A patient client's reachability probe results in its current session.
 #[derive(Debug)]
 pub(crate) struct Asked {
-    /// When it was asked first, and last.
+    /// When the client was first probed. `last` is the time of the latest probe.
     pub(crate) first: Monotonic,
     pub(crate) last: Monotonic,
-    /// When the last probe was sent that it gave a receipt of, and the last that it can keep nothing of.
+    /// When the last acknowledged probe was sent. `cannot_keep` is the same for the last probe answered with a storage
+    /// failure.
     pub(crate) proved: Option<Monotonic>,
     pub(crate) cannot_keep: Option<Monotonic>,
 }
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_link_keeps_its_membership_for_the_grace_only() {
+    fn lost_link_retains_membership_for_the_grace_period() {
         let (mut roster, mut rng) = roster();
         let inbox = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         let before = roster.epoch().generation;
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn links_that_are_lost_one_after_the_other_cost_the_ward_one_key() {
+    fn successive_lost_links_cause_one_rekey() {
         let (mut roster, mut rng) = roster();
         let mut stays = enter(&mut roster, &mut rng, 99, 99, QUEUE);
         let second = |n: u8| NOW + Duration::from_secs(n.into());
@@ -517,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_does_not_read_is_ended_and_the_others_get_the_broadcast() {
+    fn stalled_client_is_dropped_without_blocking_broadcast() {
         let (mut roster, mut rng) = roster();
         let stuck = enter(&mut roster, &mut rng, 1, 1, 1);
         let mut reader = enter(&mut roster, &mut rng, 2, 2, QUEUE);
@@ -533,12 +533,12 @@ mod tests {
         let older = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         let _newer = enter(&mut roster, &mut rng, 1, 2, QUEUE);
         assert_eq!(older.end.get().copied(), Some(End::Farewell(Farewell::Displaced)));
-        assert!(!roster.leave(&client(1), older.session, false, NOW), "its end does not touch the newer one");
+        assert!(!roster.leave(&client(1), older.session, false, NOW), "ending the old session leaves the new one open");
         assert_eq!(roster.sessions().count(), 1);
     }
 
     #[test]
-    fn a_login_that_its_client_gave_up_does_not_displace_the_one_on_a_newer_connection() {
+    fn abandoned_login_does_not_displace_a_newer_session() {
         let (mut roster, mut rng) = roster();
         let inbox = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         let present = roster.sessions.get_mut(&client(1)).unwrap();
@@ -552,18 +552,18 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_computer_cannot_ratchet_on_to_what_its_successor_reads() {
+    fn replaced_computer_cannot_derive_the_next_group_key() {
         let (mut roster, mut rng) = roster();
         let old = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         let before = roster.epoch().generation;
         roster.expel(&client(1), Farewell::Revoked);
         let _new = enter(&mut roster, &mut rng, 1, 2, QUEUE);
-        assert_eq!(roster.epoch().generation, before + 1, "a fresh key, not a step of the old one");
+        assert_eq!(roster.epoch().generation, before + 1, "the key is newly generated, not ratcheted from the old one");
         assert_eq!(old.end.get().copied(), Some(End::Farewell(Farewell::Revoked)));
     }
 
     #[test]
-    fn a_probe_goes_only_to_whom_it_is_for_and_leaves_room_for_what_matters() {
+    fn probes_reach_only_targets_and_fill_half_a_queue() {
         let (mut roster, mut rng) = roster();
         let mut asked = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         let mut other = enter(&mut roster, &mut rng, 2, 2, QUEUE);
@@ -576,7 +576,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expelled_member_is_out_before_the_next_seal() {
+    fn expelled_member_misses_the_next_broadcast() {
         let (mut roster, mut rng) = roster();
         let mut inbox = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         inbox.drain();

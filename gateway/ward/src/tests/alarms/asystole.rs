@@ -3,23 +3,23 @@
 use super::*;
 
 #[tokio::test]
-async fn a_stopped_heart_is_an_alarm_until_it_beats_for_a_while_and_a_pulse_speaks_against_it() {
+async fn asystole_needs_absent_pulse_and_lasts_until_stable_beats() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[NO_BEAT, (PULSE, Ok(70))]).await;
     bed.wait(5);
     let seen = bed.hear(BODY, &[NO_BEAT, (PULSE, Ok(70))]).await;
     assert!(alarms(&seen).is_empty() && seen.needs[0].text.contains("pulse, no beat"), "{:?}", seen.needs);
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await), [Condition::NoHeartbeat]);
-    // Somebody who presses the chest makes a pulse.
+    // Chest compressions produce a pulse, which must not end the alarm.
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT, (PULSE, Ok(100))]).await), [Condition::NoHeartbeat]);
     assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF, NO_PULSE]).await), [Condition::NoHeartbeat]);
     bed.ward.write_journal().await.unwrap();
-    // A gateway that starts again knows since when.
+    // The alarm's onset survives a gateway restart.
     bed.wait(420);
     bed.ward = restarted(&bed.ward).await;
     let seen = bed.hear(BODY, &[(HEART, Ok(60)), NO_PULSE]).await;
     assert!(seen.needs[0].for_ms >= 420_000, "{:?}", seen.needs);
-    // A beat may be none.
+    // A single beat may be an artefact, so it does not end the alarm.
     bed.wait(9);
     bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
     for (wait, left) in [(2, 1), (9, 1), (2, 0)] {
@@ -46,7 +46,7 @@ async fn a_stopped_heart_is_an_alarm_until_it_beats_for_a_while_and_a_pulse_spea
 }
 
 #[tokio::test]
-async fn a_pause_after_which_a_device_counts_beats_again_is_no_stopped_heart() {
+async fn short_pause_is_not_asystole() {
     let mut bed = Bed::new().await;
     let settling = (HEART, Err(Reason::SETTLING));
     for said in [NO_BEAT, NO_BEAT, settling, settling, settling, settling] {
@@ -57,18 +57,18 @@ async fn a_pause_after_which_a_device_counts_beats_again_is_no_stopped_heart() {
     }
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
     let seen = bed.hear(BODY, &[settling]).await;
-    assert_eq!(alarms(&seen), [Condition::NoHeartbeat], "until it beats for a while");
+    assert_eq!(alarms(&seen), [Condition::NoHeartbeat], "the alarm lasts until beats are stable");
 }
 
 #[tokio::test]
-async fn no_second_device_hides_a_stopped_heart() {
+async fn second_device_does_not_hide_asystole() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70)), (PULSE, Ok(70))]).await;
     bed.hear(DRAWER, &[LEAD_OFF]).await;
     bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
     assert_eq!(alarms(&bed.hear(DRAWER, &[LEAD_OFF]).await), [Condition::NoHeartbeat]);
 
-    // A pulse that another one measured a while ago says nothing of now.
+    // An old pulse reading from another device does not contradict asystole.
     let mut bed = Bed::new().await;
     let cadence = Cadence { sample_ms: 300_000, upload_ms: 300_000 };
     bed.ward.devices().take_status(DRAWER, &id("P001"), &status(cadence, None));
@@ -78,10 +78,10 @@ async fn no_second_device_hides_a_stopped_heart() {
 }
 
 #[tokio::test]
-async fn a_heart_that_stopped_while_the_network_was_off_has_not_been_beating_since_then() {
+async fn backlog_backdates_the_onset_of_asystole() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[NO_BEAT]).await;
-    // What waited on the device comes after its newest sample, the oldest first.
+    // The device sends its newest sample first, then its backlog from oldest to newest.
     let late = [(50, NO_BEAT), (45, (HEART, Ok(60))), (40, NO_BEAT), (35, NO_BEAT)];
     let late = late.map(|(ago, said)| bed.sample(ago, &[said]));
     bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &late, false);
@@ -93,7 +93,7 @@ async fn a_heart_that_stopped_while_the_network_was_off_has_not_been_beating_sin
 }
 
 #[tokio::test]
-async fn oxygen_is_measured_in_a_pulse_and_where_no_witness_is_left_that_is_said() {
+async fn spo2_counts_as_a_pulse_and_its_loss_raises_no_pulse() {
     let mut bed = Bed::new().await;
     let oxygen = |said| (KnownQuantity::SPO2, said);
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT, oxygen(Ok(96))]).await), []);
@@ -105,7 +105,7 @@ async fn oxygen_is_measured_in_a_pulse_and_where_no_witness_is_left_that_is_said
 }
 
 #[tokio::test]
-async fn a_heart_that_stopped_in_the_middle_of_an_upload_is_seen() {
+async fn asystole_in_the_middle_of_an_upload_alarms() {
     let mut bed = Bed::new().await;
     let samples = [(3, NO_BEAT), (2, NO_BEAT), (1, LEAD_OFF)].map(|(ago, said)| bed.sample(ago, &[said]));
     bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &samples, false);

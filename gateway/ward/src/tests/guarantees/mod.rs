@@ -41,7 +41,7 @@ fn normal() -> Vec<Quantity> {
     [(HR, 75), (SPO2, 97), (RESP, 16), (TEMP, 37)].map(|(known, value)| known.measured(value, 0)).into()
 }
 
-/// Normal values of all other signs.
+/// Normal values for every vital sign except `known`.
 fn without(known: KnownQuantity) -> Vec<Quantity> {
     normal().into_iter().filter(|quantity| quantity.code != known.code).collect()
 }
@@ -77,7 +77,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// The device has sent nothing yet.
+    /// Creates a scene whose device has not sent any samples yet.
     async fn silent() -> Self {
         let (folder, time): (_, &Seconds) = (tempfile::tempdir().unwrap(), Box::leak(Box::default()));
         let first = started(folder.path()).await;
@@ -89,7 +89,7 @@ impl Scene {
         Self { ward, time, seq: 0, backlog: None, _resources: (session, folder) }
     }
 
-    /// The device has sent normal values for a while.
+    /// Creates a scene whose device has sent normal values for 20 seconds.
     async fn new() -> Self {
         let mut scene = Self::silent().await;
         scene.run(20, &normal());
@@ -116,7 +116,7 @@ impl Scene {
         self.upload(&[sample]);
     }
 
-    /// The device measures this once a second, or is silent if it is empty.
+    /// Advances time, with the device measuring `quantities` once a second. An empty slice makes it silent.
     fn run(&mut self, seconds: u64, quantities: &[Quantity]) {
         for _ in 0..seconds {
             self.time.0.fetch_add(1, Ordering::Relaxed);
@@ -176,7 +176,7 @@ impl Scene {
             .collect()
     }
 
-    /// The one alarm that is calling.
+    /// Returns the only alarm that is calling staff, and panics if there is not exactly one.
     #[track_caller]
     fn call(&self) -> Value {
         let mut calls = self.calls();
@@ -189,7 +189,7 @@ impl Scene {
         assert!(self.calls().is_empty(), "{:?}", self.calls());
     }
 
-    /// This nurse accepts all calls.
+    /// Accepts all calling alarms as the named nurse.
     fn accept(&self, name: &str) {
         while let Some(call) = self.calls().first() {
             let number = call["alarm"].as_u64().unwrap();

@@ -1,4 +1,5 @@
-//! One property per guarantee, over generated courses. `VITALWARD_SEED` replays one, and `VITALWARD_SIM_RUNS` sets how many run.
+//! One property test per alarm guarantee, over random scenarios. `VITALWARD_SEED` replays a scenario, and
+//! `VITALWARD_SIM_RUNS` sets how many run.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -15,7 +16,7 @@ impl Dice {
         range.start() + self.0.next_u64() % (range.end() - range.start() + 1)
     }
 
-    /// Between two values, in either order.
+    /// Returns a random value between `a` and `b` inclusive, given in either order.
     pub(super) fn between(&mut self, a: i32, b: i32) -> i32 {
         a.min(b) + i32::try_from(self.0.next_u32() % (a.abs_diff(b) + 1)).unwrap()
     }
@@ -42,16 +43,16 @@ pub(super) fn seeds() -> impl Iterator<Item = Dice> {
     all.inspect(|seed| println!("VITALWARD_SEED={seed}")).map(|seed| Dice(ChaCha8Rng::seed_from_u64(seed)))
 }
 
-/// One direction of one sign, with the manual's figures.
+/// A high or low alarm condition for one vital sign, with the thresholds from the manual.
 #[derive(Clone, Copy)]
 struct Danger {
     condition: &'static str,
     sign: KnownQuantity,
     normal: i32,
-    /// The first value of high priority.
+    /// The mildest value that raises a high-priority alarm.
     urgent: i32,
     extreme: i32,
-    /// A marked deterioration.
+    /// The change in value that counts as a marked deterioration.
     step: i32,
     /// Seconds until an urgent value alarms.
     delay: u64,
@@ -71,7 +72,7 @@ impl Danger {
         with(self.sign, dice.between(self.urgent, self.extreme))
     }
 
-    /// 0 without a call, 1 for medium and 2 for high priority.
+    /// Ranks this condition's alarm: 0 if it is not calling staff, 1 for medium and 2 for high priority.
     fn rank(self, scene: &Scene) -> u8 {
         let calls = scene.calls().into_iter().filter(|call| call["condition"] == self.condition);
         calls.map(|call| 1 + u8::from(call["priority"] == "high")).max().unwrap_or(0)
@@ -79,7 +80,7 @@ impl Danger {
 }
 
 #[tokio::test]
-async fn worse_never_means_weaker() {
+async fn worse_values_never_give_a_lower_priority() {
     for mut dice in seeds() {
         let danger = dice.pick(&DANGERS);
         let mut scenes = [(Scene::new().await, 0), (Scene::new().await, 0)];
@@ -102,7 +103,7 @@ async fn worse_never_means_weaker() {
 }
 
 #[tokio::test]
-async fn accepting_is_not_forever() {
+async fn accepted_alarm_calls_again_if_it_worsens_or_persists() {
     for mut dice in seeds() {
         let (danger, mut scene) = (dice.pick(&DANGERS), Scene::new().await);
         let mut value = danger.urgent;
@@ -227,9 +228,9 @@ async fn one_spot_reading_is_enough() {
 }
 
 #[tokio::test]
-async fn one_good_moment_resets_nothing() {
+async fn brief_normal_values_do_not_reset_an_alarm() {
     for mut dice in seeds() {
-        // Urgent for at least half of the time, and never for a whole delay.
+        // Values are urgent at least half of the time, but never continuously for the whole alarm delay.
         let (danger, mut scene) = (dice.pick(&DANGERS), Scene::new().await);
         let mut elapsed = 0;
         while danger.rank(&scene) < 2 {

@@ -1,4 +1,4 @@
-//! Reported cases, each with the right result.
+//! Regression tests for reported alarm bugs.
 
 use serde_json::json;
 

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{properties::seeds, *};
 
-/// Each finding that calls: its rate, condition and priority.
+/// Each rhythm finding that notifies staff, with its rate and the expected condition and priority.
 const FINDINGS: [(Rhythm, i32, &str, &str); 10] = [
     (Rhythm::VENTRICULAR_FIBRILLATION, 0, "ventricular_fibrillation", "high"),
     (Rhythm::ASYSTOLE, 0, "no_heartbeat", "high"),
@@ -19,7 +19,7 @@ const FINDINGS: [(Rhythm, i32, &str, &str); 10] = [
     (Rhythm::TACHYCARDIA, 151, "extreme_tachycardia", "high"),
 ];
 
-/// A sample as the wearable sends it. A rate of 0 is absent.
+/// Builds a wearable's sample for a rhythm finding. A `rate` of 0 omits the rhythm rate.
 fn finding(rhythm: Rhythm, rate: i32) -> Vec<Quantity> {
     let others = match rate {
         _ if rhythm >= Rhythm::ASYSTOLE => arrest(),
@@ -177,7 +177,7 @@ async fn unreadable_ecg_escalates_despite_a_good_pulse_until_it_is_unmonitored()
     }
 }
 
-/// Noise without the finger sensor, with this reason on the rhythm.
+/// A sample with a noisy ECG and the oximeter off, giving `reason` in place of a rhythm.
 fn noise(reason: Reason) -> Vec<Quantity> {
     vec![
         HR.reading(Err(Reason::LOW_QUALITY)),
@@ -274,7 +274,7 @@ async fn second_arrest_during_an_outage_calls_again() {
 }
 
 #[tokio::test]
-async fn loss_of_pulse_rings_despite_an_unanswered_call_and_ends_no_other_finding() {
+async fn pulse_loss_calls_despite_an_unanswered_rhythm_alarm() {
     let mut scene = monitored().await;
     scene.run(1, &finding(Rhythm::BRADYCARDIA, 35));
     scene.run(10, &finding(Rhythm::PULSE_LOST, 0));
