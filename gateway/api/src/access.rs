@@ -1,5 +1,5 @@
-//! Who may read whom: one matrix, beside the table of `rights`. Every request about a patient, every list and every stream of events
-//! goes by it.
+//! Per-patient access control, applied in addition to role permissions. It governs every request about a patient, every
+//! list and every event stream.
 
 use gateway_model::{
     actor::{Actor, Role},
@@ -15,18 +15,19 @@ use protocol::id::PatientId;
 
 use crate::{Api, value};
 
-/// What somebody may have of a patient, as far as their role has the right to it at all.
+/// A caller's access to one patient. The caller's role must also have the matching permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct May {
-    /// Name, vitals, alarms, observations and all else about the bed.
+    /// May see the patient's name, vitals, alarms, observations and other bedside data.
     bed: bool,
     pub(crate) conversation: bool,
-    /// To say who else may.
+    /// May grant and revoke other users' access to the patient.
     give: bool,
 }
 
 impl May {
-    /// The matrix. `is_member`: it is a person with a PIN, whom the journal can name.
+    /// Derives access from the caller's role and relationship to the patient. `is_member` means a staff member with a
+    /// PIN, whom the journal can identify by name.
     const fn of(role: Role, is_member: bool, tie: Tie) -> Self {
         let is_theirs = matches!(tie, Tie::Ward | Tie::Given);
         let has_tie = !matches!(tie, Tie::None);
@@ -48,39 +49,42 @@ impl Api {
         May::of(by.role(), by.is_member(), self.ward.grants().tie(by, patient))
     }
 
-    /// An alarm shows the bed so that somebody comes, not so that they take years of it along.
+    /// Whether the caller may export the patient's record. Temporary access through an alarm is only for responding to
+    /// it, so it does not allow exports.
     pub(crate) fn may_copy(&self, by: &Actor, patient: &PatientId) -> bool {
         self.may(by, patient).bed
             && (by.role() == Role::Owner || self.ward.grants().tie(by, patient) != Tie::Alarm)
     }
 
-    /// Whether nothing need be left out for somebody.
+    /// Whether the caller may see every patient, so that results need no filtering.
     pub(crate) fn sees_all(&self, by: &Actor) -> bool {
         by.role() == Role::Owner || !self.ward.grants().is_divided()
     }
 
-    /// Whether somebody may see the bed of the patient of this id.
+    /// Whether the caller may see this patient's bedside data.
     pub(crate) fn sees(&self, by: &Actor, patient: &str) -> bool {
         self.sees_all(by) || patient.parse().is_ok_and(|patient| self.may(by, &patient).bed)
     }
 
-    /// The same for what happened. It goes by the field's name, so that it also holds for what is added later.
+    /// Whether the caller may see a journal event. The check uses the event's `patient` field, so it also covers event
+    /// types added later.
     pub(crate) fn sees_happening(&self, by: &Actor, happening: &JournalEvent) -> bool {
         if let JournalEvent::Access { patient, step: AccessStep::Emergency { .. }, .. } = happening {
-            // Its reason is part of the conversation, and a matter for who gives access.
+            // The reason for emergency access is as confidential as the conversation, but users who grant access may
+            // also read it.
             let may = self.may(by, patient);
             return may.conversation || may.bed && may.give;
         }
         self.sees_all(by) || happening.patient().is_none_or(|patient| self.sees(by, patient.as_str()))
     }
 
-    /// Who lacks an alert is everybody's matter; who has read it is not.
+    /// Removes read receipts of patients whom the caller may not see. Missed deliveries stay visible to all staff.
     pub fn seen_report(&self, by: &Actor, mut report: AlertReport) -> AlertReport {
         report.read.retain(|patient| self.sees(by, patient));
         report
     }
 
-    /// What somebody may see of a list.
+    /// Removes the list items about patients whom the caller may not see.
     pub(crate) fn seen<T>(&self, by: &Actor, mut all: Vec<T>, whose: fn(&T) -> Option<&str>) -> Vec<T> {
         all.retain(|one| whose(one).is_none_or(|patient| self.sees(by, patient)));
         all
@@ -90,18 +94,18 @@ impl Api {
         if self.sees(by, patient) { Ok(()) } else { Err(no_access(by, patient)) }
     }
 
-    /// For what is signed as a whole, so that nobody can be left out of it.
+    /// Requires access to every patient. Used for signed documents, which cannot be filtered.
     pub(crate) fn must_see_all(&self, by: &Actor) -> Result<(), Stop> {
         if self.sees_all(by) {
             return Ok(());
         }
         let said = format!(
-            "not done: this may name patients who were not given to {by}. Ask for it on the gateway's machine, without --as"
+            "not done: the result may include patients to whom {by} has no access. Run the command on the gateway's machine, without --as"
         );
         Err(ErrorCode::NoAccess.error(said))
     }
 
-    /// Looks into the matrix for a request about a patient.
+    /// Checks that the caller's access to this patient allows the request.
     pub(crate) fn allow_for(&self, patient: &PatientId, request: &Request, by: &Actor) -> Result<(), Stop> {
         let (may, right) = (self.may(by, patient), request.right());
         let is_allowed = match right {
@@ -135,28 +139,29 @@ impl Api {
             return Ok(());
         }
         if right == Permission::Alarms && !by.is_member() {
-            let said = "this patient was given to somebody: show with your PIN who you are";
+            let said = "access to this patient is restricted to their care team: enter your PIN";
             return Err(ErrorCode::PinNeeded.error(said));
         }
         if matches!(right, Permission::Consult | Permission::Give) && !by.is_member() {
             let said =
-                format!("not done: this needs the name and PIN of a member of the staff, and {by} is none");
+                format!("not done: this requires a staff member's name and PIN, and {by} is not a staff member");
             return Err(ErrorCode::NotAllowed.error(said));
         }
         Err(no_access(by, patient.as_str()))
     }
 
-    /// Who looks after devices needs no more of a patient than the id. A code makes its holder the patient.
+    /// Whether the caller may pair a client for this patient. Non-clinical roles manage devices by patient id alone.
+    /// Clinical roles need access, because a pairing code lets its holder act as the patient.
     pub(crate) fn may_pair(&self, by: &Actor, patient: &str) -> bool {
         !by.role().is_clinical() || self.sees(by, patient)
     }
 
-    /// Whom to ask for a patient is no secret among the staff; what the patient is called is.
+    /// Hides the patient's name from callers without access. The care team stays visible to all staff.
     pub(crate) fn told(&self, by: &Actor, access: AccessView) -> AccessView {
         AccessView { name: access.name.filter(|_| self.sees(by, &access.patient)), ..access }
     }
 
-    /// Journals that somebody asked in vain for a conversation or a record, or to give access.
+    /// Journals a denied request for a conversation, a record, an erasure or an access change.
     pub(crate) async fn note_refusal(&self, request: &Request, by: &Actor) {
         let is_audited = matches!(
             request.right(),
@@ -174,10 +179,10 @@ impl Api {
 
 fn no_access(by: &Actor, patient: &str) -> Stop {
     let mut said = format!(
-        "not done: {by} was not given {patient}. `gateway access list` says who was; a doctor among them, or an administrator, can give access"
+        "not done: {by} has no access to {patient}. `gateway access list` shows the care team; a doctor on the team, or an administrator, can grant access"
     );
     if by.is_member() && by.role().is_clinical() {
-        said += &format!(". If it cannot wait: gateway access emergency {patient} --reason \"WHY\"");
+        said += &format!(". In an emergency, use emergency access: gateway access emergency {patient} --reason \"WHY\"");
     }
     ErrorCode::NoAccess.error(said)
 }

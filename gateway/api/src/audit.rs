@@ -1,4 +1,4 @@
-//! Which requests read a patient's data, so that the journal says who did; and the requests of `gateway audit`.
+//! Journals who read patient data, and answers the requests of `gateway audit`.
 
 use gateway_model::{actor::Actor, journal::Shown, request::Request};
 use gateway_reports::audit;
@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::Api;
 
 impl Api {
-    /// Journals what [`Request::shows`] said, once it was answered.
+    /// After a successful request, journals the read that [`Request::shows`] declared for it.
     pub(crate) async fn has_shown(&self, shown: Option<(Shown, Option<String>)>, by: &Actor) {
         match shown {
             Some((what, Some(typed))) => {
@@ -20,7 +20,7 @@ impl Api {
         }
     }
 
-    /// Whether somebody may see the patient of this id; if so, the journal says that they were shown this.
+    /// Returns whether the caller may see the patient and, if so, journals the read.
     pub fn shows(&self, patient: &str, what: Shown, by: &Actor) -> bool {
         let sees = self.sees(by, patient);
         if sees && let Ok(patient) = patient.parse() {
@@ -29,7 +29,7 @@ impl Api {
         sees
     }
 
-    /// Somebody begins to watch the ward.
+    /// Journals that the caller opened the live ward overview.
     pub fn is_watched_by(&self, by: &Actor) {
         self.ward.audit().was_read(None, Shown::Ward, by);
     }
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_last_hour_on_the_owners_screen_of_the_ward_is_no_reading_of_a_patient() {
+    fn only_the_consoles_last_hour_is_audited_as_overview() {
         let shown = |overview, now, by: &Actor| {
             let trend = Request::Trend {
                 patient: "P001".into(),

@@ -1,5 +1,5 @@
-//! Who sits before a browser. Who has shown who they are is known from then on by a text that the browser keeps and only this gateway can
-//! make: it outlives a restart, and is worth nothing once the person has another PIN or does not work here any more.
+//! Browser sign-in and sessions. A session is a value that the gateway signs and the browser stores. It survives a
+//! restart, and becomes invalid when the user's PIN changes or their account is removed.
 
 use std::{
     collections::BTreeMap,
@@ -39,29 +39,31 @@ use crate::{
     login::{Source, token_actor},
 };
 
-/// A page that is open comes back long before this; who closed it signs in again.
+/// A session expires after this long without a request. An open page renews it much sooner.
 const REMEMBERED: Duration = Duration::from_secs(12 * 3_600);
-/// After so long without a change by somebody, who wants to make one shows who they are again: the screen may stand in a corridor.
+/// After this long without user activity, a change requires signing in again, because the screen may be unattended in a
+/// corridor.
 const ATTENDED: Duration = Duration::from_secs(15 * 60);
-/// For how long a link works, and how many there are at once.
+/// Lifetime of a sign-in link.
 const LINK: Duration = Duration::from_secs(10 * 60);
+/// Maximum number of unused sign-in links.
 const LINKS: usize = 20;
-/// Sessions that somebody ended and whose texts would still be good.
+/// Maximum number of signed-out sessions that are remembered until they expire.
 const ENDED: usize = 10_000;
 
-/// How somebody shows who they are before a browser.
+/// Credentials for signing in from a browser.
 #[derive(Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "a link's end, a name with a pin, or a token")]
+#[serde(untagged, deny_unknown_fields, expecting = "a sign-in link's code, a name with a pin, or a token")]
 pub enum Entry {
-    /// With the link that `gateway web` prints.
+    /// The code from the sign-in link that `gateway web` prints.
     Link { link: String },
-    /// A member of the staff.
+    /// A staff member's name and PIN.
     Pin { name: String, pin: String },
-    /// A screen on a wall.
+    /// An access token, as used by a wall display.
     Token { token: String },
 }
 
-// By hand: it must not reach a log.
+// Implemented manually to keep credentials out of logs.
 impl fmt::Debug for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Entry(..)")
@@ -70,46 +72,47 @@ impl fmt::Debug for Entry {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Who {
-    /// Under this name.
+    /// The owner of the data directory, by user name.
     Owner(String),
-    /// With the PIN of this hash.
+    /// A staff member's name, and the hash of their PIN at sign-in.
     Member(String, [u8; 32]),
-    /// The token of this hash.
+    /// The hash of an access token.
     Token([u8; 32]),
 }
 
-/// Somebody who has shown who they are.
+/// An authenticated browser session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     number: [u8; 16],
     who: Who,
-    /// When the page was open last, in milliseconds since 1970.
+    /// When the page last renewed the session, in Unix milliseconds.
     seen: u64,
-    /// When somebody showed who they are or changed something.
+    /// When the user last signed in or made a change, in Unix milliseconds.
     acted: u64,
-    /// Whether the token itself came with this request: a screen keeps only its hash.
+    /// Whether this request carried the token itself, as an API client's does. A wall display's session holds only the
+    /// token's hash.
     #[serde(skip)]
     is_program: bool,
-    /// The alert key of its time: it ends with that.
+    /// The public alert key at sign-in. Rotating that key ends the session.
     #[serde(skip)]
     key: [u8; 32],
 }
 
-/// Where browsers are served.
+/// The state of the web server's listener.
 #[derive(Debug, Clone, Default)]
 pub struct Served {
-    /// Where the gateway listens for them; `None`: nowhere.
+    /// The web server's address, or `None` if it is off.
     pub listen: Option<SocketAddr>,
-    /// Whether those of the clinic's network are to be let in.
+    /// Whether browsers on the clinic's network should be accepted.
     pub wants_network: bool,
-    /// Why it is not where it should be.
+    /// Why the web server is not listening on the requested address.
     pub trouble: Option<String>,
-    /// The certificate that vouches for the page's, DER.
+    /// The CA certificate that signed the web server's certificate, in DER.
     pub authority: Vec<u8>,
 }
 
 impl Served {
-    /// Where browsers of this machine find the ward.
+    /// The URL of the web interface for browsers on this machine.
     pub fn url(&self) -> Option<String> {
         let listen = self.listen?;
         let ip = if listen.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { listen.ip() };
@@ -117,12 +120,12 @@ impl Served {
     }
 }
 
-/// What is known of browsers.
+/// Sign-in links, signed-out sessions and the web server's state.
 #[derive(Default)]
 pub(crate) struct Browsers {
-    /// Links that nobody has followed yet, by their hash: whom they sign in, and until when.
+    /// Unused sign-in links by hash, each with its user and expiry time.
     links: Mutex<BTreeMap<[u8; 32], (String, Monotonic)>>,
-    /// Sessions that somebody has ended, and when.
+    /// Sign-out times by session number.
     ended: Mutex<BTreeMap<[u8; 16], UnixMillis>>,
     pub(crate) served: watch::Sender<Served>,
 }
@@ -137,12 +140,12 @@ fn link_hash(link: &str) -> [u8; 32] {
     sha256("link", &[link.trim().as_bytes()])
 }
 
-/// What of a member's PIN stands in a session.
+/// A hash of the member's stored PIN hash, which ties a session to their current PIN.
 fn pin_hash(member: &Member) -> [u8; 32] {
     sha256("pin of a session", &[member.pin.as_ref().map_or(&[][..], |pin| pin.0.as_bytes())])
 }
 
-/// Signs sessions. It follows from the alert key, and so is in every backup.
+/// The key that signs sessions. It is derived from the alert key, so every backup can reproduce it.
 struct SessionKey(Zeroizing<[u8; 32]>);
 
 impl SessionKey {
@@ -155,7 +158,7 @@ impl SessionKey {
         Some(mac.chain_update(text))
     }
 
-    /// What the browser keeps.
+    /// Returns the signed session value that the browser stores.
     fn sign(&self, session: &Session) -> Option<String> {
         let text = postcard::to_allocvec(session).ok()?;
         let mac = self.mac(&text)?.finalize().into_bytes();
@@ -185,16 +188,16 @@ impl Browsers {
 }
 
 impl Api {
-    /// Somebody shows who they are.
+    /// Verifies credentials and opens a browser session.
     ///
     /// # Errors
-    /// As [`Self::who`], and coded `link_used`.
+    /// As [`Self::who`], or `link_used` for a used or expired link.
     pub async fn enter(&self, entry: &Entry, source: IpAddr) -> Result<Session, Stop> {
         let who = match entry {
             Entry::Link { link } => {
                 let found = lock(&self.browsers.links).remove(&link_hash(link));
                 let owner = found.filter(|(_, until)| *until > self.ward.now().mono);
-                let message = "this link was used or is too old; for another one type: gateway web";
+                let message = "this sign-in link has expired or was already used; create a new one: gateway web";
                 let (person, _) = owner.ok_or_else(|| ErrorCode::LinkUsed.error(message))?;
                 Who::Owner(person)
             }
@@ -209,15 +212,15 @@ impl Api {
         Ok(Session { number: random_bytes(), who, seen: now, acted: now, is_program: false, key })
     }
 
-    /// A program shows its token, for one request.
+    /// Authenticates a single request by its bearer token.
     ///
     /// # Errors
-    /// Coded `token_expired`.
+    /// `token_expired` if the token is invalid.
     pub async fn enter_once(&self, token: &str, source: IpAddr) -> Result<Session, Stop> {
         Ok(Session { is_program: true, ..self.enter(&Entry::Token { token: token.into() }, source).await? })
     }
 
-    /// Whose session a browser's text is, if it still is one.
+    /// Verifies a browser's signed session value and returns the session if it is still valid.
     pub fn session(&self, signed: &str) -> Option<Session> {
         let keyring = self.ward.keyring();
         let read = SessionKey::of(keyring.alert_key()).read(signed)?;
@@ -227,13 +230,13 @@ impl Api {
 
     fn is_good(&self, session: &Session) -> bool {
         let is_recent = self.ward.now().wall.since(UnixMillis(session.seen)) < REMEMBERED;
-        // A screen on a wall may have been off for a night.
+        // Token sessions do not time out, because a wall display may be switched off overnight.
         (is_recent || matches!(session.who, Who::Token(_)))
             && !lock(&self.browsers.ended).contains_key(&session.number)
             && session.key == self.ward.keyring().alert_key().verifying_key().to_bytes()
     }
 
-    /// Who asks, if they still may.
+    /// Returns the session's user, if the session and its credentials are still valid.
     pub fn visitor(&self, session: &Session, source: IpAddr) -> Option<Actor> {
         let via = Via::Browser(source);
         match &session.who {
@@ -247,7 +250,7 @@ impl Api {
         }
     }
 
-    /// What a browser keeps from now on: its page is open.
+    /// Renews a session and returns the signed value for the browser to store.
     pub fn remember(&self, session: &Session) -> Option<String> {
         let keyring = self.ward.keyring();
         if session.is_program || session.key != keyring.alert_key().verifying_key().to_bytes() {
@@ -266,10 +269,11 @@ impl Api {
         }
     }
 
-    /// Does what somebody asked for in a browser.
+    /// Executes a request from a browser session.
     ///
     /// # Errors
-    /// As [`Self::carry_out`]; coded `not_here` if it is not for browsers, and `show_again` if who wants it has to show who they are again.
+    /// As [`Self::carry_out`]; `not_here` if the operation is unavailable to browsers; `show_again` if the user must
+    /// sign in again.
     pub async fn carry_out_for(
         &self,
         request: Request,
@@ -277,29 +281,32 @@ impl Api {
         source: IpAddr,
     ) -> Result<Value, Stop> {
         let by = self.visitor(session, source);
-        let by = by.ok_or_else(|| ErrorCode::SignedOut.error("you are not signed in any more"))?;
+        let by = by.ok_or_else(|| ErrorCode::SignedOut.error("your session has ended; sign in again"))?;
         if !request.is_for_browsers() {
-            return Err(ErrorCode::NotHere.error("this is only done on the gateway's own machine"));
+            return Err(ErrorCode::NotHere.error("this operation is only available on the gateway's own machine"));
         }
         let (is_change, now) = (!request.is_for_any_time(), self.ward.now().wall);
         let is_alone = matches!(session.who, Who::Owner(_)) && self.ward.personnel().staff().is_empty();
         let is_attended =
             now.since(UnixMillis(session.acted)) < ATTENDED && !matches!(session.who, Who::Token(_));
-        // A program with an administrator's token reads the journal as AuditEvents.
+        // FHIR searches count as reads, so that a client with an administrator's token can fetch `AuditEvent`
+        // resources.
         let is_change = is_change && !(session.is_program && matches!(request, Request::Fhir { .. }));
-        // Keys are rotated with nobody there. No more than that: tokens that were made for walls must not come to change a ward.
+        // Tokens may manage keys, to allow unattended rotation. Other changes are refused, so that a wall display's
+        // token cannot modify the ward.
         if is_change && session.is_program && request.right() != Permission::Keys {
             let said =
-                "over HTTPS a token reads, and looks after keys; for this add a login with name and pin";
+                "over HTTPS a token can only read data and manage keys; for this operation add a login with name and pin";
             return Err(ErrorCode::ShowAgain.error(said));
         }
         if is_change && !is_attended && !is_alone && !session.is_program {
-            return Err(ErrorCode::ShowAgain.error("this screen was left alone for a while: who are you?"));
+            return Err(ErrorCode::ShowAgain.error("this screen has been idle for a while; sign in again to continue"));
         }
-        // Who is called says so by name, whoever signed in there; and who stands there now may be somebody else.
+        // A staff member whom an alarm is calling may answer by name on any screen. That action, like any on an idle
+        // screen, is not attributed to the signed-in user.
         let names_another = matches!(&request, Request::TakeAlarm { name: Some(name), .. } | Request::PassAlarm { name: Some(name), .. } if *name != by.to_string());
         let is_somebody = is_attended || is_alone || matches!(session.who, Who::Token(_));
-        // What is shown there stays what its person may see.
+        // Reads keep the signed-in user's identity, so the screen continues to show that user's patients.
         let is_nameless = (names_another || !is_somebody) && request.right() != Permission::See;
         let is_by_hand = request.is_by_hand();
         let by = if is_nameless { Actor::screen(by.role(), source) } else { by };
@@ -310,7 +317,7 @@ impl Api {
         Ok(done)
     }
 
-    /// What the next shift has to know, for somebody who reads it in a browser.
+    /// Renders the shift handover report for a browser session.
     ///
     /// # Errors
     /// As [`Self::carry_out`].
@@ -322,7 +329,7 @@ impl Api {
         german: bool,
     ) -> Result<String, Stop> {
         let by = self.visitor(session, source);
-        let by = by.ok_or_else(|| ErrorCode::SignedOut.error("you are not signed in any more"))?;
+        let by = by.ok_or_else(|| ErrorCode::SignedOut.error("your session has ended; sign in again"))?;
         let span_ms = u64::try_from(time.as_millis()).unwrap_or_default();
         let since = UnixMillis(self.ward.now().wall.0.saturating_sub(span_ms));
         self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
@@ -330,17 +337,17 @@ impl Api {
         Ok(handover::page(&self.ward, sees, since, Language::german_if(german), Style::Linked).await?)
     }
 
-    /// Whose gateway it is.
+    /// The id of the gateway's doctor, such as D001.
     pub fn doctor(&self) -> &DoctorId {
         &self.ward.identity().doctor
     }
 
-    /// Which one it is.
+    /// The gateway's unique id.
     pub fn gateway(&self) -> GatewayId {
         self.ward.identity().gateway
     }
 
-    /// What happened last, the newest first: whoever may see it happen may see that it did.
+    /// Recent journal events, newest first, limited to those that the caller could have seen live.
     pub async fn lately(&self, count: u32, by: &Actor) -> Option<Value> {
         let entries = self.ward.records().recent_events(count, |event| {
             self.sees_happening(by, event) && event.for_nurses(ToString::to_string).is_some()
@@ -352,7 +359,7 @@ impl Api {
         self.ward.now()
     }
 
-    /// What this machine is called, besides its addresses.
+    /// This machine's host names and its configured public address.
     pub fn reached_names(&self) -> Vec<String> {
         let address = self.facts.address.as_deref();
         let address = address.map(|said| parse_address(said).unwrap_or_else(|_| format!("{said}:1")));
@@ -363,12 +370,12 @@ impl Api {
         address.into_iter().chain([machine]).chain(local).filter(|name| !name.is_empty()).collect()
     }
 
-    /// Signals as they come, among all that happens.
+    /// Subscribes to all ward events, including live waveforms.
     pub fn watch_signals(&self) -> broadcast::Receiver<WardEvent> {
         self.ward.subscribe()
     }
 
-    /// Where browsers are served, and whether those of the network are to be let in.
+    /// The web server's address, and whether it should accept browsers from the network.
     pub const fn served(&self) -> &watch::Sender<Served> {
         &self.browsers.served
     }
@@ -401,7 +408,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_session_outlives_a_restart_and_ends_with_the_pin_that_began_it() {
+    async fn session_survives_restart_and_ends_on_pin_change() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         let session = staffed(&api).await;
@@ -417,7 +424,7 @@ mod tests {
         api.carry_out(renew, &Actor::program("a test")).await.unwrap();
         assert!(api.visitor(&session, HERE).is_none());
         let old = Session { seen: session.seen - 12 * 3_600_000, ..staffed_again(&api).await };
-        assert!(api.session(&again.sign(&old).unwrap()).is_none(), "nobody had it open for half a day");
+        assert!(api.session(&again.sign(&old).unwrap()).is_none(), "a session expires after 12 hours without use");
     }
 
     async fn staffed_again(api: &Api) -> Session {
@@ -425,7 +432,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_screen_that_was_left_alone_shows_all_and_changes_nothing_but_who_has_an_alarm() {
+    async fn idle_screen_allows_only_reads_and_alarm_responses() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         let mut session = staffed(&api).await;
@@ -442,17 +449,17 @@ mod tests {
         api.ward.monitoring().take_help(&"P001".parse().unwrap(), call);
         let take = |name| json!({ "verb": "take_alarm", "alarm": 1, "name": name });
         assert_eq!(ask(&api, &mut session, take("Cleo")).await, Err("pin_needed".into()));
-        // Who is not called has to be there: whoever stands before their old page may be anybody.
+        // The alarm is not calling Cleo, so she needs her PIN: anyone could be using her idle session.
         let mut theirs =
             api.enter(&Entry::Pin { name: "Cleo".into(), pin: "4071".into() }, HERE).await.unwrap();
         theirs.acted -= 15 * 60_000;
         assert_eq!(ask(&api, &mut theirs, take("Cleo")).await, Err("pin_needed".into()));
-        // Cleo signed in here, and Ann is called and comes.
+        // The alarm is calling Ann, so she can accept it on Cleo's screen.
         assert_eq!(ask(&api, &mut theirs, take("Ann")).await.unwrap()["owner"], "Ann");
     }
 
     #[tokio::test]
-    async fn a_link_signs_the_owner_in_once_and_no_browser_can_make_another() {
+    async fn sign_in_link_works_once_and_cannot_create_another() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         let web = || Request::Web { link: true, network: None };

@@ -18,18 +18,18 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::Api;
 
-/// For how long a code signs a chat in.
+/// Lifetime of a chat sign-in code.
 pub(crate) const CODE_LIFE: Duration = Duration::from_secs(600);
-/// Five bits each, and none that looks like another.
+/// The code alphabet: five bits per character, without look-alike characters.
 const LETTERS: &[u8; 32] = b"ABCDEFGHJKLMNPQRSTUVWXYZ23456789";
 
-/// A channel with its address, and who waits for what it answers to a test.
+/// A request to test a notification channel, with the sender for its result.
 pub type Trial = (ChannelView, oneshot::Sender<Result<String, String>>);
 
-/// What the door knows of chats. Codes end with the gateway.
+/// Chat sign-in state. Codes are held in memory, so a restart invalidates them.
 #[derive(Debug, Default)]
 pub struct Chats {
-    /// By the name of their member, who has one at a time.
+    /// Pending sign-in codes by staff member, at most one each.
     codes: Mutex<BTreeMap<String, Code>>,
     pub bot_name: OnceLock<String>,
     pub trials: OnceLock<mpsc::Sender<Trial>>,
@@ -39,7 +39,7 @@ pub struct Chats {
 struct Code {
     hash: [u8; 32],
     made: Monotonic,
-    /// When its member came: it is not for who left and came back.
+    /// When the member was added, so that the code is invalid for a re-created account of the same name.
     member_since: UnixMillis,
     names: bool,
 }
@@ -53,14 +53,14 @@ impl Chats {
         code
     }
 
-    /// Returns whether the member had a code.
+    /// Revokes a member's sign-in code. Returns whether they had one.
     pub(crate) fn revoke_code(&self, name: &str) -> bool {
         lock(&self.codes).remove(name).is_some()
     }
 }
 
 impl Api {
-    /// Who is in a chat.
+    /// Returns the staff member linked to a Telegram chat, and whether the chat may receive patient names.
     pub fn in_chat(&self, chat: i64) -> Option<(Actor, bool)> {
         let address = chat.to_string();
         let mut contacts = self.ward.notifications().contacts().into_iter();
@@ -70,7 +70,7 @@ impl Api {
         Some((Actor::authenticated(&member.name, member.role, Via::Chat(chat)), contact.names))
     }
 
-    /// A chat becomes that of the member whose code it has sent. `Ok(None)`: it is nobody's code.
+    /// Links a chat to the staff member whose sign-in code it sent. Returns `Ok(None)` if the code is invalid.
     ///
     /// # Errors
     /// If the channel cannot be stored.
@@ -101,7 +101,7 @@ fn code_hash(typed: &str) -> [u8; 32] {
     sha256("chat code", &[letters.to_ascii_uppercase().as_bytes()])
 }
 
-/// Whether it has the form in which a code is shown.
+/// Whether the text has the format of a sign-in code: three groups of four characters.
 pub fn is_code(typed: &str) -> bool {
     typed.trim().split('-').map(str::len).eq([4; 3])
 }

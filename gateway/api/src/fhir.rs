@@ -1,4 +1,4 @@
-//! A FHIR search. The request names its patient, so rights and the matrix have been looked at when it comes here.
+//! FHIR search. The request names its patient, so permissions and patient access are checked before this code runs.
 
 use gateway_model::{actor::Actor, arguments::Kind, errors::usage, journal::Shown, view::FhirPage};
 use gateway_reports::{
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::Api;
 
-/// Only `patient` says whose resources are read, whatever the parameters say.
+/// Runs a FHIR search. Only `patient` selects whose resources are read; `parameters` cannot override it.
 pub(crate) async fn search(
     api: &Api,
     kind: Kind,
@@ -27,11 +27,11 @@ pub(crate) async fn search(
         Kind::Patient | Kind::Device => true,
     };
     if !query.page.as_deref().is_none_or(is_page) {
-        return Err(usage("_page is not of this search; follow the link called next as it is"));
+        return Err(usage("_page is not valid for this search; follow the next link unchanged"));
     }
     let (store, failed) = (api.ward.store(), |error: StoreError| Stop::from(PeopleError::from(error)));
     let patient = api.named_if_any(patient).await?;
-    // The journal goes on naming who was erased.
+    // Audit events stay searchable after a patient is erased.
     if let Some(patient) = patient.clone().filter(|_| kind != Kind::AuditEvent) {
         let id = patient.clone();
         let known = store.list(move |view| view.refuse_if_erased(&id).and_then(|()| view.person(&id)));
@@ -57,10 +57,10 @@ pub(crate) async fn search(
         (Kind::Communication, Some(patient)) => {
             store.list(move |view| search::communications(view, &patient, &asked)).await
         }
-        (_, None) => return Err(usage(format!("say whose: {kind:?}?patient=P001"))),
+        (_, None) => return Err(usage(format!("this search requires a patient, for example {kind:?}?patient=P001"))),
     };
     let found = found.map_err(failed)?;
-    // A list has the name and birth date of each.
+    // Each `Patient` resource includes a name and birth date, so journal a read for each.
     for one in found.resources.iter().filter(|_| kind == Kind::Patient) {
         let id = one.pointer("/identifier/0/value").and_then(Value::as_str);
         api.shows(id.unwrap_or_default(), Shown::Details, by);

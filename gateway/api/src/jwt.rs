@@ -1,4 +1,5 @@
-//! JSON Web Tokens for the score: this gateway's own (EdDSA), and those that an old peer makes itself (HS256).
+//! JSON Web Tokens for the anomaly score API: issued by this gateway (EdDSA), or self-issued by a legacy service
+//! (HS256).
 
 use std::fmt;
 
@@ -10,35 +11,35 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 const AUDIENCE: &str = "vitalward/predict";
-/// What stands before the seed in an Ed25519 key's PKCS #8 (RFC 8410, section 10.3).
+/// The bytes that precede the seed in an Ed25519 key's PKCS #8 encoding (RFC 8410, section 10.3).
 const PKCS8: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
-/// Seconds that an old peer's clock may be ahead.
+/// How far a legacy service's clock may be ahead, in seconds.
 const AHEAD: u64 = 60;
-/// Seconds that its tokens may live: as long as any other.
+/// Maximum lifetime of an HS256 token in seconds, the same as for other tokens.
 const LONGEST: u64 = 366 * 86_400;
 
-/// Why a token is not taken.
+/// Why a token was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Refused {
-    #[error("there is no Authorization: Bearer TOKEN")]
+    #[error("the header Authorization: Bearer TOKEN is missing")]
     Missing,
-    #[error("this is no JWT that this gateway has signed")]
+    #[error("the token is not a JWT signed by this gateway")]
     Foreign,
-    #[error("HS256 is taken only with [score] hs256_secret_file in the settings")]
+    #[error("HS256 tokens require [score] hs256_secret_file in the configuration file")]
     NoOldPeer,
     #[error("this token is for another audience")]
     Audience,
     #[error("this token has expired")]
     Expired,
     #[error(
-        "an HS256 token names its service, has begun by this gateway's clock, and lives for at most 366 days"
+        "an HS256 token must name its service, be valid already by this gateway's clock, and last at most 366 days"
     )]
     Claims,
-    #[error("this token was taken back")]
+    #[error("this token was revoked")]
     Revoked,
 }
 
-/// Who signed a token that is good.
+/// The issuer of a valid token.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Signer {
     Gateway,
@@ -53,13 +54,13 @@ struct Claims {
     exp: u64,
 }
 
-/// Each serves one algorithm, so that no header can make a secret of the public key.
+/// JWT keys. Each is used with one algorithm only, so a forged header cannot turn the public key into an HMAC secret.
 pub(crate) struct Keys<'a> {
     own: SigningKey,
     old_peer: Option<&'a OldPeer>,
 }
 
-/// The secret of an old peer.
+/// The HS256 secret shared with a legacy service.
 pub(crate) struct OldPeer(pub(crate) DecodingKey);
 
 impl fmt::Debug for OldPeer {
@@ -69,13 +70,13 @@ impl fmt::Debug for OldPeer {
 }
 
 impl<'a> Keys<'a> {
-    /// The key follows from an alert key, and so is in every backup.
+    /// Derives the JWT signing key from an alert key, so every backup can reproduce it.
     pub(crate) fn new(identity: &SigningKey, old_peer: Option<&'a OldPeer>) -> Self {
         let seed = Secret::new(sha256("tokens for the score", &[identity.to_secret().expose()]));
         Self { own: SigningKey::from_secret(&seed), old_peer }
     }
 
-    /// Times are seconds since 1970.
+    /// Issues a token. Times are Unix seconds.
     pub(crate) fn issue(&self, id: &str, now: u64, expires: u64) -> Option<String> {
         self.sign(&json!({ "aud": AUDIENCE, "jti": id, "iat": now, "exp": expires }))
     }
@@ -93,7 +94,7 @@ impl<'a> Keys<'a> {
             Algorithm::HS256 => (Signer::OldPeer, &self.old_peer.ok_or(Refused::NoOldPeer)?.0, &[][..]),
             _ => return Err(Refused::Foreign),
         };
-        // The library would read a clock of its own.
+        // Expiry is checked below against `now`, because the library would read the system clock.
         let mut rules = Validation { validate_exp: false, ..Validation::new(algorithm) };
         rules.set_audience(&[AUDIENCE]);
         rules.set_required_spec_claims(required);
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_at_one_gateway_for_one_audience_until_it_expires() {
+    fn token_is_bound_to_gateway_audience_and_expiry() {
         let token = keys(1).issue("a", 100, 200).unwrap();
         assert_eq!(keys(1).verify(&token, 199), Ok(Signer::Gateway));
         assert_eq!(keys(1).verify(&token, 200), Err(Refused::Expired));
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_public_key_is_no_secret_for_hs256() {
+    fn public_key_is_rejected_as_hs256_secret() {
         let peer = OldPeer(DecodingKey::from_secret(&[7; 32]).unwrap());
         let mut keys = keys(1);
         let public = EncodingKey::from_secret(&keys.own.verifying_key().to_bytes()).unwrap();

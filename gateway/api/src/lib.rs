@@ -1,5 +1,5 @@
-//! The one entry to the ward for users and scripts. [`Api::carry_out`] enforces the policy that a [`Request`] declares, and runs its
-//! handler in `handlers`.
+//! The single entry point to the ward for users and scripts. [`Api::carry_out`] enforces the policy that a [`Request`]
+//! declares, and runs its handler in `handlers`.
 
 mod access;
 mod audit;
@@ -53,9 +53,9 @@ pub use self::{
     viewer::Viewer,
 };
 
-/// Rows of the journal that are listed at once.
+/// Maximum number of journal rows or past alarms in one response.
 pub const MOST_ROWS: u32 = 10_000;
-/// Longest name of a reader.
+/// Maximum length of a stream reader's name, in bytes.
 const MAX_READER: usize = 64;
 /// The longest wait that a caller can request for new rows, a delivery or a backup.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
@@ -63,7 +63,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// Provisions a SIMULATED wearable on a temporary gateway.
 type Simulator = fn(&Actor) -> Boxed<'_, anyhow::Result<JobView>>;
 
-/// What is asked for is done here, whichever way it came.
+/// Authorises and executes requests from every front end.
 #[derive(Debug)]
 pub struct Api {
     pub ward: Arc<Ward>,
@@ -80,7 +80,7 @@ pub struct Api {
     exports: handlers::exports::Exports,
     pub chats: channels::Chats,
     station: Arc<Station>,
-    /// Who asked the gateway to stop.
+    /// The user who requested a shutdown, if any.
     stopping: watch::Sender<Option<Actor>>,
 }
 
@@ -115,7 +115,7 @@ impl Api {
         Self { simulator: Some(simulator), ..self }
     }
 
-    /// Who asked the gateway to stop, when somebody does.
+    /// Watches for a shutdown request. The value is the requesting user.
     pub fn stopping(&self) -> watch::Receiver<Option<Actor>> {
         self.stopping.subscribe()
     }
@@ -131,10 +131,10 @@ impl Api {
         }
     }
 
-    /// Does what was asked, if whoever asks may.
+    /// Authorises and executes a request.
     ///
     /// # Errors
-    /// A [`Stop`] with a code for programs and a sentence for people.
+    /// A [`Stop`] with a machine-readable code and a message.
     pub fn carry_out<'a>(&'a self, request: Request, by: &'a Actor) -> Boxed<'a, Result<Value, Stop>> {
         Box::pin(self.answer(request, by))
     }
@@ -148,10 +148,10 @@ impl Api {
             return Err(refusal);
         }
         if self.facts.is_only_shown && !request.right().only_reads() {
-            let said = "this is a backup that is only looked at; nothing can be changed in it";
+            let said = "this is a read-only view of a backup; nothing can be changed";
             return Err(ErrorCode::OnlyShown.error(said));
         }
-        // Whatever an old copy would change or send, nobody would see it.
+        // Clients have left a superseded primary, so its changes and messages would never reach them.
         if let Some(since) = self.ward.failover().replaced_since()
             && request.right().is_lost_in_an_old_copy()
             && !matches!(request, Request::Offers { .. } | Request::Tokens {})
@@ -164,12 +164,12 @@ impl Api {
         Ok(answer)
     }
 
-    /// Whether this is the UUID of an old device.
+    /// Whether this is the UUID of a legacy device.
     pub fn is_old_device(&self, id: &str) -> bool {
         id.parse::<DeviceId>().is_ok_and(|id| self.ward.legacy().watch_legacy().borrow().contains_key(&id))
     }
 
-    /// Whether other machines may connect, if an administrator has decided that.
+    /// Whether other machines may use the web interface, or `None` if no administrator has set this.
     ///
     /// # Errors
     /// If the store fails.
@@ -177,12 +177,16 @@ impl Api {
         self.ward.store().read(|view| view.is_on_network()).await
     }
 
+    /// Loads the web server's certificates.
+    ///
     /// # Errors
     /// If the store fails.
     pub async fn web_certificates(&self) -> Result<Option<Certificates>, StoreError> {
         self.ward.store().read(|view| view.certificates()).await
     }
 
+    /// Stores the web server's certificates.
+    ///
     /// # Errors
     /// If the store fails.
     pub async fn save_web_certificates(&self, certificates: Certificates) -> Result<(), StoreError> {
@@ -197,8 +201,8 @@ fn value(from: &impl Serialize) -> Result<Value, Stop> {
 fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {
     let mut bytes = [0; 32];
     hex::decode_to_slice(text, &mut bytes)
-        .map_err(|_| usage("a maker's public key has 64 hexadecimal digits"))?;
-    VerifyingKey::from_bytes(&bytes).map_err(|_| usage("this is no public key"))
+        .map_err(|_| usage("a manufacturer's public key must have 64 hexadecimal digits"))?;
+    VerifyingKey::from_bytes(&bytes).map_err(|_| usage("this is not a valid public key"))
 }
 
 #[cfg(test)]

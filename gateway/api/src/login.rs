@@ -1,4 +1,5 @@
-//! Who asks: the owner of the data folder, a member of the staff with their PIN, or another program with its token. Browsers: `browser`.
+//! Authenticates callers: the owner of the data directory, staff by PIN, and programs by token. Browser sessions are in
+//! `browser`.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -22,39 +23,39 @@ use tokio::{net::unix::UCred, task::spawn_blocking};
 
 use crate::Api;
 
-/// Wrong PINs after which an account is locked.
+/// Number of wrong PINs from one source that locks an account for that source.
 const TRIES: u8 = 5;
-/// Wrong ones of one account from all browsers together after which it is locked for them, and of one address for all accounts.
+/// Limits on wrong PINs from browsers: per account across all addresses, and (below) per address across all accounts.
 const OF_ACCOUNT: u32 = 25;
 const OF_ADDRESS: u32 = 100;
-/// For how long.
+/// Duration of a lockout.
 const LOCKED: Duration = Duration::from_secs(15 * 60);
-/// Accounts and sources whose wrong PINs are remembered.
+/// Maximum number of account and source pairs that are tracked.
 const MOST: usize = 1_000;
-/// What a token begins with, so that one that lies about is known for what it is.
+/// Prefix of every access token, so that a leaked token is easy to recognise.
 const TOKEN: &str = "vitalward_";
 
-/// From where somebody shows who they are: wrong PINs lock an account there, and nowhere else.
+/// The origin of a sign-in attempt. Wrong PINs lock an account for that origin only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
-    /// A user of this machine.
+    /// A local user, by uid.
     User(u32),
-    /// A browser.
+    /// A browser, by network address.
     Browser(IpAddr),
 }
 
-/// Whether somebody has this name, the name, and from where it was tried.
+/// The lockout key: whether the account exists, its name, and the origin of the attempt.
 type Account = (bool, String, Source);
 
-/// Who typed wrong PINs lately.
+/// Recent failed PIN attempts.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts(BTreeMap<Account, (u8, Monotonic)>);
 
 impl Attempts {
-    /// Counts a try as a wrong one, until it proves right.
+    /// Counts an attempt as failed. The caller clears the count if the PIN is correct.
     ///
     /// # Errors
-    /// For how much longer the account is locked from there.
+    /// The remaining lockout time, if the account is locked for this source.
     fn begin(&mut self, account: &Account, now: Monotonic) -> Result<(), Duration> {
         self.0.retain(|_, (_, last)| now.since(*last) < LOCKED);
         let (_, name, source) = account;
@@ -68,7 +69,7 @@ impl Attempts {
             }
         }
         if self.0.len() >= MOST && !self.0.contains_key(account) {
-            // Names that nobody has first: many of them must not wipe out the others.
+            // Evict unknown names first, so that a flood of them cannot reset the counts of real accounts.
             let oldest = self.0.iter().min_by_key(|((is_known, ..), (_, last))| (*is_known, *last));
             let oldest = oldest.map(|(account, _)| account.clone());
             oldest.and_then(|oldest| self.0.remove(&oldest));
@@ -81,18 +82,18 @@ impl Attempts {
         Ok(())
     }
 
-    /// Somebody has a new PIN: wrong ones before mean nothing.
+    /// Clears an account's failed attempts after its PIN was changed.
     pub(crate) fn forgive(&mut self, name: &str) {
         self.0.retain(|(_, account, _), _| *account != key(name));
     }
 
-    /// How many are left.
+    /// Number of attempts left before the account is locked.
     fn left(&self, account: &Account) -> u8 {
         TRIES - self.0.get(account).map_or(0, |(wrong, _)| *wrong)
     }
 }
 
-/// Which process has shown whose PIN, the newest first.
+/// Which processes have presented which staff members' PINs, newest first.
 #[derive(Debug, Default)]
 pub(crate) struct Proved(Mutex<VecDeque<(Via, String)>>);
 
@@ -110,8 +111,9 @@ impl Proved {
 }
 
 impl Api {
-    /// Who asks at a terminal that says who is signed in there. The name counts if that process has shown their PIN; else it is the owner.
-    /// No PIN is looked at again, and nothing is refused: an emergency must not wait behind somebody's guessing, or fail with a lock.
+    /// Identifies the user of a console that reports a signed-in name. The name is accepted if that process presented
+    /// the member's PIN earlier; otherwise the caller is the owner. This never checks a PIN or fails, so PIN guessing
+    /// and lockouts cannot delay an emergency broadcast.
     pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> Actor {
         match self.ward.personnel().member(name).filter(|member| self.proved.has(via(caller), &member.name)) {
             Some(member) => Actor::at_terminal(&member.name, member.role, caller),
@@ -119,7 +121,8 @@ impl Api {
         }
     }
 
-    /// Who asks. Without a login it is the owner of the data folder: nobody else is let in at the socket.
+    /// Authenticates a caller on the control socket. Without a login the caller is the owner of the data directory, the
+    /// only user who can connect.
     ///
     /// # Errors
     /// A [`Stop`] coded `wrong_pin`, `locked`, `no_such_staff` or `token_expired`.
@@ -136,17 +139,17 @@ impl Api {
         }
     }
 
-    /// What a token is for, and its hash.
+    /// Looks up an access token, and returns its access rights and its hash.
     pub(crate) fn access(&self, token: &str) -> Result<(Access, [u8; 32]), Stop> {
         let hash = token_hash(token.trim());
         let access = self.ward.personnel().access(&hash).ok_or_else(|| {
-            let said = "this token has expired, was taken back, or is mistyped; make another one with: gateway token create --role ROLE --expires 30d";
+            let said = "this token is expired, revoked or mistyped; create a new one: gateway token create --role ROLE --expires 30d";
             ErrorCode::TokenExpired.error(said)
         })?;
         Ok((access, hash))
     }
 
-    /// The member of the staff whose PIN this is; `by` typed it, and is told of if it was a wrong one too often.
+    /// Verifies a staff member's PIN. If the attempt locks the account, the journal names `by` as the cause.
     pub(crate) async fn member(
         &self,
         by: &Actor,
@@ -154,7 +157,7 @@ impl Api {
         name: &str,
         pin: &str,
     ) -> Result<Member, Stop> {
-        // One at a time: whoever tries many at once has no more tries, and takes no more memory.
+        // Verify one PIN at a time, so that parallel guesses gain no extra attempts and use no extra memory.
         let mut tries = self.tries.lock().await;
         let member = self.ward.personnel().member(name);
         let account = (member.is_some(), key(member.as_ref().map_or(name, |member| &member.name)), source);
@@ -167,9 +170,9 @@ impl Api {
                 tries.0.remove(&account);
                 return Ok(member);
             }
-            // A stranger's browser is not told who works here.
+            // Only local users learn that a name is unknown, so that browsers cannot enumerate staff.
             None if matches!(source, Source::User(_)) => {
-                let said = format!("nobody here is called {name}; gateway staff lists who works here");
+                let said = format!("no staff member is called {name}; gateway staff lists all staff");
                 return Err(ErrorCode::NoSuchStaff.error(said));
             }
             member => member,
@@ -184,7 +187,7 @@ impl Api {
             }
             left => {
                 let said = format!(
-                    "this is not the PIN of {name} (tries left: {left}, then it is locked here for {}). Try again, or have an administrator make a new one: gateway staff pin {name:?}",
+                    "wrong PIN for {name} (tries left: {left}, then the account is locked here for {}). Try again, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
                     Readable(LOCKED)
                 );
                 Err(ErrorCode::WrongPin.error(said))
@@ -195,13 +198,13 @@ impl Api {
 
 fn locked(name: &str, left: Duration) -> Stop {
     let said = format!(
-        "too many wrong PINs for {name} from here; wait {}, or have an administrator make a new one: gateway staff pin {name:?}",
+        "too many wrong PINs for {name} from here; wait {}, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
         Readable(left)
     );
     ErrorCode::Locked.error(said)
 }
 
-/// A new token, and what is kept of it.
+/// Generates an access token and the hash to store for it.
 pub(crate) fn new_token() -> (String, [u8; 32]) {
     let token = TOKEN.to_owned() + &hex::encode(random_bytes::<32>());
     let hash = token_hash(&token);
@@ -268,7 +271,7 @@ mod tests {
         for _ in 1..TRIES {
             assert_eq!(code(&api, &pin("Nurse A", "4072")).await.as_deref(), Some("wrong_pin"));
         }
-        assert_eq!(code(&api, &pin("Nurse A", PIN)).await, None, "the right one forgives");
+        assert_eq!(code(&api, &pin("Nurse A", PIN)).await, None, "the correct PIN resets the count");
         for _ in 1..TRIES {
             assert_eq!(code(&api, &pin("Nurse A", "4072")).await.as_deref(), Some("wrong_pin"));
         }
@@ -286,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_holds_for_fifteen_minutes_for_one_source_and_memory_is_bounded() {
+    fn lockout_is_per_source_timed_and_bounded_in_memory() {
         let mut tries = Attempts::default();
         let of = |name: &str, source| (true, name.to_owned(), source);
         let (here, elsewhere) = (of("a", Source::User(1)), of("a", Source::User(2)));
@@ -302,7 +305,7 @@ mod tests {
             tries.begin(&of("b", Source::User(source)), at(905)).unwrap();
         }
         assert_eq!(tries.0.len(), MOST);
-        // Many browsers are no way to have many tries, and names that nobody has wipe out nobody's.
+        // Attempts from many browsers add up, and a flood of unknown names does not reset a real account's count.
         let mut tries = Attempts::default();
         let browser = |last: u8| Source::Browser([192, 0, 2, last].into());
         for last in 0..25 {
@@ -316,11 +319,11 @@ mod tests {
         for name in 0..99 {
             tries.begin(&(false, name.to_string(), browser(99)), at(3)).unwrap();
         }
-        assert!(tries.begin(&of("c", browser(99)), at(3)).is_err(), "one address tries names in turn");
+        assert!(tries.begin(&of("c", browser(99)), at(3)).is_err(), "an address that tries many names is locked out");
     }
 
     #[tokio::test]
-    async fn a_token_is_good_for_its_role_until_it_is_taken_back() {
+    async fn token_grants_its_role_until_revoked_or_expired() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         let owner = Actor::program("a test");
@@ -354,7 +357,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_nurse_discharges_only_whom_she_is_on_duty_for() {
+    async fn nurse_must_be_on_duty_for_a_patient_to_discharge() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         add(&api, "Nurse A", Role::Nurse).await;
@@ -381,7 +384,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_at_the_socket_may_carry_a_login_and_needs_none() {
+    async fn login_is_optional_on_the_control_socket() {
         let folder = tempfile::tempdir().unwrap();
         let api = Arc::new(api(folder.path()).await);
         add(&api, "Nurse A", Role::Nurse).await;
@@ -394,7 +397,7 @@ mod tests {
         let stop = client.request_as::<()>(&pin("Nurse A", PIN), &Request::Stop {}).await.unwrap_err();
         assert_eq!(stop.code(), Some("not_allowed"));
 
-        // As scripts write it.
+        // Send raw JSON lines, as a script would.
         let mut caller = Caller::connect("gateway", folder.path()).await.unwrap();
         let mut refused = async |line: &str| {
             let line: serde_json::Value = serde_json::from_str(line).unwrap();
@@ -410,18 +413,18 @@ mod tests {
         let half = refused(r#"{"verb":"staff","login":{"name":"Nurse A"}}"#).await.unwrap();
         assert!(half.contains("a login has a name and a pin, or a token"), "{half}");
         let watching = refused(r#"{"verb":"watch","login":{"name":"Nurse A","pin":"1"}}"#).await.unwrap();
-        assert!(watching.starts_with("this is not the PIN of Nurse A"), "{watching}");
+        assert!(watching.starts_with("wrong PIN for Nurse A"), "{watching}");
         serving.abort();
     }
 
     #[tokio::test]
-    async fn what_a_terminal_does_has_the_name_of_who_has_signed_in_there_and_is_never_refused_for_it() {
+    async fn console_actions_name_the_signed_in_user_despite_lockout() {
         let folder = tempfile::tempdir().unwrap();
         let api = Arc::new(api(folder.path()).await);
         add(&api, "Cleo", Role::Technician).await;
         let serving = tokio::spawn(ControlSocket::bind(folder.path()).unwrap().serve(Arc::clone(&api)));
         let mut client = Client::connect(folder.path()).await.unwrap().signed_in(Some("Cleo".into()));
-        // A technician may admit nobody.
+        // A technician may not admit patients, so success shows that the console keeps the owner's permissions.
         let mut admitted_by = async || {
             let person = gateway_model::person::Details { name: Some("A".into()), ..Default::default() };
             let admit = Request::Admit { patient: None, person };
@@ -433,13 +436,13 @@ mod tests {
             let by = &serde_json::to_value(newest).unwrap()["by"];
             ["person", "role"].map(|field| by[field].as_str().unwrap().to_owned())
         };
-        assert_eq!(admitted_by().await[1], "owner", "a name alone proves nothing");
+        assert_eq!(admitted_by().await[1], "owner", "a name without a verified PIN is ignored");
         assert_eq!(code(&api, &pin("Cleo", PIN)).await, None);
         for _ in 0..TRIES {
             code(&api, &pin("Cleo", "4072")).await;
         }
         let guessing = api.tries.lock().await;
-        assert_eq!(admitted_by().await, ["Cleo", "technician"], "locked, and while PINs wait");
+        assert_eq!(admitted_by().await, ["Cleo", "technician"], "neither a lockout nor a pending PIN check blocks the console");
         drop(guessing);
         api.carry_out(Request::RemoveStaff { name: "Cleo".into() }, &Actor::program("a test")).await.unwrap();
         assert_eq!(admitted_by().await[1], "owner");

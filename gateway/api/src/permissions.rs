@@ -1,4 +1,5 @@
-//! Who may do what: one table. What it does not allow is not allowed, and a new right or role does not compile before it stands here.
+//! Enforces role permissions. Anything that the permission table does not allow is denied, and a new permission or role
+//! does not compile until the table covers it.
 
 use gateway_model::{
     actor::{Actor, Role},
@@ -11,10 +12,11 @@ use host::exit::Stop;
 use crate::Api;
 
 impl Api {
-    /// Looks into the table whether they may; the owner may do everything.
+    /// Checks that the caller may make this request. The owner may do everything.
     ///
     /// # Errors
-    /// A [`Stop`] coded `not_allowed` that says who may; `no_access` if the patient is somebody else's.
+    /// A [`Stop`] coded `not_allowed` that names the permitted roles, or `no_access` if the caller has no access to the
+    /// patient.
     pub(crate) async fn allow(&self, request: &Request, by: &Actor) -> Result<(), Stop> {
         let (role, right) = (by.role(), request.right());
         if role == Role::Owner {
@@ -45,11 +47,11 @@ impl Api {
         let flag = patient.map_or_else(String::new, |patient| format!(" --patient {patient}"));
         let next = if by.is_member() {
             format!(
-                "A doctor, an administrator, a nurse on duty, or whoever runs the gateway, at its computer, can change that: gateway duty {:?} on{flag}",
+                "A doctor, an administrator, a nurse on duty, or the owner at the gateway's machine can assign duty: gateway duty {:?} on{flag}",
                 by.to_string()
             )
         } else {
-            "That needs a nurse's name and PIN, or the role doctor".into()
+            "This requires a nurse's name and PIN, or the doctor role".into()
         };
         let said = format!("not done: {by} is not on duty for {whose}. {next}");
         Err(ErrorCode::NotAllowed.error(said))
@@ -65,7 +67,7 @@ mod tests {
 
     use super::*;
 
-    /// `+`: for every patient, `o`: for their own, `-`: not at all.
+    /// Expected permissions by role. `+`: for every patient, `o`: only while on duty for the patient, `-`: never.
     const TABLE: &str = "
                  owner doctor nurse technician administrator
         See        +     +      +       +            +
@@ -93,7 +95,7 @@ mod tests {
         Phone      +     +      +       +            +";
 
     #[test]
-    fn everybody_may_do_what_the_table_says_and_nothing_else() {
+    fn role_permissions_match_the_table() {
         let rights = [
             See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip,
             Keys, Erase, Maintain, Staff, Export, Backup, Open, Record, Forget, Phone,

@@ -1,4 +1,5 @@
-//! Who may have values scored: a program with a scorer's token, and the old peer that the settings name.
+//! Authenticates callers of the anomaly score API: programs with a scorer token, and a legacy service with the
+//! configured HS256 secret.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -17,15 +18,15 @@ use crate::{
     jwt::{Keys, OldPeer, Refused, Signer},
 };
 
-/// Bytes of a secret: as many as its hash has (RFC 7518, section 3.2).
+/// Minimum length of an HS256 secret in bytes: the size of the hash (RFC 7518, section 3.2).
 const SHORTEST: usize = 32;
 const LONGEST: usize = 4_096;
 
-/// `[score]`.
+/// The `[score]` section: lets a legacy service call the anomaly score API with its own HS256 tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScoreSettings {
-    /// Has the secret with which an old peer signs its tokens.
+    /// Path of the file with the secret that the legacy service uses to sign its HS256 tokens.
     pub hs256_secret_file: PathBuf,
 }
 
@@ -39,27 +40,27 @@ impl ScoreSettings {
     fn wrong(&self, why: &str) -> Stop {
         let path = self.hs256_secret_file.display();
         let said =
-            format!("hs256_secret_file {path}: {why}; put the old peer's secret there, or delete [score]");
+            format!("hs256_secret_file {path}: {why}; put the legacy service's secret in this file, or remove [score]");
         exit::configuration(said)
     }
 
-    /// What the profile `production` refuses of it.
+    /// Why the `production` profile rejects this section, if it does.
     pub fn unfit(&self) -> Option<Unfit> {
         let secret = self.secret().ok()?;
         (secret.len() < SHORTEST || is_default_secret(&secret)).then_some((
             "hs256_secret_file",
-            "the secret is short, or from an example; give the peer and this file 32 random characters or more",
+            "the secret is too short, or copied from an example; use at least 32 random characters in this file and in the calling service",
         ))
     }
 }
 
-/// Under another label than the staff's tokens, so that it signs nobody in.
+/// Hashes a scorer token under its own label, so that it cannot be used to sign in as staff.
 fn hash(token: &str) -> [u8; 32] {
     sha256("token of a scorer", &[token.as_bytes()])
 }
 
 impl Api {
-    /// Takes HS256 too, if the settings say so.
+    /// Also accepts HS256 tokens, if `[score]` is configured.
     ///
     /// # Errors
     /// If the configured secret is unusable.
@@ -71,24 +72,24 @@ impl Api {
         Ok(self)
     }
 
-    /// A new token, and what is kept of it.
+    /// Generates a scorer token and the hash to store for it.
     pub(crate) fn new_scorer(&self, valid: Duration) -> Result<(String, [u8; 32]), Stop> {
         let (id, now) = (hex::encode(random_bytes::<16>()), self.now().wall.0 / 1_000);
         let expires = now.saturating_add(valid.as_secs());
         let token = Keys::new(self.ward.keyring().alert_key(), None).issue(&id, now, expires);
-        let token = token.ok_or_else(|| exit::failed("no token could be signed; try again"))?;
+        let token = token.ok_or_else(|| exit::failed("cannot sign the token; try again"))?;
         let hash = hash(&token);
         Ok((token, hash))
     }
 
-    /// Whether who shows this may have values scored.
+    /// Checks that a bearer token may call the anomaly score API.
     ///
     /// # Errors
     /// If the token is invalid or may not score.
     pub fn admit_scorer(&self, token: Option<&str>) -> Result<(), Refused> {
         let token = token.ok_or(Refused::Missing)?;
         let (keyring, now) = (self.ward.keyring(), self.now().wall.0 / 1_000);
-        // An earlier key will do: its thief can make no token that was given out.
+        // Rotated keys are still accepted: a token forged with a stolen key fails the lookup of issued tokens below.
         let mut verdicts =
             keyring.alert_keys().map(|key| Keys::new(key, self.old_peer.as_ref()).verify(token, now));
         match verdicts.find(|verdict| *verdict != Err(Refused::Foreign)).ok_or(Refused::Foreign)?? {

@@ -1,4 +1,4 @@
-//! How everything stands, told to screens: soon when something happened, else once a second. Nobody who draws it has to ask.
+//! Pushes ward snapshots to screens: shortly after each event, and otherwise once a second. Screens never poll.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -21,34 +21,35 @@ use tokio::{
 
 use crate::Api;
 
-/// Events that a slow screen may lag behind.
+/// Number of events buffered for a slow screen.
 const EVENTS: usize = 1_024;
-/// New values that a slow screen may lag behind.
+/// Number of vitals updates buffered for a slow screen.
 const VALUES: usize = 16;
-/// How soon new values are shown where they are shown at once.
+/// Interval between live vitals updates.
 const AT_ONCE_EVERY: Duration = Duration::from_millis(100);
-/// How soon a change is shown.
+/// Interval between checks for changes that need a new snapshot.
 const SOON: Duration = Duration::from_millis(250);
-/// How often values are.
+/// Interval between snapshots when no event occurs.
 const OFTEN: Duration = Duration::from_secs(1);
-/// How soon after a part of a large ward's beds the next one follows, if all screens have taken it. An alarm has only one to wait for.
+/// Delay between the parts of a large ward's snapshot, once all screens have received the previous part. An alarm
+/// therefore queues behind at most one part.
 const NEXT_PART: Duration = Duration::from_millis(5);
-/// Longest wait for a screen that takes nothing.
+/// How long the next snapshot part waits for a screen that has stopped reading.
 const PATIENCE: Duration = Duration::from_millis(25);
 
-/// Beds with new values.
+/// The beds whose vitals have changed.
 #[derive(Debug, Clone, Serialize)]
 pub struct Values {
-    /// When they were so, by the clock of [`Status::uptime_ms`].
+    /// When the values were read, on the clock of [`Status::uptime_ms`].
     pub uptime_ms: u64,
     pub patients: Vec<PatientView>,
 }
 
-/// To all screens.
+/// The broadcast channels that feed all screens.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     to: broadcast::Sender<WardEvent>,
-    /// Beds with new values, for screens that show them at once.
+    /// Beds with new vitals, for screens that update between snapshots.
     values: broadcast::Sender<Latest<Values>>,
     newcomer: Notify,
 }
@@ -71,42 +72,42 @@ fn ticker(period: Duration) -> Interval {
 }
 
 impl Api {
-    /// What happens from now on, and how everything stands.
+    /// Subscribes to ward events and periodic snapshots.
     pub fn watch_picture(&self) -> broadcast::Receiver<WardEvent> {
         let events = self.pictures.to.subscribe();
         self.pictures.newcomer.notify_one();
         events
     }
 
-    /// The beds to which new values came, as they come. Who lags behind hears of them in the next picture.
+    /// Subscribes to live vitals updates. A subscriber that lags catches up with the next snapshot.
     pub fn watch_values(&self) -> broadcast::Receiver<Latest<Values>> {
         self.pictures.values.subscribe()
     }
 
-    /// Keeps the screens up to date; never returns while the ward lives.
+    /// Publishes snapshots and events to screens until the ward is dropped.
     pub async fn keep_pictures(&self) {
         let mut happenings = self.ward.happenings();
         let mut tick = ticker(SOON);
-        // Who is paired is read beside: a list that takes long must not blank the screens.
+        // Paired clients are loaded in a separate task, so that a slow query does not blank the screens.
         let (mut paired, mut reading) = (None::<Paired>, JoinSet::new());
         let (mut is_old, mut last) = (true, None::<Instant>);
         let mut has_alarms = false;
-        // The beds that a picture has told, and those that it has yet to tell.
+        // The number of beds already sent in this snapshot, and the beds still to send.
         let (mut told, mut rest) = (0, None::<VecDeque<PatientId>>);
         let (mut next_part, mut sent) = (ticker(NEXT_PART), Instant::now());
         let mut values = ticker(AT_ONCE_EVERY);
-        // Only the newest is kept alive.
+        // Only the newest snapshot is kept alive, so lagging screens skip older ones.
         let (mut parts, mut _newest, mut _values) = (Vec::new(), None::<Arc<Picture>>, None::<Arc<Values>>);
         loop {
             tokio::select! {
                 happened = happenings.recv() => {
                     is_old = true;
-                    // Nobody watching is no fault.
+                    // Send errors are ignored: they only mean that no screen is subscribed.
                     match happened {
                         Ok(happened) => {
                             has_alarms |= matches!(happened, JournalEvent::Alarm { .. } | JournalEvent::Silenced { .. });
                             self.pictures.to.send(happened.into()).ok();
-                            // Whoever has to come is told at once; of many alarms at once there is one list.
+                            // Publish the alarm list immediately, but only once for a burst of alarms.
                             if has_alarms && happenings.is_empty() {
                                 has_alarms = false;
                                 self.pictures.to.send(WardEvent::Alarms(self.ward.monitoring().alarm_list())).ok();
@@ -176,7 +177,7 @@ impl Api {
         }
     }
 
-    /// The gateway as a whole.
+    /// Collects the gateway's overall status.
     pub(crate) fn status(&self, paired: &Paired) -> Status {
         let mut status = self.ward.overview().status_of(paired);
         status.patients_listen = self.facts.patients.to_string();
@@ -208,7 +209,7 @@ mod tests {
     use crate::fixtures::api;
 
     #[tokio::test]
-    async fn screens_go_on_while_a_list_takes_long() {
+    async fn snapshots_continue_during_a_slow_query() {
         let folder = tempfile::tempdir().unwrap();
         let api = Arc::new(api(folder.path()).await);
         let ward = Arc::clone(&api.ward);
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_picture_of_a_large_ward_comes_in_parts_and_is_whole_or_none() {
+    async fn large_snapshot_is_reassembled_only_from_all_its_parts() {
         let folder = tempfile::tempdir().unwrap();
         let api = Arc::new(api(folder.path()).await);
         let count = 2 * AT_ONCE + 1;
@@ -240,7 +241,7 @@ mod tests {
         let mut events = api.watch_picture();
         let (mut whole, mut torn, mut parts) = (Parts::default(), Parts::default(), 0);
         let picture = loop {
-            // As it travels, unless it is over.
+            // Round-trip the event through JSON. A superseded snapshot cannot be serialised, so skip it.
             let Ok(line) = serde_json::to_string(&events.recv().await.unwrap()) else { continue };
             let event = || WardEvent::of_line(&line).unwrap();
             let is_second = matches!(event(), WardEvent::Beds(part) if part.get().unwrap().before == AT_ONCE);

@@ -13,7 +13,7 @@ use tokio::{net::unix::UCred, sync::broadcast};
 
 use crate::{Api, Viewer};
 
-/// The bound socket and who answers there.
+/// The bound control socket and the API that serves it.
 #[derive(Debug)]
 pub struct Server {
     socket: ControlSocket,
@@ -21,7 +21,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Binds the socket of a data folder whose lock the caller holds.
+    /// Binds the control socket in a data directory. The caller must hold the directory's lock.
     ///
     /// # Errors
     /// A [`Stop`] naming the path.
@@ -29,14 +29,14 @@ impl Server {
         Ok(Self { socket: ControlSocket::bind(data_dir)?, api })
     }
 
-    /// Lets verbs find the gateway wherever its folder is. Without that they find it by `--data-dir`.
+    /// Registers the socket, so that CLI commands find this gateway without `--data-dir`.
     pub fn announce(&mut self, doctor: &DoctorId) {
         if let Err(error) = self.socket.announce("gateway", doctor.as_str()) {
-            tracing::warn!("verbs find this gateway by its folder only: {error}");
+            tracing::warn!("cannot register the control socket, so commands may need --data-dir to find this gateway: {error}");
         }
     }
 
-    /// Answers until this future is dropped.
+    /// Serves requests until this future is dropped.
     pub async fn serve(self) {
         self.socket.serve(self.api).await;
     }
@@ -77,7 +77,8 @@ impl Desk for Api {
             (Request::Watch { signals_of: Some(wanted), .. }, event) => {
                 matches!(event, WardEvent::Waveform { device, .. } if device == wanted)
             }
-            // A screen that was opened before an update notices that it is told nothing, but not that beds are missing.
+            // An older console cannot join snapshot parts. Send it none: it detects missing updates, but would not
+            // detect missing beds.
             (Request::Watch { parts: false, .. }, WardEvent::Picture(picture)) => {
                 picture.get().is_some_and(|picture| picture.before == 0)
             }
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_watches_the_signals_of_a_device_is_told_nothing_else() {
+    fn waveform_subscriber_receives_only_its_device() {
         let signal = fixtures::ecg;
         let told = |signals_of: Option<&str>, event| {
             let request =
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_screen_from_before_pictures_came_in_parts_is_shown_no_part() {
+    fn older_console_receives_no_partial_snapshot() {
         let told = |parts, before| {
             let WardEvent::Picture(picture) = fixtures::picture(Vec::new(), Vec::new()) else { panic!() };
             let picture = Latest::Taken(Arc::new(Picture { before, ..picture.take().unwrap() }));

@@ -1,4 +1,4 @@
-//! The door without a socket.
+//! Tests that call the API directly, without a socket.
 
 use gateway_model::person::Details;
 use protocol::{life::Life, time::UnixMillis};
@@ -7,7 +7,7 @@ use super::*;
 use crate::fixtures::api;
 
 #[tokio::test]
-async fn a_refusal_has_a_code_beside_its_sentence() {
+async fn errors_have_machine_readable_codes() {
     let folder = tempfile::tempdir().unwrap();
     let api = api(folder.path()).await;
     for (request, code) in [
@@ -21,7 +21,7 @@ async fn a_refusal_has_a_code_beside_its_sentence() {
 }
 
 #[tokio::test]
-async fn an_old_copy_changes_and_sends_nothing_before_it_takes_over() {
+async fn superseded_primary_rejects_changes_and_alerts() {
     let folder = tempfile::tempdir().unwrap();
     let api = api(folder.path()).await;
     let code = async |request| {

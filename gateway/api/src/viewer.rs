@@ -1,4 +1,4 @@
-//! A stream of events as one person may have it: without the patients who are somebody else's.
+//! Filters the event stream for one user, removing patients to whom they have no access.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use gateway_model::{
 
 use crate::{Api, Values};
 
-/// Somebody who watches.
+/// The event filter of one subscriber.
 #[derive(Debug)]
 pub struct Viewer {
     by: Actor,
-    /// Beds that were left out of the parts of this picture so far.
+    /// Number of beds removed from earlier parts of the current snapshot.
     left_out: usize,
 }
 
@@ -59,7 +59,7 @@ impl Viewer {
         Arc::new(Values { patients: api.seen(&self.by, values.patients, |bed| Some(&bed.id)), ..values })
     }
 
-    /// Screens count beds to tell whether a part is missing.
+    /// Filters one snapshot part and adjusts its offset, which screens use to detect a missing part.
     fn part(&mut self, api: &Api, before: usize, beds: Vec<PatientView>) -> (usize, Vec<PatientView>) {
         let (left_out, all) = (if before == 0 { 0 } else { self.left_out }, beds.len());
         let beds = api.seen(&self.by, beds, |bed| Some(&bed.id));
@@ -69,7 +69,7 @@ impl Viewer {
 
     fn alarms(&self, api: &Api, list: AlarmList) -> AlarmList {
         let alarms: Vec<AlarmView> = api.seen(&self.by, list.alarms, |alarm| alarm.patient.as_deref());
-        // No screen sounds for what it does not show.
+        // A screen must not sound for an alarm that it does not show.
         let most = alarms.iter().map(|alarm| alarm.priority).max();
         AlarmList { sound: list.sound.min(most), alarms, ..list }
     }

@@ -37,25 +37,25 @@ impl Handle<op::AddChannel> for Api {
         added.address = match (kind, address) {
             (ChannelKind::Telegram, None) => None,
             (ChannelKind::Telegram, _) => {
-                return Err(usage("a chat signs in with a code; leave the address out"));
+                return Err(usage("Telegram is linked with a sign-in code; omit the address"));
             }
             (ChannelKind::Ntfy, None) => Some(format!("vitalward-{}", drawn::<24>().to_lowercase())),
             (ChannelKind::Ntfy, Some(topic)) if is_topic(&topic) => Some(topic),
             (ChannelKind::Ntfy, _) => {
                 return Err(usage(
-                    "a topic has up to 64 letters, digits, - and _; leave it out, and one is made up",
+                    "an ntfy topic has up to 64 letters, digits, - and _; omit it to generate a random one",
                 ));
             }
             (ChannelKind::Mail, Some(mailbox)) if is_mailbox(&mailbox) => Some(mailbox),
-            (ChannelKind::Mail, _) => return Err(usage("say one mailbox, such as ann@clinic.example")),
+            (ChannelKind::Mail, _) => return Err(usage("enter one email address, such as ann@clinic.example")),
             (ChannelKind::Webhook, _) => {
-                return Err(usage("a webhook is a [[webhook]] in the settings file"));
+                return Err(usage("add webhooks as [[webhook]] sections in the configuration file"));
             }
         };
         let Some(server) = channels(self, by).into_iter().find(|one| one.kind == kind && one.who.is_none())
         else {
             let said = format!(
-                "the settings file has no [{kind}]; add it as docs/phones.md shows, and start the gateway again"
+                "the configuration file has no [{kind}] section; add it as described in docs/phones.md, and restart the gateway"
             );
             return Err(ErrorCode::NotSetUp.error(said));
         };
@@ -67,7 +67,7 @@ impl Handle<op::AddChannel> for Api {
         }
         if let Some(trouble) = server.trouble {
             return Err(
-                ErrorCode::Down.error(format!("no code was made, as the bot would not hear it: {trouble}"))
+                ErrorCode::Down.error(format!("no sign-in code was created, because the Telegram bot is down: {trouble}"))
             );
         }
         let now = self.ward.now();
@@ -89,7 +89,7 @@ impl Handle<op::RemoveChannel> for Api {
         if self.ward.notifications().remove_contact(&who, kind, by).await? || had_code {
             return Ok(called(&who, kind));
         }
-        Err(ErrorCode::Unknown.error(format!("{who} has no {kind}; gateway channel list says what there is")))
+        Err(ErrorCode::Unknown.error(format!("{who} has no {kind} channel; gateway channel list shows all channels")))
     }
 }
 
@@ -102,7 +102,7 @@ impl Handle<op::TestChannel> for Api {
         let views: Vec<ChannelView> = channels(self, by).into_iter().filter(is_it).collect();
         if views.is_empty() {
             let said = format!(
-                "there is no channel of {name}; a chat counts once it has sent its code. gateway channel lists all"
+                "no notification channel matches {name}; a Telegram chat must send its sign-in code first. gateway channel lists all channels"
             );
             return Err(ErrorCode::Unknown.error(said));
         }
@@ -112,7 +112,7 @@ impl Handle<op::TestChannel> for Api {
                 Some(who) if !is_for(by, who) => return Err(not_theirs(who)),
                 None if !by.role().may(Permission::Maintain, Whose::Other) => {
                     return Err(ErrorCode::NotAllowed
-                        .error("not done: a server is tested by a doctor, technician or administrator"));
+                        .error("not done: only a doctor, technician or administrator may test a notification server"));
                 }
                 _ => {}
             }
@@ -177,7 +177,8 @@ async fn set_hours(
     Ok(timetables.into_iter().find(|one| one.kind == kind && key(&one.who) == key(name.trim())))
 }
 
-/// A phone answers in its member's name, so it is a matter for them and for who gives out PINs.
+/// Whether the caller may manage this member's channels. A phone accepts alarms in the member's name, so only the
+/// member and users who manage staff may.
 fn is_for(by: &Actor, name: &str) -> bool {
     by.is_member() && by.to_string() == name || by.role().may(Permission::Staff, Whose::Other)
 }
@@ -191,7 +192,7 @@ fn is_topic(typed: &str) -> bool {
     (1..=64).contains(&typed.len()) && typed.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
 }
 
-/// Fewer than the standard allows: nothing that means something in a header.
+/// Validates an email address. Stricter than the standard, to exclude characters that are special in a header.
 fn is_mailbox(typed: &str) -> bool {
     let is_plain = |part: &str, more: &str| {
         part.split('.').all(|word| {

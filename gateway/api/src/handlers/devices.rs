@@ -64,7 +64,7 @@ impl Handle<op::Pair> for Api {
         let op::Pair { kind, patient, replace, code, network, valid_ms } = op;
         let lifetime = valid_ms.map_or(OFFER_LIFETIME, Duration::from_millis);
         if lifetime > LONGEST_OFFER {
-            return Err(usage("a code works for at most 7 days"));
+            return Err(usage("a pairing code can be valid for at most 7 days"));
         }
         let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
         let invitation = Invitation {
@@ -117,9 +117,9 @@ impl Handle<op::Waveform> for Api {
     async fn handle(&self, op: op::Waveform, by: &Actor) -> Reply<view::WaveformAsked> {
         let op::Waveform { name, signal, seconds } = op;
         let known = Signal::ALL.iter().find(|known| known.to_string() == signal);
-        let signal = *known.ok_or_else(|| usage("there is no signal of this name"))?;
+        let signal = *known.ok_or_else(|| usage("unknown signal name"))?;
         if seconds > MAX_SECONDS {
-            return Err(usage(format!("a signal is asked for for at most {MAX_SECONDS} s")));
+            return Err(usage(format!("a waveform can be requested for at most {MAX_SECONDS} s")));
         }
         Ok(self.ward.devices().ask_waveform(&name, signal, seconds, by).await?)
     }

@@ -1,4 +1,4 @@
-//! A patient's record: exports that are under way, and erasing it.
+//! Export and erasure of a patient's record.
 
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
@@ -20,12 +20,13 @@ use protocol::time::UnixMillis;
 use super::{Reply, records::convert};
 use crate::Api;
 
-/// Exports that are remembered; one that was given up goes when others come.
+/// Maximum number of exports in progress. The oldest is dropped, which clears abandoned ones.
 const EXPORTS: usize = 32;
-/// How long an erasure waits to say that the backup has lost the record, too.
+/// How long an erasure waits for the record to be removed from the backup too.
 const BACKUP: Duration = Duration::from_secs(20);
 
-/// Where each export is. Only the gateway knows, so that nobody gets a part of one that the journal does not have.
+/// The position of each export in progress. It is held in the gateway, so that a client cannot fetch part of an export
+/// that was never journalled.
 #[derive(Debug, Default)]
 pub(crate) struct Exports(Mutex<ActiveExports>);
 
@@ -36,7 +37,7 @@ struct ActiveExports {
 }
 
 impl Exports {
-    /// Names in a part how the next is asked for.
+    /// Stores an unfinished export, and adds the cursor for its next part to `part`.
     fn go_on(&self, export: Export, by: &Actor, mut part: Part) -> Part {
         if !export.is_over() {
             let ActiveExports { last, all } = &mut *lock(&self.0);
@@ -51,11 +52,11 @@ impl Exports {
     }
 }
 
-/// Who only reads does not expect to need the disk.
+/// Explains why an export failed on a full disk, since users do not expect a read to need disk space.
 fn not_begun(error: PeopleError) -> Stop {
     match &error {
         PeopleError::Store(cause @ (StoreError::Full | StoreError::Reserved)) => {
-            let said = format!("not done: the journal must note an export before it begins, and {cause}");
+            let said = format!("not done: an export must be recorded in the journal first, and {cause}");
             ErrorCode::Storage.error(said)
         }
         _ => Stop::from(error),
@@ -67,7 +68,7 @@ impl Handle<op::Export> for Api {
         let patient = self.named(&op.patient).await?;
         let span = UnixMillis(op.since_ms.unwrap_or(0))..UnixMillis(op.until_ms.unwrap_or(u64::MAX));
         if span.is_empty() {
-            return Err(usage("--until is a time before --since"));
+            return Err(usage("--until must be later than --since"));
         }
         let conversation = self.may(by, &patient).conversation;
         let wanted = Wanted { patient, span, conversation, files: op.files };
@@ -85,7 +86,7 @@ impl Handle<op::ExportMore> for Api {
         };
         let found = lock(&self.exports.0).all.extract_if(op.export..=op.export, is_theirs).next();
         let Some((_, (_, mut export))) = found else {
-            return Err(ErrorCode::Unknown.error("this export cannot go on; begin it again"));
+            return Err(ErrorCode::Unknown.error("this export cannot be continued; start it again"));
         };
         let part = self.ward.records().export_more(&mut export).await.map_err(PeopleError::from)?;
         convert(&self.exports.go_on(export, by, part))
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_part_is_given_once_to_who_began_the_export_and_not_after_an_erasure() {
+    async fn export_cursor_is_single_use_private_and_ends_on_erasure() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         for name in ["Ann", "Bob"] {
@@ -141,14 +142,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_is_seen_to_before_a_discharge_or_an_erasure_and_its_number_is_not_given_again() {
+    async fn open_call_for_help_blocks_discharge_and_erasure() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         ask(&api, "a", json!({"verb": "admit", "person": {"name": "Ann"}})).await.unwrap();
         api.ward.monitoring().take_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
         let discharge = ask(&api, "a", json!({"verb": "discharge", "patient": "P001"}));
         assert_eq!(discharge.await, Err("alarm_open".into()));
-        // As if the call had come in the middle of it.
+        // Bypass the API's check, as if the call for help had arrived during the discharge.
         api.ward.admissions().discharge(&"P001".parse().unwrap(), &Actor::program("a test")).await.unwrap();
         let erase = || ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true}));
         assert_eq!(erase().await, Err("alarm_open".into()));

@@ -81,12 +81,12 @@ impl Handle<op::OwnKeys> for Api {
         all.extend([
             OwnKeyView {
                 fingerprint: (!authority.is_empty()).then(|| fingerprint(&authority)),
-                ..noted("web", "vouches for the pages; gateway web shows it")
+                ..noted("web", "web interface's CA; see gateway web")
             },
-            noted("group", "seals broadcasts; also changes by itself"),
-            noted("samples", "seal files of samples; one for each patient"),
+            noted("group", "encrypts broadcasts; auto-rotated"),
+            noted("samples", "encrypt sample files; one per patient"),
             noted("database", self.facts.key_protection),
-            OwnKeyView { made: recovery_made, ..noted("recovery", "on paper; opens the backup") },
+            OwnKeyView { made: recovery_made, ..noted("recovery", "on paper; unlocks the backup") },
         ]);
         Ok(all)
     }
@@ -97,7 +97,7 @@ impl Handle<op::RotateOwnKeys> for Api {
         let (names, without_backup) = (&op.keys, op.without_backup);
         if names.is_empty() || names.contains(&KeyName::Database) {
             return Err(usage(
-                "name keys that change while the gateway runs; `gateway keys list` lists them",
+                "name keys that can be rotated while the gateway runs; `gateway keys list` lists them",
             ));
         }
         let is_pinned =
@@ -105,14 +105,14 @@ impl Handle<op::RotateOwnKeys> for Api {
         let back_up = async || if is_pinned && !without_backup { back_up_now(self).await } else { None };
         if let Some(trouble) = back_up().await {
             let said = format!(
-                "no key was changed, because a gateway that came back from a backup without it would be a stranger to its clients. \
-                 Now {trouble}. Mend that, or add --without-backup"
+                "no key was changed, because clients would reject a gateway restored from a backup without the new key. \
+                 The backup is not current: {trouble}. Fix that, or add --without-backup"
             );
             return Err(ErrorCode::BackupFolder.error(said));
         }
         let mut not_backed_up = self.ward.keys().rotate_own_keys(names, by, back_up()).await?;
         if is_pinned && without_backup && self.backup.ask().is_ok() {
-            not_backed_up = Some("it was not waited for".into());
+            not_backed_up = Some("--without-backup skipped the wait".into());
         }
         if names.contains(&KeyName::Web) {
             self.served().send_modify(|served| served.authority.clear());
@@ -124,12 +124,12 @@ impl Handle<op::RotateOwnKeys> for Api {
     }
 }
 
-/// Secrets are answered as a `device_keys.json`.
+/// Formats secret keys as a `device_keys.json` response.
 fn file(done: Result<Keys, KeyError>) -> Reply<KeyFile> {
     Ok(serde_json::from_str(&keyfile::write(&done?)).unwrap_or_default())
 }
 
-/// Why the backup does not have what is so now; `None`: it has, or none is set up.
+/// Runs a backup and returns why it did not complete. Returns `None` on success, or if no backup is set up.
 async fn back_up_now(api: &Api) -> Option<String> {
     let copy = api.backup.ask().ok()?;
     let backup = api.backup.wait(copy, LONGEST_WAIT).await;

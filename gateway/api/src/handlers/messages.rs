@@ -67,7 +67,7 @@ impl Handle<op::Alert> for Api {
         let id = self.ward.broadcasts().raise_alert(request).await?;
         let report = self.ward.broadcasts().await_receipts(id, Duration::from_millis(wait_ms)).await;
         report.map(|report| self.seen_report(by, report)).map_err(|error| {
-            let said = format!("the alert was sent, but {error}; ask later with: gateway alerts");
+            let said = format!("the alert was sent, but {error}; check its receipts later: gateway alerts");
             exit::partial(said)
         })
     }
@@ -125,10 +125,10 @@ impl Handle<op::NeedsNoAnswer> for Api {
 }
 
 fn message_id(text: &str) -> Result<MessageId, Stop> {
-    text.parse().map_err(|_| usage("the id of a message is a random UUID"))
+    text.parse().map_err(|_| usage("a message id must be a random UUID"))
 }
 
 fn piece(data: &str) -> Result<Vec<u8>, Stop> {
     let piece = STANDARD.decode(data).ok().filter(|piece| piece.len() <= PIECE as usize);
-    piece.ok_or_else(|| usage("a piece of a file is at most 1 MiB, in base64"))
+    piece.ok_or_else(|| usage("a file chunk must be at most 1 MiB, encoded in base64"))
 }

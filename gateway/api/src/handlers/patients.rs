@@ -73,10 +73,11 @@ impl Handle<op::PreviewDischarge> for Api {
 impl Handle<op::Discharge> for Api {
     async fn handle(&self, op::Discharge { patient }: op::Discharge, by: &Actor) -> Reply<view::PersonView> {
         let patient = self.named(&patient).await?;
-        // It would outlast their stay, with no name or telephone number beside it.
+        // An unanswered call for help would remain after the discharge, without the patient's name or telephone
+        // number.
         if self.ward.monitoring().has_unanswered_call(&patient) {
             let said = format!(
-                "not discharged: {patient} has called for help, and nobody has taken that call; take it first"
+                "not discharged: {patient} has an unanswered call for help; accept it first"
             );
             return Err(ErrorCode::AlarmOpen.error(said));
         }
@@ -136,7 +137,7 @@ impl Handle<op::OxygenScale> for Api {
         let op::OxygenScale { patient, scale } = op;
         let patient = self.named(&patient).await?;
         if !matches!(scale, 1 | 2) {
-            return Err(usage("NEWS2 has the oxygen scales 1 and 2"));
+            return Err(usage("the NEWS2 oxygen scale must be 1 or 2"));
         }
         Ok(self.ward.observations().order_scale(&patient, scale == 2, by).await?)
     }

@@ -112,7 +112,7 @@ impl Handle<op::EmergencyAccess> for Api {
     }
 }
 
-/// What is kept of a PIN, and the PIN itself if it was made up.
+/// Hashes the given PIN, or a random one if none is given. A generated PIN is returned too.
 async fn hashed(typed: Option<String>) -> Result<(Hash, Option<String>), Stop> {
     let pin = match &typed {
         Some(typed) => typed.parse().map_err(usage)?,
@@ -120,5 +120,5 @@ async fn hashed(typed: Option<String>) -> Result<(Hash, Option<String>), Stop> {
     };
     let generated = typed.is_none().then(|| pin.expose().to_owned());
     let hash = spawn_blocking(move || pin.hash()).await;
-    Ok((hash.map_err(|_| exit::failed("no PIN could be made; try again"))?, generated))
+    Ok((hash.map_err(|_| exit::failed("cannot hash the PIN; try again"))?, generated))
 }

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::Reply;
 use crate::{Api, LONGEST_WAIT, Served};
 
-/// Longest wait for the network to be served.
+/// How long to wait for the web server to change its listening address.
 const OPENING: Duration = Duration::from_secs(5);
 
 impl Handle<op::Status> for Api {
@@ -36,7 +36,7 @@ impl Handle<op::Clinic> for Api {
 impl Handle<op::TakeOver> for Api {
     async fn handle(&self, _: op::TakeOver, by: &Actor) -> Reply<String> {
         if self.ward.failover().replaced_since().is_none() {
-            let message = "this is the gateway; no other copy has taken its place";
+            let message = "this gateway is already the primary; no other copy has superseded it";
             return Err(ErrorCode::NotReplaced.error(message));
         }
         Ok(self.ward.failover().begin_life(by).await?)
@@ -102,7 +102,7 @@ impl Handle<op::ForgetRecoveryKey> for Api {
 impl Handle<op::Web> for Api {
     async fn handle(&self, op::Web { link, network }: op::Web, by: &Actor) -> Reply<view::PagesView> {
         let off = || {
-            ErrorCode::WebOff.error("browsers are not served; start the gateway with --web 127.0.0.1:8443")
+            ErrorCode::WebOff.error("the web interface is off; start the gateway with --web 127.0.0.1:8443")
         };
         self.served().borrow().listen.ok_or_else(off)?;
         if let Some(network) = network {
@@ -112,7 +112,7 @@ impl Handle<op::Web> for Api {
             let is_done =
                 |served: &Served| served.listen.is_some_and(|listen| listen.ip().is_loopback() != network);
             if timeout(OPENING, served.wait_for(is_done)).await.is_err() {
-                let said = "the address for browsers did not change; the gateway's messages say why";
+                let said = "the web interface's address did not change; see the gateway's log for the cause";
                 return Err(ErrorCode::WebAddress.error(said));
             }
         }
