@@ -1,4 +1,4 @@
-//! Puts a gateway together and takes it apart in order: lock, key, store, identity, ports, control socket; and back.
+//! Starts a gateway in this order: lock, key, store, identity, ports, control socket. Shutdown reverses the order.
 
 pub(crate) mod integrations;
 
@@ -50,12 +50,12 @@ use tokio::{
 use self::integrations::Integrations;
 use crate::{config::Config, replication, simulated_device::simulate};
 
-/// How soon what cannot be recorded is noted.
+/// Interval between updates of the file that lists pending writes.
 const NOTE_INTERVAL: Duration = Duration::from_millis(100);
-/// How long sessions may take to say goodbye.
+/// Timeout for each shutdown step: closing sessions, and flushing pending writes.
 const FAREWELL_LIMIT: Duration = Duration::from_secs(3);
 
-/// A gateway that runs. Dropping it stops it without a farewell, like a crash.
+/// A running gateway. Dropping it stops it abruptly, like a crash.
 #[derive(Debug)]
 pub struct Gateway {
     ward: Arc<Ward>,
@@ -63,23 +63,23 @@ pub struct Gateway {
     facts: Facts,
     backup: Arc<Backup>,
     tasks: JoinSet<()>,
-    /// Which part ended first, if one did.
+    /// The name of the first essential task that ended, if any.
     dead: watch::Sender<Option<&'static str>>,
     closing: watch::Sender<bool>,
     note: Note,
     pending: Pending,
-    /// Who asked it to stop, if somebody did.
+    /// The user who requested a shutdown, if any.
     stopping: watch::Receiver<Option<Actor>>,
-    /// Where browsers of this machine find the ward.
+    /// The URL of the web interface for browsers on this machine.
     web: Option<String>,
     legacy: Option<SocketAddr>,
     bridges: Vec<Arc<Bridge>>,
-    /// What bridges and the second machine tell before anybody can have subscribed.
+    /// Events from integrations and replication during start-up, buffered for the first subscriber.
     first_events: Option<broadcast::Receiver<WardEvent>>,
     data_dir: DataDir,
 }
 
-/// Held by a task that must run as long as its gateway: however it ends, by a panic too, its name is told.
+/// A guard held by each essential task. It reports the task's name when the task returns or panics.
 struct Part {
     name: &'static str,
     dead: watch::Sender<Option<&'static str>>,
@@ -96,10 +96,10 @@ impl Drop for Part {
 }
 
 impl Gateway {
-    /// Starts a gateway. When this returns, clients can connect and verbs are answered.
+    /// Starts a gateway. When this returns, clients can connect and CLI commands work.
     ///
     /// # Errors
-    /// A [`Stop`] with the exit code where the cause is the user's to mend.
+    /// A [`Stop`] with a specific exit status if the user can fix the cause.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let integrations = Integrations::validate(config)?;
@@ -122,7 +122,7 @@ impl Gateway {
             ward.take_over(&left).await?;
             if keyfile::is_untold(&data_dir) {
                 let found = JournalEvent::KeyProtected { protection: protection.into(), interrupted: true };
-                // A disk that does not take it is no reason to watch over nobody: the next start tries again.
+                // A failed journal write must not prevent monitoring. The next start retries it.
                 ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
             }
             ward.provisioning().load_authority().await?;
@@ -135,16 +135,17 @@ impl Gateway {
                 require_post_quantum: config.require_post_quantum,
             });
 
-            // Before any port: a new bridge begins with the first sample of this start.
+            // Open integrations before any port, so that a new bridge receives the first sample of this run.
             let integrations = integrations.open(&ward, &identity.tls_key).await?;
 
             tables.await?;
-            // Before any port: the second machine may have taken over meanwhile.
+            // Contact the replica before opening any port, because a failover may have happened while this gateway was
+            // down.
             let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());
             let primary = Arc::default();
             let own = (replication::inherited(config), replication::equipment(config));
             let second = Box::pin(gateway_replication::keep(&ward, &primary, own)).await?;
-            keep(&mut tasks, &dead, "the care of the second machine", second);
+            keep(&mut tasks, &dead, "the replication task", second);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
@@ -197,18 +198,18 @@ impl Gateway {
                 first_events,
                 data_dir,
             };
-            gateway.keep("the patients' port", patients.serve(Arc::clone(&context), closed.clone()));
-            gateway.keep("the wearables' port", serve_wearables(wearables, context, closed));
+            gateway.keep("the patient listener", patients.serve(Arc::clone(&context), closed.clone()));
+            gateway.keep("the wearable listener", serve_wearables(wearables, context, closed));
             if config.mdns && config.announced {
                 let announced =
                     keep_announced(Arc::clone(&gateway.ward), patients_address, wearables_address);
-                gateway.keep("the answer to who looks for the gateway", announced);
+                gateway.keep("the mDNS responder", announced);
             }
             if let Some(legacy) = legacy {
-                gateway.keep("the old devices' port", legacy.serve());
+                gateway.keep("the legacy device listener", legacy.serve());
             }
             if let Some(metrics) = metrics {
-                gateway.keep("the port for metrics", metrics.serve());
+                gateway.keep("the metrics server", metrics.serve());
             }
             integrations.spawn(&mut gateway, &api, config);
 
@@ -221,63 +222,64 @@ impl Gateway {
         })
     }
 
-    /// Starts a part that the gateway cannot do without.
+    /// Spawns an essential task. The gateway exits if the task ends.
     fn keep(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         keep(&mut self.tasks, &self.dead, name, Box::pin(task));
     }
 
-    /// Waits until a part of the gateway has ended, which none does by itself. What is left would watch over nobody, and
-    /// look as if it did: end the program, so that it is started again whole.
+    /// Waits until an essential task ends unexpectedly. The caller should then exit, so that the gateway is restarted
+    /// instead of appearing healthy without monitoring.
     pub fn failed(&self) -> impl Future<Output = Stop> + Send + use<> {
         let mut dead = self.dead.subscribe();
         async move {
             let name = dead.wait_for(Option::is_some).await.ok().and_then(|dead| *dead);
             let name = name.unwrap_or("the gateway");
-            exit::failed(format!("{name} died, so the gateway ends; start it again"))
+            exit::failed(format!("{name} stopped unexpectedly, so the gateway is shutting down; restart it"))
         }
     }
 
-    /// Waits until somebody has asked it to stop.
+    /// Waits for a shutdown request.
     pub fn asked_to_stop(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut stopping = self.stopping.clone();
         async move {
-            // As long as it runs, somebody can ask.
+            // A closed channel is not a shutdown request, so keep waiting.
             if stopping.wait_for(Option::is_some).await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Its folder, for what its program keeps there.
+    /// The gateway's locked data directory.
     #[must_use]
     pub const fn data_dir(&self) -> &DataDir {
         &self.data_dir
     }
 
-    /// Its ward, for whoever runs in the same process.
+    /// The ward, for callers in the same process.
     #[must_use]
     pub const fn ward(&self) -> &Arc<Ward> {
         &self.ward
     }
 
-    /// What happens from now on; the first who asks also hears how the first calls of brokers went.
+    /// Subscribes to ward events. The first subscriber also receives start-up events, such as the results of connecting
+    /// to brokers.
     pub fn events(&mut self) -> broadcast::Receiver<WardEvent> {
         self.first_events.take().unwrap_or_else(|| self.ward.subscribe())
     }
 
-    /// Addresses and folder.
+    /// The gateway's addresses, data directory and other start-up properties.
     #[must_use]
     pub const fn facts(&self) -> &Facts {
         &self.facts
     }
 
-    /// The old devices' port, if there is one.
+    /// The listening address for legacy devices, if enabled.
     #[must_use]
     pub const fn legacy(&self) -> Option<SocketAddr> {
         self.legacy
     }
 
-    /// The event that says where it listens.
+    /// The event that reports the gateway's listening addresses.
     #[must_use]
     pub fn listening(&self) -> WardEvent {
         let identity = self.ward.identity();
@@ -293,7 +295,7 @@ impl Gateway {
         }
     }
 
-    /// Says goodbye to everybody, then stops. Clients reconnect when a gateway is back.
+    /// Closes all sessions gracefully and stops the gateway. Clients reconnect when it restarts.
     pub fn stop(mut self) -> Boxed<'static, ()> {
         Box::pin(async move {
             self.closing.send_replace(true);
@@ -307,7 +309,7 @@ impl Gateway {
             if tokio::time::timeout(FAREWELL_LIMIT, empty).await.is_err() {
                 tracing::warn!("some sessions did not end in time");
             }
-            // Late or refused, what is left says so.
+            // Writes that fail or time out here are reported below as unrecorded.
             let late =
                 async { tokio::join!(self.ward.broadcasts().write_pending(), self.ward.write_journal()) };
             tokio::time::timeout(FAREWELL_LIMIT, late).await.ok();
@@ -318,12 +320,12 @@ impl Gateway {
             let left = self.ward.unrecorded();
             if left != Left::default() {
                 tracing::error!(
-                    "the disk does not take all that was done; the next start tells what is missing"
+                    "some pending writes could not be saved; the next start will report what is missing"
                 );
             }
             let saved = self.pending.save(&self.ward);
             if let Err(error) = self.note.write(&left).and(saved) {
-                tracing::error!(%error, "what is not recorded could not be noted");
+                tracing::error!(%error, "cannot save the list of pending writes");
             }
             self.store.close().await;
         })
@@ -334,16 +336,17 @@ impl Gateway {
         let (ticking, threads, copying) =
             (Arc::clone(&self.ward), self.store.clone(), Arc::clone(&self.backup));
         let (unrecorded, noting) = (Arc::clone(&self.ward), self.note.clone());
-        self.keep("the picture for screens", async move { api.keep_pictures().await });
-        self.keep("the ward's timekeeping", async move { ticking.run().await });
-        self.keep("the note of what is not recorded", async move { keep_note(&unrecorded, noting).await });
-        self.keep("the copy of pending alarms", self.pending.clone().run(Arc::clone(&self.ward)));
-        self.keep("the backup", async move { copying.run().await });
-        self.keep("a thread of the store", async move { threads.ended().await });
+        self.keep("the snapshot publisher", async move { api.keep_pictures().await });
+        self.keep("the ward's timer task", async move { ticking.run().await });
+        self.keep("the task that tracks pending writes", async move { keep_note(&unrecorded, noting).await });
+        self.keep("the task that saves pending alarms", self.pending.clone().run(Arc::clone(&self.ward)));
+        self.keep("the backup task", async move { copying.run().await });
+        self.keep("a database thread", async move { threads.ended().await });
     }
 }
 
-/// A backup that is open for verbs until this is dropped: its lists can be read. It serves no patient and no wearable.
+/// A read-only view of a backup, which CLI commands can query until this is dropped. Patients and wearables cannot
+/// connect.
 #[derive(Debug)]
 pub struct Shown {
     _control: JoinSet<()>,
@@ -351,10 +354,10 @@ pub struct Shown {
 }
 
 impl Shown {
-    /// Shows a store that lies in `data_dir`.
+    /// Serves the store in `data_dir` read-only.
     ///
     /// # Errors
-    /// Those of the store and of the control socket.
+    /// If the store cannot be read or the control socket cannot be bound.
     pub async fn start(data_dir: DataDir, store: Store) -> anyhow::Result<Self> {
         let identity = store.read(|view| view.identity()).await?.context("the backup has no identity")?;
         let ward = Ward::new(Arc::new(identity.keys), store.clone(), Clock::start());
@@ -397,7 +400,8 @@ fn keep(
     });
 }
 
-/// Lets clients of the network find the gateway, but not an old copy: they take the first that answers. Never returns.
+/// Advertises the gateway over mDNS, except while it is superseded, because clients use the first gateway that answers.
+/// Never returns.
 async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: SocketAddr) {
     let mut happenings = ward.happenings();
     let mut announced = None;
@@ -407,7 +411,7 @@ async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: Socket
         } else if announced.is_none() {
             let said = nearby::announce(ward.identity().gateway, patients, wearables);
             announced = Some(said.inspect_err(|error| {
-                tracing::warn!("clients do not find this gateway if it moves: {error}");
+                tracing::warn!("mDNS is unavailable, so clients will not find this gateway if its address changes: {error}");
             }));
         }
         while happenings
@@ -419,9 +423,9 @@ async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: Socket
     }
 }
 
-/// Notes what is not recorded whenever that changes; never returns.
+/// Saves the list of pending writes whenever it changes. Never returns.
 async fn keep_note(ward: &Ward, note: Note) {
-    // What the last run left is in the journal by now.
+    // The previous run's list is already in the journal, so the file can be overwritten.
     let mut noted: Option<Left> = None;
     let mut tick = tokio::time::interval(NOTE_INTERVAL);
     loop {
@@ -435,17 +439,17 @@ async fn keep_note(ward: &Ward, note: Note) {
     }
 }
 
-/// SQLite says of a path that is too long for it only that the file cannot be opened.
+/// Rejects a path that is too long for SQLite, whose own error would only say that the file cannot be opened.
 fn refuse_long_path(folder: &Path) -> Result<(), Stop> {
-    /// Its `MAX_PATHNAME`, less what it puts behind a database's name, and the name.
+    /// SQLite's `MAX_PATHNAME`, minus the database's file name and the longest suffix that SQLite adds.
     const LONGEST: usize = 512 - "-journal".len() - DATABASE.len() - 1;
-    // It follows links first.
+    // SQLite applies its limit after resolving symbolic links.
     let length = folder.canonicalize().map_or(0, |folder| folder.as_os_str().len());
     if length <= LONGEST {
         return Ok(());
     }
     Err(exit::configuration(format!(
-        "the path of the data folder has {length} bytes, and its database can have at most {LONGEST}; choose a shorter --data-dir"
+        "the path of the data directory has {length} bytes, but the database allows at most {LONGEST}; choose a shorter --data-dir"
     )))
 }
 
@@ -469,7 +473,7 @@ async fn identity(
     store.write(move |ledger| ledger.note(&started, now)).await?;
     match stored {
         Some(identity) => Ok(identity),
-        None => store.read(|view| view.identity()).await?.context("the identity was not kept"),
+        None => store.read(|view| view.identity()).await?.context("the gateway's identity was not stored"),
     }
 }
 
@@ -491,7 +495,8 @@ async fn open_store(config: &Config) -> anyhow::Result<(DataDir, Store, &'static
     let key = keyfile::unlock(&data_dir, config.secret.as_ref())?;
     let (path, doctor) = (data_dir.path().join(DATABASE), config.id.clone());
     if !path.exists() {
-        // Empty it is a new database, and the files beside it get its mode.
+        // Create an empty private file: SQLite treats it as a new database, and copies its mode to the auxiliary
+        // files.
         data_dir.write(DATABASE, b"").map_err(Stop::from)?;
     }
     let (secret, protection) = (key.key, key.protection);
@@ -508,14 +513,14 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_part_that_ends_or_panics_ends_the_gateway_and_is_named() {
+    async fn gateway_fails_and_names_a_task_that_ends_or_panics() {
         let parent = tempfile::tempdir().unwrap();
         let mut config = Config::new("D001".parse().unwrap(), parent.path().join("gateway-D001"));
         config.listen.set_port(0);
         config.wearable_listen.set_port(0);
         let parts: [(_, Boxed<'static, ()>); 2] = [
-            ("a part that ends", Box::pin(async {})),
-            ("a part that panics", Box::pin(async { panic!("as the test wants it") })),
+            ("a task that ends", Box::pin(async {})),
+            ("a task that panics", Box::pin(async { panic!("deliberate test panic") })),
         ];
         for (name, part) in parts {
             let mut gateway = Gateway::start(&config, Clock::start()).await.unwrap();
@@ -523,7 +528,7 @@ mod tests {
             gateway.keep(name, part);
             let stop = failed.await;
             assert_eq!(Stop::exit_of(&stop), Exit::Failed);
-            assert!(stop.to_string().starts_with(&format!("{name} died")), "{stop}");
+            assert!(stop.to_string().starts_with(&format!("{name} stopped unexpectedly")), "{stop}");
             gateway.stop().await;
         }
     }

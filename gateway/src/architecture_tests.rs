@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-/// Folders, and what no file in them names.
+/// Source directories, each with the names that its files must not use.
 const UNKNOWN: &[(&[&str], &[&str])] = &[
     (&["gateway/web/src"], &["Ward"]),
     (&["gateway/ward/src/state"], &["Ward", "services", "Store", "WriteTx", "ReadTx", "Clock"]),
@@ -19,24 +19,24 @@ const UNKNOWN: &[(&[&str], &[&str])] = &[
     ),
 ];
 
-/// Texts with a space that are compared all the same.
+/// Strings with a space that code may compare, because they are exceptions to the rule against parsing display text.
 const COMPARED: &[&str] = &[
-    // What people type, the beginning of a key's file, and a header.
+    // Prefixes of user input, of a key file and of an HTTP header.
     "b ",
     "c ",
     "token ",
     "webhook ",
     "secret ",
     "Bearer ",
-    // A time that no calendar has, in JSON.
+    // The JSON suffix of a timestamp that is outside the calendar's range.
     " ms",
-    // A library's error that has no kind.
+    // A serde error that can only be identified by its text.
     "unknown variant",
-    // The patient's page has buttons where the terminal has keys.
+    // Keyboard hints, which the patient's web page replaces with buttons.
     "Press ",
 ];
 
-/// The files below a folder by their path, without comments and tests.
+/// Returns the path and code of each Rust file under `path`, without comments and tests.
 fn sources(path: &str) -> Vec<(String, String)> {
     let whole = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
     if whole.is_dir() {
@@ -55,7 +55,7 @@ fn sources(path: &str) -> Vec<(String, String)> {
     vec![(path.into(), code.join("\n"))]
 }
 
-/// The words of what a source imports, and of paths that begin with a crate or a module.
+/// The identifiers in a file's imports, and in paths that begin with a crate or module.
 fn named(code: &str) -> Vec<&str> {
     let ends_word = |letter: char| !letter.is_alphanumeric() && letter != '_';
     let is_import = |at: usize| at == 0 || code[..at].ends_with('\n') || code[..at].ends_with("pub ");
@@ -72,18 +72,18 @@ fn layers_do_not_import_what_is_forbidden_to_them() {
     for (folders, unknown) in UNKNOWN {
         for (path, code) in folders.iter().flat_map(|folder| sources(folder)) {
             let mut names = named(&code);
-            // `Api` has it in a field, for the bridges.
+            // Also detect use of the public field `Api::ward`, which exists for the integrations.
             names
                 .extend(["api.ward", "self.ward."].iter().filter(|way| code.contains(**way)).map(|_| "Ward"));
             names.retain(|name| unknown.contains(name));
-            found.extend(names.iter().map(|name| format!("{path} names {name}")));
+            found.extend(names.iter().map(|name| format!("{path} uses {name}")));
         }
     }
     assert!(found.is_empty(), "see docs/architecture.md: {found:#?}");
 }
 
 #[test]
-fn no_code_compares_what_people_read() {
+fn no_code_compares_display_text() {
     const WAYS: [&str; 7] =
         ["== ", "!= ", ".contains(", ".starts_with(", ".ends_with(", ".strip_prefix(", ".strip_suffix("];
     let is_words = |text: &&str| text.contains(' ') && text.contains(char::is_alphabetic);
@@ -95,5 +95,5 @@ fn no_code_compares_what_people_read() {
             found.extend(texts.map(|text| format!("{path} compares {text:?}")));
         }
     }
-    assert!(found.is_empty(), "ask the value that the text was made of: {found:#?}");
+    assert!(found.is_empty(), "compare the underlying value, not its display text: {found:#?}");
 }

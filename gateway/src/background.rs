@@ -1,5 +1,5 @@
-//! A gateway that goes on when the window is closed in which somebody started it: a process of its own, which says on its standard
-//! error why it cannot start, or that it runs.
+//! Runs the gateway as a background process that survives the closing of its terminal. The process reports readiness,
+//! or a start-up error, on standard error.
 
 use std::{
     fs::{File, OpenOptions},
@@ -16,19 +16,19 @@ use host::exit::{Exit, Stop};
 
 use crate::cli::Start;
 
-/// In the data folder: what the gateway has to say to nobody.
+/// Name of the background gateway's log file in the data directory.
 pub const LOG: &str = "gateway.log";
-/// The last word on the pipe.
+/// The final line that the background process writes to its parent after a successful start.
 const READY: &str = "ready\n";
-/// The log begins anew when it is longer.
+/// Size in bytes above which the log is truncated.
 const LONGEST_LOG: u64 = 1 << 20;
-/// How often that is looked at.
+/// Interval between checks of the log's size.
 pub const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Starts a gateway and waits until it answers. The secret of its database goes through a pipe.
+/// Starts a background gateway and waits until it is ready. The database secret is passed through a pipe.
 ///
 /// # Errors
-/// A [`Stop`] with what it says of why it cannot start.
+/// A [`Stop`] with the gateway's start-up error.
 pub async fn start(start: &Start, secret: Option<Password>) -> Result<(), Stop> {
     let line = start.command_line();
     let started = tokio::task::spawn_blocking(move || spawn(&line, secret.as_ref()));
@@ -42,7 +42,7 @@ fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), S
     command.args(line).arg("--background").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut gateway = command.spawn().map_err(failed)?;
     if let Some((mut stdin, secret)) = gateway.stdin.take().zip(secret) {
-        // One that has ended already says why.
+        // The write fails if the child has already exited. Its error is read from standard error below.
         stdin.write_all(secret.expose().as_bytes()).ok();
     }
     let mut said = String::new();
@@ -50,7 +50,7 @@ fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), S
         stderr.read_to_string(&mut said).map_err(failed)?;
     }
     if let Some(before) = said.strip_suffix(READY) {
-        // What it has to say of its start is for whoever started it.
+        // Forward start-up warnings to the user.
         io::stderr().write_all(before.as_bytes()).ok();
         return Ok(());
     }
@@ -58,23 +58,23 @@ fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), S
     let exit = ended.code().and_then(|code| u8::try_from(code).ok());
     let why = said.rsplit_once("gateway: ").map_or(&*said, |(_, why)| why).trim();
     let why =
-        if why.is_empty() { format!("the gateway ended at its start ({ended})") } else { why.to_owned() };
+        if why.is_empty() { format!("the gateway exited during start-up ({ended})") } else { why.to_owned() };
     Err(Stop::new(exit.map_or(Exit::Failed, Exit::from_code), why))
 }
 
-/// Leaves the terminal, so that closing it ends nothing here.
+/// Detaches from the terminal, so that closing it does not stop this process.
 ///
 /// # Errors
-/// The system's.
+/// If `setsid` fails.
 pub fn leave_terminal() -> io::Result<()> {
     rustix::process::setsid()?;
     Ok(())
 }
 
-/// Tells whoever waits that the gateway runs. What it has to say from now on is in its [`LOG`].
+/// Reports readiness to the parent process, and redirects standard error to [`LOG`].
 ///
 /// # Errors
-/// The system's.
+/// If the log cannot be opened or a system call fails.
 pub fn tell_ready(data_dir: &Path) -> io::Result<Log> {
     let mut options = OpenOptions::new();
     let log = options.create(true).append(true).mode(0o600).open(data_dir.join(LOG))?;
@@ -82,7 +82,7 @@ pub fn tell_ready(data_dir: &Path) -> io::Result<Log> {
     log.shorten()?;
     io::stderr().write_all(READY.as_bytes())?;
     rustix::stdio::dup2_stderr(&log.0)?;
-    // No disk that somebody wants to unplug is held by where the gateway was started.
+    // Leave the working directory, so that the gateway does not prevent its drive from being unmounted.
     std::env::set_current_dir("/")?;
     Ok(log)
 }
@@ -92,10 +92,10 @@ pub fn tell_ready(data_dir: &Path) -> io::Result<Log> {
 pub struct Log(File);
 
 impl Log {
-    /// Begins anew if it is long: a disk that refuses for days must not be filled by saying so.
+    /// Empties the log if it is too large, so that days of repeated errors cannot fill the disk.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the file cannot be inspected or truncated.
     pub fn shorten(&self) -> io::Result<()> {
         if self.0.metadata()?.len() > LONGEST_LOG { self.0.set_len(0) } else { Ok(()) }
     }

@@ -1,5 +1,4 @@
-//! The command line: what a person typed, and carrying out a verb. `--json` prints the gateway's reply as it came; how it
-//! is printed for people is in `print`.
+//! Parses and executes CLI commands. `--json` prints the gateway's response unchanged; `print` formats it as text.
 
 mod access;
 mod added;
@@ -102,38 +101,38 @@ pub use self::{
     wearables::FirmwareVerb,
 };
 
-/// The clinic's gateway: devices send it vitals, it raises alarms, and emergencies go out with proof of who received
-/// them. Not a medical device.
+/// The clinic's gateway: receives vitals from devices, raises alarms, and broadcasts emergencies with proof of
+/// delivery. Not a medical device.
 #[derive(Debug, Parser)]
 #[command(version, args_conflicts_with_subcommands = true)]
 pub struct Cli {
-    /// Ask something of the gateway that runs on this machine.
+    /// A command for the gateway that runs on this machine.
     #[command(subcommand)]
     pub verb: Option<Verb>,
-    /// Run a gateway.
+    /// Options for starting a gateway.
     #[command(flatten)]
     pub run: RunArgs,
 }
 
-/// In a verb's help, so that its own flags stand by themselves.
-const COMMON: &str = "As with other verbs";
+/// The help heading that separates shared flags from a command's own.
+const COMMON: &str = "Common options";
 
-/// Which gateway, and how to print.
+/// Options shared by most commands: gateway selection, login and output format.
 #[derive(Debug, Clone, Args)]
 pub struct Common {
-    /// Which gateway, such as D001; not needed when only one runs.
+    /// Select the gateway by id, such as D001; optional if only one is running.
     #[arg(long, help_heading = COMMON)]
     id: Option<DoctorId>,
-    /// Which gateway, by its data folder.
+    /// Select the gateway by its data directory.
     #[arg(long, help_heading = COMMON)]
     data_dir: Option<PathBuf>,
-    /// Print JSON.
+    /// Print the result as JSON.
     #[arg(long, help_heading = COMMON)]
     json: bool,
-    /// Ask as this member of the staff: their PIN is asked for, or is the first line of standard input.
+    /// Act as this staff member. Prompts for their PIN, or reads it from the first line of standard input.
     #[arg(long = "as", value_name = "NAME", help_heading = COMMON)]
     who: Option<String>,
-    /// Found out once.
+    /// The cached login, so that the PIN is requested only once.
     #[arg(skip)]
     login: Arc<OnceLock<Option<Login>>>,
     #[command(flatten)]
@@ -141,7 +140,7 @@ pub struct Common {
 }
 
 impl Cli {
-    /// How the gateway or its console speaks; verbs print what they have to say.
+    /// The output mode of the gateway or console. Other commands print their own output.
     #[must_use]
     pub fn form(&self) -> Form {
         match &self.verb {
@@ -153,24 +152,24 @@ impl Cli {
 }
 
 impl Common {
-    /// The gateway meant.
+    /// The gateway selected by `--id` or `--data-dir`.
     #[must_use]
     pub fn target(&self) -> Target {
         Target { id: self.id.clone(), data_dir: self.data_dir.clone() }
     }
 
-    /// The same for a screen, which asks for a PIN where it needs one.
+    /// The selected gateway, for the console, which prompts for a PIN itself.
     ///
     /// # Errors
-    /// A [`Stop`] if somebody typed who asks.
+    /// A [`Stop`] if `--as` was given.
     pub fn target_of_screen(&self) -> Result<Target, Stop> {
         if self.who.is_none() {
             return Ok(self.target());
         }
-        Err(exit::usage("--as is for verbs; the screen itself asks who you are where that matters"))
+        Err(exit::usage("the console does not accept --as; it asks you to sign in when needed"))
     }
 
-    /// Connects to it, as who asks.
+    /// Connects to the selected gateway with the caller's login.
     async fn connect(&self) -> Result<Client, Stop> {
         let login = self.login()?;
         let client = self.target().connect().await?;
@@ -228,19 +227,19 @@ fn notice(text: impl Display) {
     writeln!(io::stderr(), "{text}").ok();
 }
 
-/// Prints what came of a request, for people.
+/// Prints a command's result as text.
 fn line(text: &str) -> Result<(), Stop> {
     answered(&plain::shown(text))
 }
 
-/// The same for scripts.
+/// Prints a command's result as JSON.
 fn json(reply: &impl Serialize) -> Result<(), Stop> {
     answered(&serde_json::to_string(reply).unwrap_or_default())
 }
 
-/// One line that is written over, for a person who waits; an empty one takes it away.
+/// Overwrites the progress line on the terminal. An empty string clears it.
 fn progress(said: &str) {
-    // Blanks wipe it, since not every terminal knows the escape that would.
+    // Erase the previous text with spaces, because some terminals lack the escape sequence for it.
     static SHOWN: AtomicUsize = AtomicUsize::new(0);
     let before = SHOWN.swap(said.chars().count(), Ordering::Relaxed);
     if io::stderr().is_terminal() && (before > 0 || !said.is_empty()) {
@@ -250,7 +249,7 @@ fn progress(said: &str) {
 
 fn answered(text: &str) -> Result<(), Stop> {
     written(writeln!(io::stdout(), "{text}"))
-        .map_err(|error| exit::partial(format!("it is done, but {error}")))
+        .map_err(|error| exit::partial(format!("the command succeeded, but {error}")))
 }
 
 #[cfg(test)]
@@ -269,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_typed_for_an_id_is_answered_with_where_the_id_stands() {
+    fn name_given_as_patient_id_suggests_patient_list() {
         for verb in ["export", "vitals", "erase"] {
             let error = command().try_get_matches_from(["gateway", verb, "Anna Berg"]).unwrap_err();
             assert!(error.to_string().contains("gateway patient list"), "{error}");
@@ -277,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn out_names_the_file_of_every_verb_that_writes_one_and_earlier_flags_still_do() {
+    fn out_flag_and_its_older_forms_are_accepted() {
         for (verb, earlier) in [
             ("handover", "--html "),
             ("invite P001", "--print "),

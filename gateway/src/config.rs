@@ -1,5 +1,5 @@
-//! Settings of a gateway: defaults, then the configuration file, then the command line. Parsed once into values that
-//! cannot be wrong.
+//! The gateway's configuration: defaults, overridden by the configuration file, then by flags. It is parsed once into
+//! validated types.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -36,63 +36,65 @@ pub const PATIENTS_PORT: u16 = 7300;
 /// Default port for wearables.
 pub const WEARABLES_PORT: u16 = 7301;
 
-/// Longest configuration file, in bytes.
+/// Maximum size of the configuration file, in bytes.
 pub(crate) const MAX_FILE: usize = 64 * 1_024;
 
-/// What a gateway runs with.
+/// A gateway's resolved configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
+    /// The gateway's id, such as D001.
     pub id: DoctorId,
-    /// Where it keeps everything.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// Whether that is thrown away at its end, as the demo's: it asks for no backup.
+    /// Whether the data directory is discarded on exit, as in the demo. Suppresses backup warnings.
     pub is_temporary: bool,
-    /// Address of the patients' port; port 0 takes a free one.
+    /// The listening address for patient clients; port 0 picks a free port.
     pub listen: SocketAddr,
-    /// Address of the wearables' port; port 0 takes a free one.
+    /// The listening address for wearables; port 0 picks a free port.
     pub wearable_listen: SocketAddr,
-    /// Where browsers are served; `None`: at the usual port of this machine, or at a free one.
+    /// The web interface's address. `None` means the default loopback port, or a free one if that is in use.
     pub web: Option<WebListen>,
-    /// Whether it is a box with a button and a hotspot.
+    /// Whether the gateway is an appliance, with a button that opens a Wi-Fi setup hotspot.
     pub appliance: bool,
-    /// The program that works that box's radio; `None`: it is simulated.
+    /// The program that controls the appliance's Wi-Fi radio, or `None` for a simulated radio.
     pub radio: Option<PathBuf>,
     /// A file with the passphrase, PIN or credential of the database key.
     pub secret_file: Option<PathBuf>,
-    /// That secret, wherever the program got it.
+    /// The secret that unlocks the database key, once read from a file, prompt or pipe.
     pub secret: Option<gateway_store::keyfile::Password>,
-    /// How far a client's clock may be off.
+    /// The maximum difference between a client's clock and the gateway's.
     pub clock_tolerance: Duration,
-    /// Whether patients whose TLS has no post-quantum key exchange and wearables without suite 4 are refused.
+    /// Whether to reject patient clients without post-quantum TLS key exchange, and wearables without suite 4.
     pub require_post_quantum: bool,
-    /// For how long vitals are kept.
+    /// Retention periods for vitals.
     pub keep: Keep,
-    /// Under which name or address others reach it, if it was said.
+    /// The host name or address that clients use to reach the gateway, if configured.
     pub address: Option<String>,
-    /// Whether clients on the same network find it when it has moved.
+    /// Whether to advertise the gateway over mDNS, so that local clients find it after its address changes.
     pub mdns: bool,
-    /// For how long a device's code is taken.
+    /// How long a device's provisioning code is valid.
     pub code_lifetime: Duration,
-    /// What it is run for.
+    /// The deployment profile: production, development or neither.
     pub profile: Option<Profile>,
-    /// An old peer that asks for scores.
+    /// HS256 authentication of a legacy service at the anomaly score API.
     pub score: Option<ScoreSettings>,
-    /// Old devices.
+    /// Settings for legacy devices.
     pub legacy: LegacySettings,
-    /// The port for Prometheus.
+    /// Settings of the Prometheus metrics endpoint.
     pub metrics: MetricsSettings,
     /// MQTT brokers.
     pub mqtt: Vec<MqttSettings>,
-    /// The region's centre.
+    /// The connection to the region's central server.
     pub central: Option<CentralSettings>,
-    /// Telegram, ntfy, mail and webhooks.
+    /// Notification channels: Telegram, ntfy, email and webhooks.
     pub channels: ChannelSettings,
-    /// Whether verbs find it wherever its data folder is. Not a demo's: nobody's alert shall go there.
+    /// Whether CLI commands can discover this gateway without `--data-dir`. Off for a demo, so that a real alert is
+    /// never sent to it.
     pub announced: bool,
 }
 
 impl Config {
-    /// The defaults for a doctor and a data folder.
+    /// The default configuration for a gateway id and data directory.
     #[must_use]
     pub fn new(id: DoctorId, data_dir: PathBuf) -> Self {
         let loopback = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
@@ -125,69 +127,75 @@ impl Config {
     }
 }
 
-/// The configuration file (TOML). Every key is optional and has the name of its flag.
+/// The configuration file (TOML). Every key is optional. Top-level keys are overridden by the flag of the same name;
+/// sections have no flags.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigFile {
-    /// `listen = "127.0.0.1:7300"`.
+    /// The address to listen on for patient apps. Port 0 picks a free port. Default: `"127.0.0.1:7300"`.
     #[serde(default, deserialize_with = "address::<_, PATIENTS_PORT>")]
     pub listen: Option<SocketAddr>,
-    /// `wearable_listen = "127.0.0.1:7301"`.
+    /// The address to listen on for wearables. Port 0 picks a free port. Default: `"127.0.0.1:7301"`.
     #[serde(default, deserialize_with = "address::<_, WEARABLES_PORT>")]
     pub wearable_listen: Option<SocketAddr>,
-    /// `web = "127.0.0.1:8443"`, or `"off"`.
+    /// The address of the web interface, or `"off"`. Default: `"127.0.0.1:8443"`, or a free port if that is in use.
     pub web: Option<WebListen>,
-    /// `appliance = false`.
+    /// Run as an appliance, whose button opens a hotspot for Wi-Fi setup. Default: `false`.
     pub appliance: Option<bool>,
-    /// `radio = "/usr/local/sbin/radio"`.
+    /// The program that controls an appliance's Wi-Fi radio, such as `"/usr/local/sbin/radio"`. Default: a SIMULATED
+    /// radio.
     pub radio: Option<PathBuf>,
-    /// `secret_file = "/run/keys/vitalward"`.
+    /// A file with the passphrase, PIN or credential that unlocks the database key, such as `"/run/keys/vitalward"`.
+    /// Default: prompt if a secret is required.
     pub secret_file: Option<PathBuf>,
-    /// `clock_tolerance = "30s"`.
+    /// The maximum difference between a client's clock and the gateway's. Default: `"30s"`.
     #[serde(default, deserialize_with = "length")]
     pub clock_tolerance: Option<String>,
-    /// `require_post_quantum = false`.
+    /// Reject patient apps without post-quantum TLS key exchange, and wearables without suite 4. Cannot be combined
+    /// with a port for legacy devices. Default: `false`.
     pub require_post_quantum: Option<bool>,
-    /// `thin_vitals_after = "366d"`.
+    /// The age at which vitals are reduced to one sample per minute for each wearable. Default: `"366d"`.
     #[serde(default, deserialize_with = "length")]
     pub thin_vitals_after: Option<String>,
-    /// `keep_vitals = "2928d"`.
+    /// The retention period, after which vitals are deleted. Default: `"2928d"` (eight years).
     #[serde(default, deserialize_with = "length")]
     pub keep_vitals: Option<String>,
-    /// `address = "clinic.example"`.
+    /// The host name or address that clients use to reach this machine, with an optional port, such as
+    /// `"clinic.example"`. Default: the machine's network address.
     pub address: Option<String>,
-    /// `mdns = true`.
+    /// Advertise the gateway over mDNS, so that local clients find it after its address changes. Default: `true`.
     pub mdns: Option<bool>,
-    /// `code_lifetime = "10m"`.
+    /// How long a device's provisioning code is valid. Default: `"10m"`.
     #[serde(default, deserialize_with = "length")]
     pub code_lifetime: Option<String>,
-    /// `profile = "production"`.
+    /// The deployment profile: `"production"` rejects insecure settings; `"development"` accepts unencrypted payloads
+    /// and simulated provisioning. Default: neither.
     pub profile: Option<Profile>,
-    /// `[legacy]`, which has no flags.
+    /// The `[legacy]` section: receive vitals from legacy Pico devices.
     pub legacy: Option<LegacySettings>,
-    /// `[score]`, likewise.
+    /// The `[score]` section: accept a legacy service's HS256 tokens at the anomaly score API.
     pub score: Option<ScoreSettings>,
-    /// `[metrics]`, likewise.
+    /// The `[metrics]` section: serve Prometheus metrics.
     pub metrics: Option<MetricsSettings>,
-    /// `[[mqtt]]`, likewise.
+    /// One `[[mqtt]]` section for each MQTT broker to publish to or subscribe to.
     pub mqtt: Option<Vec<MqttSettings>>,
-    /// `[central]`, likewise.
+    /// The `[central]` section: connect to the region's central server.
     pub central: Option<CentralSettings>,
-    /// `[telegram]`, likewise.
+    /// The `[telegram]` section: send alarm notifications through a Telegram bot.
     pub telegram: Option<TelegramSettings>,
-    /// `[ntfy]`, likewise.
+    /// The `[ntfy]` section: send alarm notifications through an ntfy server.
     pub ntfy: Option<NtfySettings>,
-    /// `[mail]`, likewise.
+    /// The `[mail]` section: send alarm notifications by email.
     pub mail: Option<MailSettings>,
-    /// `[[webhook]]`, likewise.
+    /// One `[[webhook]]` section for each HTTP endpoint that receives events.
     pub webhook: Option<Vec<WebhookSettings>>,
 }
 
 impl ConfigFile {
-    /// Reads a file.
+    /// Reads and parses a configuration file.
     ///
     /// # Errors
-    /// A [`Stop`] with [`Exit::Configuration`] that names the place.
+    /// A [`Stop`] with [`Exit::Configuration`] that gives the error's location.
     pub fn read(path: &Path) -> Result<Self, Stop> {
         let wrong = |why: String| exit::in_file(Exit::Configuration, path, why);
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
@@ -196,9 +204,9 @@ impl ConfigFile {
                 return wrong("write [[mqtt]], with two brackets, once for each broker".into());
             }
             if text.lines().any(|line| line.trim() == "[webhook]") {
-                return wrong("write [[webhook]], with two brackets, once for each".into());
+                return wrong("write [[webhook]], with two brackets, once for each webhook".into());
             }
-            // Somebody may have written a broker's password into the line, and this goes to a log.
+            // Do not quote lines from these sections: they may contain a password, and the error is logged.
             let tables = ["mqtt", "[central]", "[score]", "telegram", "ntfy", "mail", "webhook"];
             let before = error.span().and_then(|span| text.get(..span.start));
             match before.filter(|before| tables.iter().any(|table| before.contains(table))) {
@@ -206,14 +214,14 @@ impl ConfigFile {
                 None => wrong(error.to_string()),
             }
         })?;
-        // A service starts in another folder than whoever wrote this.
+        // Resolve paths relative to the configuration file, because a service has a different working directory.
         for named in read.files() {
             *named = path.with_file_name("").join(&named);
         }
         Ok(read)
     }
 
-    /// The files that its tables name.
+    /// The file paths in the configuration's sections.
     fn files(&mut self) -> Vec<&mut PathBuf> {
         let mut files = Vec::new();
         files.extend(self.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys));
@@ -229,10 +237,10 @@ impl ConfigFile {
         files
     }
 
-    /// Puts the file's settings over the defaults.
+    /// Applies the file's settings on top of `config`.
     ///
     /// # Errors
-    /// A [`Stop`] with [`Exit::Configuration`].
+    /// A [`Stop`] with [`Exit::Configuration`] if a value is invalid.
     pub fn apply(&self, config: &mut Config) -> Result<(), Stop> {
         let duration = |name: &str, text: &Option<String>, default: Duration| {
             let parsed = text.as_deref().map_or(Ok(default), parse_duration);
@@ -271,11 +279,11 @@ impl ConfigFile {
     }
 }
 
-/// A name or an address under which a gateway is reached: `clinic.example`, `192.0.2.7`, `[2001:db8::7]`, each with a port if that is
-/// another one outside.
+/// Validates the gateway's public address: `clinic.example`, `192.0.2.7` or `[2001:db8::7]`, with a port if the
+/// external one differs.
 ///
 /// # Errors
-/// What is wrong with the text.
+/// A message that shows the accepted formats.
 pub fn parse_reached(text: &str) -> Result<String, String> {
     let text = text.trim();
     let is_whole = parse_address(text).is_ok();
@@ -285,7 +293,7 @@ pub fn parse_reached(text: &str) -> Result<String, String> {
         return Ok(text.to_owned());
     }
     Err(format!(
-        "{text:?} is no name or address of a machine; write clinic.example, 192.0.2.7 or 192.0.2.7:7300"
+        "{text:?} is not a valid host name or address; write clinic.example, 192.0.2.7 or 192.0.2.7:7300"
     ))
 }
 
@@ -314,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_read_as_people_type_it_or_they_are_shown_how() {
+    fn listen_address_accepts_short_forms_and_explains_errors() {
         for (typed, means) in [
             ("localhost:7400", "127.0.0.1:7400"),
             ("localhost", "127.0.0.1:7300"),

@@ -1,9 +1,9 @@
-//! The doctor's gateway node: takes vitals without losing one, and gets an emergency message to every patient with proof
-//! that it arrived.
+//! The clinic's gateway: receives vitals without loss, and broadcasts emergencies to patients with proof of delivery.
 //!
-//! This crate holds the configuration, start-up and command line. `docs/architecture.md` describes the `gateway-*` crates below it.
+//! This crate holds the configuration, start-up and command line. `docs/architecture.md` describes the `gateway-*`
+//! crates below it.
 
-#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "some of it is only for verbs"))]
+#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "some items are used only by the CLI"))]
 
 pub mod app;
 #[cfg(test)]

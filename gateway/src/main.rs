@@ -1,4 +1,4 @@
-//! The program `gateway`: parses the command line, runs a gateway or asks a running one, and ends with an exit code.
+//! The `gateway` binary: parses the command line, then runs a gateway or sends a command to a running one.
 
 use std::{io::stdout, os::fd::AsFd, pin::pin, process::ExitCode};
 
@@ -53,19 +53,19 @@ fn main() -> ExitCode {
 
 async fn attach(target: &Target, form: Form) -> anyhow::Result<Exit> {
     if form == Form::Json {
-        let said = "the ward's screen needs a terminal; without one add --plain, or ask with: gateway status, gateway patients --json";
+        let said = "the console needs a terminal; without one, add --plain or use: gateway status, gateway patients --json";
         return Err(Stop::new(Exit::Usage, said).into());
     }
     Ok(cli::show(form, target, None).await?)
 }
 
-/// Runs a gateway in this process, for scripts and services, and behind consoles.
+/// Runs a headless gateway in this process: for scripts, services, and the background process that the console starts.
 async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     let start = args.start()?;
     let mut config = start.config()?;
     config.secret = cli::secret_of_start(&config, args.background)?;
     if args.background {
-        background::leave_terminal().context("cannot leave the terminal")?;
+        background::leave_terminal().context("cannot detach from the terminal")?;
     }
     let lines = EventLines::to_stdout();
     let mut log = None;
@@ -76,7 +76,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
         if !following.run(&lines).await? {
             return Ok(Exit::Done);
         }
-        // The first machine's settings have come since.
+        // Rebuild the configuration after the failover, to include the settings replicated from the primary.
         config = Config { secret: config.secret, ..start.config()? };
     }
     let mut gateway = Gateway::start(&config, Clock::start()).await?;
@@ -86,7 +86,8 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     let mut events = gateway.events();
     let nothing = Sender::new(1);
     if is_discarded(stdout()) {
-        // As for a service. Wording a sample for nobody would be a third of all that it costs.
+        // Skip events when standard output is discarded, as in a service: formatting them would be a third of the cost
+        // per sample.
         events = nothing.subscribe();
     }
     let appliance = Appliance::start(&config, &lines);
@@ -98,7 +99,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
         appliance.stop().await;
     }
     gateway.stop().await;
-    // What the end brought: who was told, and that it is over.
+    // Print the events that the shutdown produced.
     loop {
         match events.try_recv() {
             Ok(event) => lines.emit(&event),
@@ -109,7 +110,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     ended.map(|()| Exit::Done)
 }
 
-/// Whether what is written there goes to `/dev/null`: by the number of the device, since a service may have a `/dev` of its own.
+/// Whether `output` is `/dev/null`. Compares device numbers, because a service may have a private `/dev`.
 fn is_discarded(output: impl AsFd) -> bool {
     let both = fstat(output).ok().zip(stat("/dev/null").ok());
     both.is_some_and(|(output, null)| output.st_rdev == null.st_rdev && output.st_rdev != 0)
@@ -121,7 +122,7 @@ async fn serve(
     events: &mut Receiver<WardEvent>,
     log: Option<&Log>,
 ) -> anyhow::Result<()> {
-    // Whoever reads that it listens may end it.
+    // Install signal handlers first: a script may send a signal as soon as it reads the listening event.
     let mut signals = Signals::listen(false)?;
     lines.emit(&gateway.listening());
     let mut stopped = pin!(gateway.asked_to_stop());
@@ -136,7 +137,7 @@ async fn serve(
             () = signals.next() => return Ok(()),
             () = &mut stopped => return Ok(()),
             _ = shortening.tick() => {
-                // A log that cannot be shortened is the least trouble of such a disk.
+                // A failure to truncate the log is no reason to stop the gateway.
                 log.map(Log::shorten);
             }
             failure = gateway.failed() => return Err(failure.into()),
@@ -156,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn event_lines_are_left_out_only_where_nobody_can_read_them() {
+    fn only_dev_null_counts_as_discarded_output() {
         assert!(is_discarded(std::fs::File::create("/dev/null").unwrap()));
         assert!(!is_discarded(tempfile::tempfile().unwrap()));
         assert!(!is_discarded(std::io::pipe().unwrap().1));

@@ -1,4 +1,4 @@
-//! What the profile `production` refuses in the settings, and which line to change. And what it refuses of paired wearables.
+//! Rejects insecure settings under the `production` profile, and reports the lines to change.
 
 use std::path::Path;
 
@@ -8,13 +8,13 @@ use toml::de::DeTable;
 
 use crate::config::{Config, MAX_FILE};
 
-/// Names all at once that is unfit in the settings file at `path`.
+/// Reports every setting in the configuration file at `path` that the `production` profile rejects.
 pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
     if config.profile != Some(Profile::Production) {
         return Ok(());
     }
     let samples =
-        ("allow_sample_keys", "everybody knows sample keys; give each box its own, and delete this line");
+        ("allow_sample_keys", "sample keys are public; give each device its own key, and delete this line");
     let mut unfit = Vec::from_iter(config.legacy.allow_sample_keys.then_some(("legacy", 0, samples)));
     unfit.extend(config.metrics.unfit().map(|unfit| ("metrics", 0, unfit)));
     for (number, broker) in config.mqtt.iter().enumerate() {
@@ -35,7 +35,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
     Err(exit::configuration(format!("the profile production refuses:{}", lines.collect::<String>())))
 }
 
-/// `number`: which of several tables of that name.
+/// Finds the line number of a key in a TOML table. `number` selects among repeated tables of that name.
 fn line_of(text: &str, table: &str, number: usize, key: &str) -> Option<usize> {
     let document = DeTable::parse(text).ok()?;
     let table = document.get_ref().get(table)?;

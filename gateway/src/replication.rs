@@ -17,13 +17,13 @@ use crate::{app::integrations::Integrations, config::Config};
 pub struct Following(ReplicaServer);
 
 impl Following {
-    /// Opens a replica's data directory. `None`: it had already failed over when it last stopped.
+    /// Opens a replica's data directory. Returns `None` if it had already become the primary before it last stopped.
     ///
     /// # Errors
     /// If the directory cannot be opened, or the configuration would prevent a failover.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
         Box::pin(async move {
-            // An invalid setting must not wait for the failover to stop the gateway.
+            // Validate now, so that an invalid setting is not first discovered during a failover.
             Integrations::validate(config)?;
             let replica = ReplicaConfig {
                 id: &config.id,
@@ -44,7 +44,7 @@ impl Following {
     }
 }
 
-/// The settings that a replica takes over from this gateway.
+/// The settings that a replica inherits from this gateway.
 pub(crate) fn inherited(config: &Config) -> Inherited {
     let elsewhere = |listen: SocketAddr| {
         let any: IpAddr =
@@ -62,7 +62,7 @@ pub(crate) fn inherited(config: &Config) -> Inherited {
     }
 }
 
-/// Puts the first machine's settings in the place of the defaults, in a folder that has followed one.
+/// Replaces the defaults with the primary's settings, if this data directory is or was a replica's.
 pub(crate) fn inherit(config: &mut Config) -> Result<(), Stop> {
     let Some(first) = Inherited::load(&config.data_dir)? else { return Ok(()) };
     let ([patients, wearables], [all, some]) = (first.listen, first.keep);
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn replica_refuses_a_central_table_that_would_fail_at_failover() {
+    async fn replica_rejects_invalid_central_section_at_start() {
         let folder = tempfile::tempdir().unwrap();
         let mut config = Config::new("D001".parse().unwrap(), folder.path().into());
         config.central = Some(toml::from_str("clinic = ''\nnats = []").unwrap());

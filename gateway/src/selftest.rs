@@ -1,5 +1,5 @@
-//! `gateway selftest`: the known answers of every primitive, one line for each suite as it is done, then what one
-//! operation of each costs on this machine. It needs no gateway and no data folder.
+//! `gateway selftest`: runs known-answer tests of every cryptographic primitive, then times one operation of each.
+//! Needs no gateway or data directory.
 
 use std::{
     collections::BTreeMap,
@@ -23,59 +23,59 @@ use host::{
 };
 use serde::Serialize;
 
-/// What `--json` prints.
+/// The `--json` output of `gateway selftest`.
 #[derive(Debug, Serialize)]
 struct Report {
     /// Whether every suite passed.
     passed: bool,
-    /// Vectors with the right answer.
+    /// Number of test vectors that passed.
     run: usize,
-    /// Vectors of things that the gateway does not speak.
+    /// Number of test vectors skipped because they cover features that the gateway does not use.
     skipped: usize,
-    /// All suites together, in milliseconds.
+    /// Total run time of all suites, in milliseconds.
     ms: f64,
-    /// Suite by suite.
+    /// The result of each suite.
     suites: Vec<SuiteReport>,
-    /// One operation of each primitive; empty if a suite failed.
+    /// Timings of each primitive; empty if a suite failed.
     operations: Vec<Operation>,
 }
 
-/// How one suite went.
+/// The result of one known-answer suite.
 #[derive(Debug, Serialize)]
 struct SuiteReport {
-    /// The primitive.
+    /// The name of the cryptographic primitive.
     name: &'static str,
-    /// Who made the vectors.
+    /// The source of the test vectors.
     origin: &'static str,
-    /// What uses the primitive.
+    /// The gateway features that use the primitive.
     used_for: &'static str,
-    /// Its keys, nonces, tags, shares or signatures, in bytes.
+    /// Sizes of the primitive's keys, nonces, tags, shares or signatures, in bytes.
     sizes: &'static str,
-    /// Vectors with the right answer; 0 if one was wrong.
+    /// Number of test vectors that passed; 0 if any failed.
     run: usize,
-    /// Vectors that were not asked, by reason.
+    /// Number of skipped test vectors, by reason.
     skipped: BTreeMap<&'static str, usize>,
-    /// Milliseconds.
+    /// The suite's run time in milliseconds.
     ms: f64,
-    /// The first wrong answer.
+    /// A description of the first failed test vector.
     failure: Option<String>,
 }
 
-/// What one operation costs.
+/// The timing of one cryptographic operation.
 #[derive(Debug, Serialize)]
 struct Operation {
-    /// The primitive and what it does.
+    /// The primitive and operation, such as "Ed25519 sign".
     name: &'static str,
-    /// Bytes that it makes or reads: a key, a signature, a message.
+    /// Size in bytes of the key, signature or message involved.
     bytes: usize,
-    /// Median in microseconds.
+    /// Median duration in microseconds.
     us: f64,
 }
 
-/// Checks every suite and prints how it went.
+/// Runs every known-answer suite and prints the results.
 ///
 /// # Errors
-/// A [`Stop`] with [`Exit::Failed`] that names every primitive with a wrong answer.
+/// A [`Stop`] with [`Exit::Failed`] that names every primitive that failed.
 pub(crate) fn run(json: bool, is_wide: bool) -> Result<Exit, Stop> {
     let mut out = io::stdout().lock();
     if json {
@@ -138,7 +138,7 @@ fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report
     Ok(report)
 }
 
-/// Prints a line at once.
+/// Prints a line and flushes it.
 fn say(out: &mut impl Write, line: &str) -> Result<(), Stop> {
     written(writeln!(out, "{line}").and_then(|()| out.flush()))
 }
@@ -167,7 +167,7 @@ impl Report {
         if wrong.is_empty() {
             return Ok(Exit::Done);
         }
-        Err(exit::failed(format!("this program computes wrongly here; do not use it: {}", wrong.join("; "))))
+        Err(exit::failed(format!("the cryptographic self-test failed; do not use this program on this machine: {}", wrong.join("; "))))
     }
 }
 
@@ -251,7 +251,7 @@ fn operations(clock: &Clock, mut done: impl FnMut(&Operation)) -> Vec<Operation>
     operations
 }
 
-/// The median time of a call in microseconds; short calls are repeated until the clock can see them.
+/// The median duration of a call in microseconds. Fast calls are timed in batches to exceed the clock's resolution.
 fn median(clock: &Clock, work: &mut dyn FnMut()) -> f64 {
     const SAMPLES: usize = 21;
     let mut calls = |count: u32| {
@@ -266,7 +266,7 @@ fn median(clock: &Clock, work: &mut dyn FnMut()) -> f64 {
     samples.get(SAMPLES / 2).map_or(0.0, |median| rounded(median.as_secs_f64() * 1e6))
 }
 
-/// To a thousandth.
+/// Rounds to three decimal places.
 fn rounded(number: f64) -> f64 {
     (number * 1e3).round() / 1e3
 }
@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn a_wrong_answer_fails_and_the_other_suites_still_run() {
-        let [first, second, ..] = SUITES else { panic!("there are suites") };
+        let [first, second, ..] = SUITES else { panic!("expected at least two suites") };
         let wrong = String::leak(first.vectors().replace("MD = e", "MD = f"));
         let mut out = Vec::new();
         let report = check(&[first.with_vectors(wrong), *second], false, &mut out).unwrap();

@@ -1,4 +1,5 @@
-//! All steps on a SIMULATED wearable and a mock station, both on loopback and gone afterwards. The real ward sees nothing of it.
+//! Simulated provisioning, with a SIMULATED wearable and a temporary mock gateway on loopback. The real ward is
+//! unaffected.
 
 use std::{net::Ipv4Addr, sync::Arc};
 
@@ -29,12 +30,12 @@ use tokio::{net::TcpStream, sync::mpsc};
 
 use crate::{app::Gateway, config::Config};
 
-/// How it went.
+/// Provisions a SIMULATED wearable on a mock gateway, and returns the job's result.
 pub(crate) async fn simulate(by: &Actor) -> anyhow::Result<JobView> {
     let (folder, clock) = (TempDir::new()?, Clock::start());
     let mock = Gateway::start(&mock_config(&folder)?, clock).await?;
     let (device, mut pushes) = wearable("SIMULATED", clock)?;
-    let scan = Scan::parse(&device.act(Action::Start).await?.qr_code_data.context("it shows no QR code")?)?;
+    let scan = Scan::parse(&device.act(Action::Start).await?.qr_code_data.context("the simulated device shows no QR code")?)?;
     let testing = tokio::spawn(async move {
         let link = log_in(pushes.recv().await?, clock).await;
         link.inspect_err(|_| device.failed(Failure::ConnectionTest)).ok()
@@ -52,7 +53,7 @@ pub(crate) fn mock_config(folder: &TempDir) -> anyhow::Result<Config> {
     Ok(Config { listen: any, wearable_listen: any, web: Some(WebListen::Off), ..usual })
 }
 
-/// A new one that keeps nothing.
+/// Creates a simulated wearable with no persistent storage.
 pub(crate) fn wearable(serial: &str, clock: Clock) -> anyhow::Result<(Provisioner, mpsc::Receiver<Push>)> {
     let id = Some(ClientId::Wearable(DeviceId::from_random(random_bytes())));
     let identity = Identity { id, serial: serial.parse()?, firmware: env!("CARGO_PKG_VERSION").into() };
@@ -60,7 +61,7 @@ pub(crate) fn wearable(serial: &str, clock: Clock) -> anyhow::Result<(Provisione
     Ok(Provisioner::new(identity, None, None, flags, clock))
 }
 
-/// Its connection test.
+/// Runs the simulated wearable's connection test: logs in with the configuration that it received.
 pub(crate) async fn log_in(push: Push, clock: Clock) -> anyhow::Result<ClientLink<TcpStream>> {
     let Push { granted, configuration, .. } = push;
     let stream = TcpStream::connect(configuration.address()).await?;

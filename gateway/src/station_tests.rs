@@ -1,4 +1,4 @@
-//! A whole gateway on a driven clock, and devices that keep nothing.
+//! Provisioning tests against a full gateway with a controllable clock and in-memory devices.
 
 use std::{
     sync::{
@@ -42,7 +42,7 @@ use crate::{
 
 const DAY: u64 = 86_400;
 
-/// This machine's time, and so many seconds more.
+/// The system clock plus an adjustable offset in seconds.
 #[derive(Debug, Default)]
 struct Ahead(AtomicU64);
 
@@ -71,7 +71,7 @@ fn by() -> Actor {
 }
 
 async fn scanned((device, _): &Device) -> Target {
-    // It may show one already.
+    // Ignore the error if the device already shows a code.
     device.act(Action::Start).await.ok();
     let mut view = device.view();
     while view.qr_code_data.is_none() {
@@ -111,7 +111,7 @@ impl Bench {
         wearable(serial, Clock::start_by(self.ahead)).unwrap()
     }
 
-    /// The device's part, if all goes well.
+    /// Plays a successful device: receives its configuration and passes the connection test.
     async fn test(&self, (device, pushes): &mut Device) -> Configuration {
         let push = pushes.recv().await.unwrap();
         let configuration = push.configuration.clone();
@@ -132,7 +132,7 @@ impl Bench {
         self.station.provision(target, plan, &by()).await.unwrap_err().kind().as_str()
     }
 
-    /// The database as an auditor opens it.
+    /// Runs a query directly on the encrypted database, as an auditor would.
     fn audit(&self, sql: &str) -> Vec<String> {
         let key = gateway_store::keyfile::obtain(self.gateway.data_dir()).unwrap().key;
         let db =
@@ -147,7 +147,7 @@ fn new_bed() -> Option<Plan> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_nine_events_stand_in_both_views_and_no_code_does() {
+async fn audit_views_list_all_nine_events_without_the_code() {
     let bench = Bench::new().await;
     let mut device = bench.device("W1");
     let code = scanned(&device).await.shown.code.to_string();
@@ -177,7 +177,7 @@ async fn all_nine_events_stand_in_both_views_and_no_code_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_code_is_taken_only_after_a_start_and_within_the_gateways_own_time() {
+async fn code_requires_a_start_and_expires_by_gateway_lifetime() {
     let bench = Bench::new().await;
     let device = bench.device("W1");
     assert_eq!(bench.station.view(&by()).actions, [Offered::Start]);
@@ -189,14 +189,14 @@ async fn a_code_is_taken_only_after_a_start_and_within_the_gateways_own_time() {
     assert_eq!(
         bench.refusal(scanned(&device).await, new_bed()).await,
         "pairing_code_expired",
-        "the device would go on for 5 minutes"
+        "the gateway's lifetime applies, although the device allows 5 more minutes"
     );
     assert_eq!(bench.station.retry(&by()).await.unwrap_err().kind().as_str(), "not_now");
-    assert_eq!(bench.ward().admissions().people(true).await.unwrap().len(), 0, "no bed is left behind");
+    assert_eq!(bench.ward().admissions().people(true).await.unwrap().len(), 0, "a failed attempt admits no patient");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_fifty_technicians_who_use_one_code_at_once_one_gets_the_device() {
+async fn concurrent_use_of_one_code_succeeds_once() {
     let bench = Bench::new().await;
     let mut device = bench.device("W1");
     let target = scanned(&device).await;
@@ -221,11 +221,11 @@ async fn of_fifty_technicians_who_use_one_code_at_once_one_gets_the_device() {
     assert_eq!(bench.refusal(target, new_bed()).await, "locked");
     bench.pass(60);
     let second = bench.provision(&mut bench.device("W2"), new_bed()).await;
-    assert_eq!(second.bed_id, "P002", "never a bed that somebody has");
+    assert_eq!(second.bed_id, "P002", "an occupied bed is never reused");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_line_that_breaks_is_tried_three_times_and_then_by_hand() {
+async fn broken_connection_gets_three_attempts_then_manual_retry() {
     let bench = Bench::new().await;
     let mut device = bench.device("W1");
     let (target, line) = (scanned(&device).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
@@ -251,7 +251,7 @@ async fn a_line_that_breaks_is_tried_three_times_and_then_by_hand() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_device_that_kept_its_configuration_is_let_in_by_a_gateway_that_started_again_meanwhile() {
+async fn provisioning_completes_across_a_gateway_restart() {
     let bench = Bench::new().await;
     let mut device = bench.device("W1");
     let (station, target) = (Arc::clone(&bench.station), scanned(&device).await);
@@ -261,7 +261,7 @@ async fn a_device_that_kept_its_configuration_is_let_in_by_a_gateway_that_starte
     assert_eq!(bench.station.view(&by()).actions, []);
     assert!(
         bench.ward().sessions().spend_guess(selector).await.is_err(),
-        "its code opens nothing at the gateway's ports"
+        "a provisioning code cannot be used for pairing"
     );
     let bench = bench.restarted().await;
     bench.ward().provisioning().verify_certificate(&push.configuration.client_certificate).unwrap();
@@ -273,7 +273,7 @@ async fn a_device_that_kept_its_configuration_is_let_in_by_a_gateway_that_starte
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_configuration_whose_test_failed_is_void_once_the_technician_cancels() {
+async fn cancel_invalidates_a_configuration_that_failed_its_test() {
     let bench = Bench::new().await;
     let mut device = bench.device("W1");
     let target = scanned(&device).await;
@@ -290,12 +290,12 @@ async fn a_configuration_whose_test_failed_is_void_once_the_technician_cancels()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn re_provisioning_needs_a_confirmation_takes_that_device_alone_and_revokes_its_old_certificate() {
+async fn reprovisioning_checks_the_device_and_revokes_its_certificate() {
     let bench = Bench::new().await;
     let (mut device, other) = (bench.device("W1"), bench.device("W2"));
     bench.pass(DAY);
     let old = bench.provision(&mut device, new_bed()).await;
-    // The clock was wrong.
+    // Set the clock back, as if it had been a day ahead.
     bench.ahead.0.store(0, Ordering::SeqCst);
     assert_eq!(bench.refusal(scanned(&device).await, new_bed()).await, "already_paired");
     assert_eq!(
@@ -327,7 +327,7 @@ async fn re_provisioning_needs_a_confirmation_takes_that_device_alone_and_revoke
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_warns_30_days_before_its_end_and_lets_in_for_90_days_after() {
+async fn certificate_has_30_day_warning_and_90_day_grace() {
     let mut bench = Bench::new().await;
     let own = bench.provision(&mut bench.device("W1"), new_bed()).await.certificate().unwrap();
     for (day, status) in [
@@ -355,10 +355,10 @@ async fn a_certificate_warns_30_days_before_its_end_and_lets_in_for_90_days_afte
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_of_another_authority_or_of_none_is_refused() {
+async fn foreign_and_self_signed_certificates_are_rejected() {
     let bench = Bench::new().await;
     let key = SigningKey::generate(&mut system_rng());
-    // Under the very name of this gateway's.
+    // A foreign CA that uses the same name as this gateway's.
     let other = Authority::new(bench.ward().identity().gateway, &key).unwrap();
     let (client, now) = ("P001".parse().unwrap(), bench.ward().now().wall);
     let foreign = other
@@ -376,7 +376,7 @@ async fn a_certificate_of_another_authority_or_of_none_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_serial_number_is_taken_only_from_the_device_that_its_manifest_or_its_row_names() {
+async fn serial_number_must_match_the_manifest_and_csv_row() {
     let bench = Bench::new().await;
     let (mut made, impostor) = (bench.device("SN-1"), bench.device("sn-1"));
     let Some(ClientId::Wearable(device)) = scanned(&made).await.shown.claims.unwrap().identity.id else {
@@ -415,28 +415,28 @@ async fn a_serial_number_is_taken_only_from_the_device_that_its_manifest_or_its_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_device_goes_to_a_patient_who_was_named_for_another_one() {
+async fn pending_assignment_is_not_reused_for_another_device() {
     let bench = Bench::new().await;
     let whose = |id: &str| Plan { patient: id.parse().ok(), ..Plan::default() };
     let (first, next) = (bench.device("W1"), bench.device("W2"));
     assert_eq!(bench.refusal(scanned(&first).await, Some(whose("P001"))).await, "unknown");
-    assert_eq!(bench.refusal(scanned(&next).await, None).await, "not_started", "at the next bed");
-    assert_eq!(bench.refusal(scanned(&first).await, new_bed()).await, "not_started", "it was meant for P001");
+    assert_eq!(bench.refusal(scanned(&next).await, None).await, "not_started", "the next device does not inherit the assignment");
+    assert_eq!(bench.refusal(scanned(&first).await, new_bed()).await, "not_started", "the device was meant for P001");
     bench.station.start(whose("P001"), &by()).await.unwrap();
     assert_eq!(bench.refusal(scanned(&first).await, None).await, "unknown");
     assert_eq!(
         bench.station.start(whose("P002"), &by()).await.unwrap_err().kind().as_str(),
         "not_now",
-        "in another window"
+        "a second window cannot replace the pending assignment"
     );
     bench.pass(300);
-    assert_eq!(bench.refusal(scanned(&next).await, new_bed()).await, "not_started", "nor to a new bed");
+    assert_eq!(bench.refusal(scanned(&next).await, new_bed()).await, "not_started", "the next device does not go to a new bed either");
     bench.station.cancel(&by()).await.unwrap();
     bench.provision(&mut bench.device("W3"), new_bed()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_device_that_comes_late_stays_only_if_the_technician_has_not_gone_on() {
+async fn late_device_is_accepted_only_until_the_next_job_starts() {
     let bench = Bench::new().await;
     let failed = async |serial| {
         let mut device = bench.device(serial);

@@ -15,7 +15,7 @@ use super::Gateway;
 use crate::config::Config;
 
 pub(crate) struct Integrations {
-    /// [`Self::open`] turns these into `bridges` and `subscribers`.
+    /// The configured MQTT brokers, which [`Self::open`] turns into `bridges` and `subscribers`.
     brokers: Brokers,
     bridges: Vec<Arc<Bridge>>,
     subscribers: Vec<Subscriber>,
@@ -26,12 +26,12 @@ pub(crate) struct Integrations {
 }
 
 impl Integrations {
-    /// Checks their configuration, without touching the data directory.
+    /// Validates the integrations' configuration, without touching the data directory.
     pub(crate) fn validate(config: &Config) -> Result<Self, Stop> {
         let brokers = Brokers::of(&config.mqtt)?;
         #[cfg(not(feature = "central"))]
         if config.central.is_some() {
-            let why = "this gateway was built without it; take the one of: cargo build --release";
+            let why = "this gateway was built without central server support; rebuild it with: cargo build --release";
             return Err(gateway_integrations::central_settings::CentralSettings::refusal(why));
         }
         let integrations = Self {
@@ -48,7 +48,7 @@ impl Integrations {
         Ok(integrations)
     }
 
-    /// Loads their stored state.
+    /// Loads the integrations' stored state.
     pub(super) async fn open(mut self, ward: &Arc<Ward>, tls_key: &[u8]) -> anyhow::Result<Self> {
         self.brokers.import_keys(ward).await?;
         for subscription in self.brokers.subscriptions.drain(..) {
@@ -64,7 +64,7 @@ impl Integrations {
         Ok(self)
     }
 
-    /// Runs them as tasks of the gateway.
+    /// Spawns the integrations as essential tasks of the gateway.
     pub(super) fn spawn(self, gateway: &mut Gateway, api: &Arc<Api>, config: &Config) {
         for bridge in self.bridges {
             gateway.bridges.push(Arc::clone(&bridge));
@@ -72,18 +72,18 @@ impl Integrations {
         }
         if !self.subscribers.is_empty() {
             let ward = Arc::clone(&api.ward);
-            gateway.keep("the care of the hospital's devices", async move { ward.mqtt().run_upkeep().await });
+            gateway.keep("the maintenance task for MQTT monitors", async move { ward.mqtt().run_upkeep().await });
         }
         for subscriber in self.subscribers {
             gateway.keep("an MQTT subscriber", subscriber.run());
         }
         #[cfg(feature = "central")]
         if let Some(central) = self.central {
-            gateway.keep("the bridge to the centre", central.bridge(&api.ward));
+            gateway.keep("the bridge to the central server", central.bridge(&api.ward));
         }
         if !config.channels.is_empty() {
             #[cfg(feature = "chat")]
-            gateway.keep("the channels to phones", self.channels.run(Arc::clone(api)));
+            gateway.keep("the notification task", self.channels.run(Arc::clone(api)));
         }
     }
 }

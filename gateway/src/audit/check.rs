@@ -1,4 +1,4 @@
-//! The two long walks through a journal, page by page: into a file, and past the judge.
+//! Exports and verifies a journal, page by page.
 
 use std::{
     collections::VecDeque,
@@ -31,31 +31,31 @@ use protocol::time::UnixMillis;
 
 use super::source::Source;
 
-/// Opens a file of the audit.
+/// Opens an audit export.
 ///
 /// # Errors
-/// A [`Stop`] that names it.
+/// A [`Stop`] that names the file, if it is unreadable or invalid.
 pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
-    // It is read from both ends, and a pipe would wait for ever.
+    // Require a regular file: the reader seeks to its end, and opening a pipe could block for ever.
     if !fs::metadata(path).map_err(|error| failed(path, error))?.is_file() {
-        return Err(failed(path, "that is no file"));
+        return Err(failed(path, "not a regular file"));
     }
     let file = File::open(path).map_err(|error| failed(path, error))?;
     Export::open(BufReader::new(file)).map_err(|error| failed(path, error))
 }
 
-/// Verifies a file by itself.
+/// Verifies an audit export on its own.
 ///
 /// # Errors
-/// A [`Stop`] that names it, if it cannot even be read.
+/// A [`Stop`] that names the file, if it cannot be read.
 pub fn verify_file(path: &Path) -> Result<Verdict, Stop> {
     open(path)?.verify().map_err(|error| failed(path, error))
 }
 
-/// Verifies a file, and that it continues each of these earlier ones.
+/// Verifies an audit export, and that it continues each earlier export in `against`.
 ///
 /// # Errors
-/// A [`Stop`] that names a file which cannot be read, or cannot be compared with it.
+/// A [`Stop`] that names any file that cannot be read or compared.
 pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, Stop> {
     let mut export = open(path)?;
     let (after, size) = (export.after(), export.head.size);
@@ -64,19 +64,20 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
         let kept = open(earlier)?;
         let (name, end) = (earlier.display(), kept.head.size);
         if kept.head.gateway != export.head.gateway {
-            return Err(failed(earlier, "it is of another gateway"));
+            return Err(failed(earlier, "the file is from another gateway"));
         }
-        // An export with --until is short in all honesty, so neither of these is a finding.
+        // An export made with `--until` legitimately ends early, so the next two cases are errors, not evidence of
+        // tampering.
         if end > size {
             let said = format!(
-                "NOT PROVED: it ends with row {size}, and {name} only with row {end}. Name the later file first; if this is it, and \
-                 it was exported without --until, rows were cut off or lost in a restore"
+                "NOT PROVED: this file ends at row {size}, but {name} ends at row {end}. Name the later file first. If you did, and \
+                 it was exported without --until, rows were truncated or lost in a restore"
             );
             return Err(failed(path, said));
         }
         if end < after {
             let said = format!(
-                "NOT PROVED: it begins after row {after}, and {name} ends with row {end}. Verify each against the export that has the rows between"
+                "NOT PROVED: this file begins after row {after}, but {name} ends at row {end}. Verify each against the export that has the rows in between"
             );
             return Err(failed(path, said));
         }
@@ -96,21 +97,22 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
     Ok(judge.finish())
 }
 
-/// A remark on an earlier file that another key has signed. After a rotation that is in order; else anybody may have made either file.
+/// Returns a warning if the two exports have different signing keys. That is expected after a key rotation; otherwise
+/// either file may be forged.
 #[must_use]
 pub fn other_key(earlier: &Export<BufReader<File>>, later: &Export<BufReader<File>>) -> String {
     let other = (earlier.key != later.key).then(|| Fingerprint::of(&earlier.key));
     other.map_or_else(String::new, |key| format!(", signed by ANOTHER KEY, {key}"))
 }
 
-/// The `last` rows of a file that fit, the newest first.
+/// Returns the `last` matching rows of an audit export, newest first.
 ///
 /// # Errors
-/// A [`Stop`] that names it.
+/// A [`Stop`] that names the file, if it cannot be read.
 pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatches, Stop> {
     let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
     while let Some((n, row)) = export.find(|row| filter.fits(row)).map_err(|error| failed(path, error))? {
-        // One of a later release, or one that was made unreadable, is shown as it is.
+        // A row that cannot be parsed (corrupt, or from a later release) is shown as raw text.
         let happening = serde_json::from_str(&row.text).unwrap_or_else(|_| JournalEvent::Audited {
             what: "UNREADABLE ROW".to_owned(),
             subject: String::new(),
@@ -129,7 +131,7 @@ fn failed(path: &Path, error: impl Display) -> Stop {
     exit::in_file(Exit::Failed, path, error)
 }
 
-/// A file that is read along with the journal.
+/// An earlier export that is compared with the journal row by row.
 struct Along<'a> {
     path: &'a Path,
     export: Export<BufReader<File>>,
@@ -141,10 +143,11 @@ fn signed(head: &Head) -> String {
 }
 
 impl<'a> Along<'a> {
-    /// At its first row. Only a file that is sound can tell on another.
+    /// Positions the reader at the export's first row. The export is verified first, because a damaged file is not
+    /// valid evidence.
     fn new(path: &'a Path, export: Export<BufReader<File>>) -> Result<Self, Stop> {
         if !verify_file(path)?.findings.is_empty() {
-            let why = "this file itself was changed or damaged; `gateway audit verify FILE` says where";
+            let why = "this file was modified or damaged; `gateway audit verify FILE` shows where";
             return Err(failed(path, why));
         }
         let mut along = Self { path, export, next: None };
@@ -162,7 +165,7 @@ impl<'a> Along<'a> {
     }
 }
 
-/// Gives the judge a place, and before it the numbers that only files have.
+/// Feeds one journal slot to the verifier, preceded by any earlier rows that exist only in the reference exports.
 fn judge_up_to(
     judge: &mut Verifier,
     files: &mut [Along<'_>],
@@ -188,10 +191,11 @@ fn judge_up_to(
 }
 
 impl Source {
-    /// Verifies the journal against itself, the heads that patients have shown, and these files. Gives its head, too.
+    /// Verifies the journal's consistency, and checks it against the signed heads from patient clients and the exports
+    /// in `against`. Also returns its current head.
     ///
     /// # Errors
-    /// A [`Stop`] if the gateway does not answer, or a file is not one that it wrote.
+    /// A [`Stop`] if the gateway does not respond, or did not sign one of the files.
     pub async fn verify(&mut self, against: &[PathBuf]) -> Result<(Verdict, Head), Stop> {
         let own: HeadView = self.ask(Request::AuditHead { size: None }).await?;
         let shown = own.disputes.into_iter().map(|dispute| {
@@ -202,18 +206,18 @@ impl Source {
         for path in against {
             let export = open(path)?;
             if export.head.gateway != own.head.gateway {
-                return Err(failed(path, "this gateway has not signed it; give a file of its own"));
+                return Err(failed(path, "this gateway did not sign the file; use one of its own exports"));
             }
             if !own.keys.contains(&hex::encode(export.key.to_bytes())) {
-                let said = "it names this gateway, under a key that this gateway does not know. Either the file is forged, or the gateway \
-                            WAS PUT BACK to a copy from before its keys were rotated, and lacks all since then";
+                let said = "the file names this gateway but is signed with an unknown key. Either the file is forged, or the gateway \
+                            WAS ROLLED BACK to a copy from before a key rotation, and has lost everything since";
                 return Err(failed(path, said));
             }
             let along = Along::new(path, export)?;
             heads.push((along.export.head.clone(), along.witness()));
             files.push(along);
         }
-        // The others come with their rows.
+        // Pass only the restores in archived rows. The verifier finds the others as it reads the journal.
         let archived = own.restores.into_iter().filter(|(n, _)| *n <= own.archived).collect();
         let (mut judge, mut after) =
             (Verifier::new(Frontier::default(), &own.head, heads).after(archived), 0);
@@ -230,21 +234,21 @@ impl Source {
         }
     }
 
-    /// Writes the rows on the disk into a new file, up to the first of `until` or later; with `is_bare` none, only the head. When this
-    /// returns, the file is on its disk.
+    /// Exports the stored journal rows before `until` to a new file, and syncs it to disk. With `is_bare`, exports only
+    /// the signed head.
     ///
     /// # Errors
-    /// A [`Stop`]; then there is no file.
+    /// A [`Stop`] if the export fails. No partial file is left.
     pub async fn export(
         &mut self,
         path: &Path,
         until: Option<UnixMillis>,
         is_bare: bool,
     ) -> Result<(), Stop> {
-        // Never over another one: that may be all that is left of its rows.
+        // Never overwrite a file: an earlier export may be the only copy of its rows.
         let made = File::options().create_new(true).write(true).mode(0o600).open(path);
         let made = made.map_err(|error| match error.kind() {
-            io::ErrorKind::AlreadyExists => failed(path, "it is there already; choose another name"),
+            io::ErrorKind::AlreadyExists => failed(path, "the file already exists; choose another name"),
             _ => failed(path, error),
         })?;
         let written = self.write(BufWriter::new(made), path, until, is_bare).await;

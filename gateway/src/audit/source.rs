@@ -1,4 +1,4 @@
-//! Where `gateway audit` gets the journal from: a gateway that runs, or the folder of one that does not.
+//! The journal source for `gateway audit`: a running gateway, or the data directory of a stopped one.
 
 use std::path::{Path, PathBuf};
 
@@ -13,17 +13,17 @@ use host::{
 use protocol::id::{DoctorId, GatewayId};
 use serde::de::DeserializeOwned;
 
-/// Who answers.
+/// Where audit requests are answered.
 #[derive(Debug)]
 pub enum Source {
-    /// Over its control socket.
+    /// A running gateway, through its control socket.
     Running(Client),
-    /// Its database, and its folder, which is locked meanwhile.
+    /// A stopped gateway's database. Its data directory stays locked while this exists.
     Stopped(Store, GatewayId, DataDir),
 }
 
 impl Source {
-    /// The gateway that was meant and does not run; `None` if there is no such folder, or somebody has it.
+    /// Opens the database of a stopped gateway. Returns `None` if the data directory is missing or in use.
     ///
     /// # Errors
     /// A [`Stop`] if its database cannot be opened.
@@ -51,10 +51,10 @@ impl Source {
         Ok(identity.map(|identity| Self::Stopped(store, identity.keys.gateway, data_dir)))
     }
 
-    /// Asks one thing.
+    /// Sends one audit request and returns the response.
     ///
     /// # Errors
-    /// The gateway's.
+    /// If the gateway or the database reports an error.
     pub async fn ask<T: DeserializeOwned>(&mut self, request: Request) -> Result<T, Stop> {
         match self {
             Self::Running(client) => client.ask(&request).await,
@@ -66,9 +66,9 @@ impl Source {
     }
 }
 
-/// A database says whose it is when it is opened as somebody else's.
+/// A placeholder doctor id. Opening a database with the wrong id returns an error that contains the right one.
 fn any_doctor() -> Result<DoctorId, Stop> {
-    "D001".parse().map_err(|_| exit::usage("say with --id whose gateway it is"))
+    "D001".parse().map_err(|_| exit::usage("select the gateway with --id"))
 }
 
 fn folder_of(target: &Target) -> Option<PathBuf> {
@@ -79,7 +79,7 @@ fn folder_of(target: &Target) -> Option<PathBuf> {
     Some(datadir::home().ok()?.join(format!("gateway-{id}")))
 }
 
-/// The id of the gateway in the home folder, if there is exactly one.
+/// The id of the gateway in Vitalward's home directory, if there is exactly one.
 pub(crate) fn only_gateway() -> Option<String> {
     let mut ids = datadir::existing(&datadir::home().ok()?, "gateway");
     ids.pop().filter(|_| ids.is_empty())

@@ -1,4 +1,4 @@
-//! Verbs about who was given which patient, and what lists say of those who are somebody else's.
+//! `gateway access`: manages care teams, and notes in lists that restricted patients are hidden.
 
 use clap::Subcommand;
 use gateway_console::table::table;
@@ -12,51 +12,52 @@ use host::{exit::Stop, plain};
 
 use super::{Common, json, line, notice, now, print::or_dash};
 
-/// What can be done about who sees whom.
+/// Subcommands of `gateway access`.
 #[derive(Debug, Subcommand)]
 pub enum AccessVerb {
-    /// List who was given which patient.
+    /// List who has access to each patient.
     List {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Give somebody a patient. From the first grant on, the rest of the ward no longer sees the patient.
+    /// Grant access to a patient. After the first grant, other ward staff no longer see the patient.
     Grant {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// A member of the staff, or "token 3".
+        /// A staff member's name, or a token such as "token 3".
         name: String,
-        /// Which patient, for example P001.
+        /// The patient id, such as P001.
         patient: String,
     },
-    /// Take a patient from somebody. That never gives them back to the whole ward: `open` does.
+    /// Revoke access to a patient. The patient stays restricted until you run `gateway access open`.
     Revoke {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// As in `grant`.
+        /// A staff member's name, or a token such as "token 3".
         name: String,
-        /// Which patient.
+        /// The patient id, such as P001.
         patient: String,
     },
-    /// Give a patient back to the whole ward.
+    /// Give all ward staff access to a patient again.
     Open {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Which patient.
+        /// The patient id, such as P001.
         patient: String,
     },
-    /// Take access for an hour, with --as NAME, when it cannot wait. The patient is told, and the journal has it.
+    /// Take emergency access to a patient for an hour. Use --as NAME; the patient is notified and the access is
+    /// journalled.
     Emergency {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Which patient.
+        /// The patient id, such as P001.
         patient: String,
-        /// Why, in one line: the patient reads it.
+        /// The reason for emergency access, in one line; shown to the patient.
         #[arg(long, value_name = "WHY")]
         reason: String,
     },
@@ -72,7 +73,7 @@ impl AccessVerb {
             Self::Emergency { common, patient, reason } => {
                 let said = |AccessView { patient, .. }: &AccessView| {
                     format!(
-                        "you have EMERGENCY ACCESS to {patient} for an hour\nThe patient is told who and why, and the journal has it."
+                        "you have EMERGENCY ACCESS to {patient} for an hour\nYour name and reason are shown to the patient and recorded in the journal."
                     )
                 };
                 return common.print(op::EmergencyAccess { patient, reason }, said).await;
@@ -82,10 +83,10 @@ impl AccessVerb {
     }
 }
 
-/// Changes who sees a patient, and says what follows from it; scripts have that on standard error.
+/// Changes access to a patient and prints the consequences. With `--json`, warnings go to standard error.
 async fn change(common: &Common, request: &Request) -> Result<(), Stop> {
     let mut gateway = common.connect().await?;
-    // Asked first: an error would not tell whether it is done.
+    // Fetch these lists first: an error after the change would leave it unclear whether the change was made.
     let before: Vec<AccessView> = gateway.ask(&Request::Access {}).await?;
     let staff: Vec<MemberView> = gateway.ask(&Request::Staff {}).await?;
     let after: AccessView = gateway.ask(request).await?;
@@ -97,7 +98,7 @@ async fn change(common: &Common, request: &Request) -> Result<(), Stop> {
     }
     let stands = match (request, after.whole_ward) {
         (Request::RevokeAccess { .. }, true) => format!(
-            "nothing was changed: {0} is the whole ward's. To keep them to some: gateway access grant NAME {0}",
+            "nothing was changed: all ward staff have access to {0}. To restrict it: gateway access grant NAME {0}",
             after.patient
         ),
         _ => format!("access to {}: {}", after.patient, holders(&after)),
@@ -117,12 +118,12 @@ fn warnings(after: &AccessView, was_of_all: bool, staff: &[MemberView]) -> Vec<S
     let mut warnings = Vec::new();
     if was_of_all {
         warnings.push(format!(
-            "{patient} is no longer the whole ward's: all others see the bed only while an alarm calls, and read no messages.\nTo undo that: gateway access open {patient}"
+            "{patient} is now restricted to their care team: other staff see the bed only while an alarm is calling, and cannot read messages.\nTo undo that: gateway access open {patient}"
         ));
     }
     if !after.grants.iter().any(reads) {
         warnings.push(format!(
-            "WARNING: no doctor or nurse was given {patient}: nobody but the owner reads their messages now.\nTo mend that: gateway access grant NAME {patient}"
+            "WARNING: no doctor or nurse has access to {patient}: only the owner can read their messages.\nTo fix that: gateway access grant NAME {patient}"
         ));
     }
     warnings
@@ -136,21 +137,21 @@ fn holders(access: &AccessView) -> String {
     };
     match access.grants.as_slice() {
         _ if access.whole_ward => "the whole ward".into(),
-        [] => "NOBODY but the owner".into(),
+        [] => "ONLY the owner".into(),
         grants => grants.iter().map(said).collect::<Vec<_>>().join(", "),
     }
 }
 
 fn list(all: &[AccessView]) -> String {
     if all.is_empty() {
-        return "no patient was entered yet; enter one with: gateway patient add \"NAME\" --room 12".into();
+        return "no patients yet; admit one with: gateway patient add \"NAME\" --room 12".into();
     }
     let row = |one: &AccessView| [one.patient.clone(), or_dash(&one.name), holders(one)];
     table(["PATIENT", "NAME", "WHO HAS ACCESS"], all.iter().map(row))
 }
 
 impl Common {
-    /// Patients whom the gateway leaves out of lists for who asks, by id.
+    /// The ids of the patients who are hidden from the caller.
     pub(super) async fn others_patients(&self) -> Result<Vec<String>, Stop> {
         if self.login()?.is_none() {
             return Ok(Vec::new());
@@ -165,7 +166,8 @@ impl Common {
         Ok(given)
     }
 
-    /// Prints a list about patients. That some are left out is said: "no alarm" must not be taken for the whole ward.
+    /// Prints a list and the number of hidden patients, so that "no alarm" is not mistaken for the state of the whole
+    /// ward.
     pub(super) async fn print_seen<T>(
         &self,
         operation: impl Operation<Response = Vec<T>>,
@@ -174,7 +176,7 @@ impl Common {
         let others = if self.json { 0 } else { self.others_patients().await?.len() };
         let said = |list: &Vec<T>| match others {
             0 => people(list),
-            _ if list.is_empty() => format!("nothing of your patients\n{}", left_out(others)),
+            _ if list.is_empty() => format!("nothing to show for your patients\n{}", left_out(others)),
             _ => format!("{}\n{}", people(list).trim_end(), left_out(others)),
         };
         self.print(operation, said).await
@@ -182,7 +184,7 @@ impl Common {
 }
 
 fn left_out(count: usize) -> String {
-    format!("Not shown: {} of others; gateway access list says whose.", patients(count))
+    format!("Not shown: {} of other care teams; see gateway access list.", patients(count))
 }
 
 #[cfg(test)]
@@ -192,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_grant_and_one_that_leaves_no_reader_say_what_follows() {
+    fn warns_on_first_grant_and_when_no_clinician_has_access() {
         let staff = [("Doctor A", Role::Doctor), ("Technician A", Role::Technician)].map(|(name, role)| {
             MemberView { name: name.into(), role, duties: Vec::new(), added: String::new(), pin: None }
         });
@@ -207,10 +209,10 @@ mod tests {
             let after = AccessView { patient: "P001".into(), name: None, whole_ward: false, grants };
             warnings(&after, was_of_all, &staff).concat()
         };
-        assert!(said(&["Doctor A"], true).contains("P001 is no longer the whole ward's"));
+        assert!(said(&["Doctor A"], true).contains("P001 is now restricted to their care team"));
         assert_eq!(said(&["Doctor A"], false), "");
         for left in [&[][..], &["Technician A", "token 3"]] {
-            assert!(said(left, false).contains("nobody but the owner reads their messages now"));
+            assert!(said(left, false).contains("only the owner can read their messages"));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Verbs about alarms: which there are, who takes them, what they are raised by.
+//! Commands to list, accept, escalate and silence alarms, and to set alarm limits.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,97 +29,97 @@ use super::{
     print::{behind, name_and_id, or_dash, or_empty},
 };
 
-/// What can be done about an alarm.
+/// Subcommands of `gateway alarm`.
 #[derive(Debug, Subcommand)]
 pub enum AlarmVerb {
-    /// Say "I take it".
+    /// Accept an alarm, taking responsibility for it.
     Accept {
-        /// Which gateway, and who takes it.
+        /// Selects the gateway, and the staff member who accepts the alarm.
         #[command(flatten)]
         common: Common,
-        /// Its number, as `gateway alarms` lists it.
+        /// The alarm's number, as listed by `gateway alarms`.
         alarm: u64,
     },
-    /// Pass it on to others, or give it back.
+    /// Escalate an alarm to other staff, or hand back one that you accepted.
     Reject {
-        /// Which gateway, and who passes it on.
+        /// Selects the gateway, and the staff member who escalates the alarm.
         #[command(flatten)]
         common: Common,
-        /// Its number.
+        /// The alarm's number, as listed by `gateway alarms`.
         alarm: u64,
     },
-    /// Show what became of an alarm, also long after it.
+    /// Show the history of a current or past alarm.
     Show {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its number.
+        /// The alarm's number, as listed by `gateway alarms`.
         alarm: u64,
-        /// Print the ECG of its beginning as a table, a sample per line.
+        /// Print the ECG at the alarm's onset as CSV, one sample per line.
         #[arg(long, conflicts_with = "json")]
         csv: bool,
     },
-    /// Show after which times alarms go on to others, or change them.
+    /// Show or change the escalation times.
     #[command(arg = added::duration(added::REMIND_HIGH, "Remind the owner of an accepted high-priority alarm after this time; at most 1h"))]
-    #[command(arg = added::duration(added::REMIND_MEDIUM, "The same for medium priority; at most 4h"))]
+    #[command(arg = added::duration(added::REMIND_MEDIUM, "Remind the owner of an accepted medium-priority alarm after this time; at most 4h"))]
     Times {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Unanswered for so long, the next person is asked.
+        /// Escalate an unanswered alarm to the next person after this time.
         #[arg(long, value_parser = parse_duration)]
         next: Option<Duration>,
-        /// Then everybody is.
+        /// Escalate an unanswered alarm to all staff after this time.
         #[arg(long, value_parser = parse_duration)]
         all: Option<Duration>,
-        /// Then it is said on all screens that nobody answers.
+        /// Mark an alarm as unanswered on all screens after this time.
         #[arg(long, value_parser = parse_duration)]
         nobody: Option<Duration>,
-        /// A patient without any monitoring for so long is an alarm of high priority.
+        /// Raise a high-priority alarm when a patient has had no monitoring for this long.
         #[arg(long, value_parser = parse_duration)]
         no_data: Option<Duration>,
-        /// After so long a patient's message without an answer is an alarm of low priority; at most 7d.
+        /// Raise a low-priority alarm when a patient's message is unanswered for this long; at most 7d.
         #[arg(long, value_parser = parse_duration)]
         question: Option<Duration>,
     },
-    /// Somebody meant an alert.
+    /// An unknown subcommand; the user probably meant `gateway alert`.
     #[command(external_subcommand)]
     Other(Vec<String>),
 }
 
-/// Limits as they are typed.
+/// Flags that set alarm limits.
 #[derive(Debug, Args)]
 pub struct TypedLimits {
-    /// Heart rate, such as 50..120.
+    /// Heart rate limits per minute, such as 50..120.
     #[arg(long, value_name = "LIMITS")]
     hr: Option<Typed>,
-    /// Oxygen, such as 90..
+    /// Oxygen saturation limits in percent, such as 90..100.
     #[arg(long, value_name = "LIMITS")]
     spo2: Option<Typed>,
-    /// Breaths.
+    /// Respiratory rate limits per minute, such as 8..25.
     #[arg(long, value_name = "LIMITS", alias = "rr")]
     resp: Option<Typed>,
-    /// Temperature of the body, such as ..38.5
+    /// Body temperature limits in °C, such as ..38.5 for an upper limit only.
     #[arg(long, value_name = "LIMITS")]
     temp: Option<Typed>,
-    /// Upper blood pressure.
+    /// Systolic blood pressure limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
     sys: Option<Typed>,
-    /// Lower blood pressure.
+    /// Diastolic blood pressure limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
     dia: Option<Typed>,
-    /// Mean blood pressure.
+    /// Mean arterial pressure limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
     map: Option<Typed>,
-    /// Carbon dioxide at the end of a breath.
+    /// End-tidal carbon dioxide limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
     etco2: Option<Typed>,
-    /// Begin anew with these rules: standard, or minute (each limit held for a minute).
+    /// Reset the limits to this profile: standard, or minute (a limit must be exceeded for a minute).
     #[arg(long)]
     pub(super) profile: Option<Profile>,
 }
 
-/// Limits, or that the rules hold.
+/// The value of a limit flag: a range, or `None` for `usual`, the profile's default.
 #[derive(Debug, Clone, Copy)]
 struct Typed(Option<Range>);
 
@@ -129,12 +129,12 @@ impl std::str::FromStr for Typed {
         if text == "usual" {
             return Ok(Self(None));
         }
-        text.parse().map(Some).map(Self).map_err(|error| format!("{error}, \"usual\" as the rules say"))
+        text.parse().map(Some).map(Self).map_err(|error| format!("{error}, \"usual\" restores the default"))
     }
 }
 
 impl TypedLimits {
-    /// Those that were typed.
+    /// The limits given on the command line, by vital sign.
     pub(super) fn own(&self) -> BTreeMap<Sign, Option<Range>> {
         let typed = [
             (Sign::HeartRate, self.hr),
@@ -160,7 +160,7 @@ pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<Str
         }
         _ => alarms(list, is_past),
     };
-    // One more shows whether the list is cut.
+    // Request one extra alarm to detect whether the list is truncated.
     let past = past.map(|past| past.saturating_add((!common.json).into()));
     match patient {
         None => common.print_seen(op::Alarms { past, patient }, said).await,
@@ -168,16 +168,16 @@ pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<Str
     }
 }
 
-/// Alarms as a table; below it what is to be done.
+/// Formats alarms as a table, followed by the command to accept the first unanswered one.
 fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
     if alarms.is_empty() {
-        return if is_past { "there was none" } else { "no alarm" }.into();
+        return if is_past { "no past alarms" } else { "no alarm" }.into();
     }
     let rows = alarms.iter().map(|alarm| {
         let [name, room] = [&alarm.name, &alarm.room].map(|text| text.clone().unwrap_or_default());
         let whose = alarm.patient.clone().unwrap_or_else(|| "gateway".into());
         let who = if name.is_empty() { whose } else { format!("{name} ({whose})") };
-        let with = alarm.with().or_else(|| alarm.owner.as_ref().map(|owner| format!("{owner} had it")));
+        let with = alarm.with().or_else(|| alarm.owner.as_ref().map(|owner| format!("accepted by {owner}")));
         [
             alarm.alarm.to_string(),
             priority(alarm.priority).into(),
@@ -191,7 +191,7 @@ fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
     });
     let open =
         alarms.iter().find(|alarm| matches!(alarm.state, State::On | State::Latched) && alarm.call.is_some());
-    let todo = open.map(|alarm| format!("\nto take it: gateway alarm accept {}\n", alarm.alarm));
+    let todo = open.map(|alarm| format!("\nto accept it: gateway alarm accept {}\n", alarm.alarm));
     table(["ALARM", "PRIORITY", "PATIENT", "ROOM", "WHAT", "SINCE", "FOR", "WITH"], rows)
         + &todo.unwrap_or_default()
 }
@@ -209,11 +209,11 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
         AlarmVerb::Accept { common, alarm } => {
             let taken = answered(&common, |name| Request::TakeAlarm { alarm, name }).await?;
             let owner = taken.owner.clone().unwrap_or_default();
-            common.output(&taken, &format!("{owner} has it: {}", of(&taken)))
+            common.output(&taken, &format!("accepted by {owner}: {}", of(&taken)))
         }
         AlarmVerb::Reject { common, alarm } => {
             let passed = answered(&common, |name| Request::PassAlarm { alarm, name }).await?;
-            let with = passed.with().unwrap_or_else(|| "passed on".into());
+            let with = passed.with().unwrap_or_else(|| "escalated".into());
             common.output(&passed, &format!("{with}: {}", of(&passed)))
         }
         AlarmVerb::Show { common, alarm, csv } => {
@@ -257,7 +257,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
         AlarmVerb::Other(words) => {
             let text = words.first().map(String::as_str).unwrap_or_default();
             Err(exit::usage(match text.parse::<u64>() {
-                Ok(alarm) => format!("say what to do with it: gateway alarm accept | reject | show {alarm}"),
+                Ok(alarm) => format!("a subcommand is required: gateway alarm accept | reject | show {alarm}"),
                 Err(_) if text == "list" => "alarms are listed by: gateway alarms".into(),
                 Err(_) => format!(
                     "gateway alarm accept | reject | show N; gateway alarms lists them. Did you mean to send {text:?} to patients? gateway alert {text:?}"
@@ -267,7 +267,8 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
     }
 }
 
-/// Who is asked to take an alarm answers it by name; anybody else shows with a PIN that it is they.
+/// Accepts or escalates an alarm. A staff member whom the alarm is calling needs only their name; others are prompted
+/// for their PIN.
 async fn answered(common: &Common, request: impl Fn(Option<String>) -> Request) -> Result<AlarmView, Stop> {
     let Some(name) = common.who.clone() else { return common.ask(&request(None)).await };
     match common.target().connect().await?.ask(&request(Some(name))).await {
@@ -276,7 +277,7 @@ async fn answered(common: &Common, request: impl Fn(Option<String>) -> Request) 
     }
 }
 
-/// `Patient D (P004), room 9: NO HEARTBEAT for 7 min`.
+/// Summarises an alarm in one line, such as `Patient D (P004), room 9: Asystole for 7 min`.
 fn of(alarm: &AlarmView) -> String {
     let id = alarm.patient.as_deref().unwrap_or("the gateway");
     let who = name_and_id(&alarm.name, id);
@@ -286,7 +287,7 @@ fn of(alarm: &AlarmView) -> String {
 
 fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
     let ended =
-        alarm.ended.as_deref().map_or_else(|| "not over".into(), |at| format!("ended {}", time::exactly(at)));
+        alarm.ended.as_deref().map_or_else(|| "still active".into(), |at| format!("ended {}", time::exactly(at)));
     let mut said = format!(
         "alarm {}, {}: {}\nbegan {}, {ended}, {}",
         alarm.alarm,
@@ -317,7 +318,7 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
 }
 
 fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
-    let ecg = ecg.ok_or_else(|| exit::failed("there is no ECG of this alarm"))?;
+    let ecg = ecg.ok_or_else(|| exit::failed("no ECG was recorded for this alarm"))?;
     let simulated = if ecg.simulated { ",SIMULATED" } else { "" };
     let mut table = format!("seconds,{}{simulated}\n", ecg.unit);
     for (n, sample) in (0_u32..).zip(&ecg.samples) {
@@ -331,7 +332,7 @@ fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
 struct AllTimes {
     #[serde(flatten)]
     times: Times,
-    /// An older gateway has none.
+    /// Reminder times, or `None` from an older gateway that lacks them.
     #[serde(flatten)]
     reminders: Option<Reminders>,
 }
@@ -340,32 +341,32 @@ fn said_times(AllTimes { times, reminders }: &AllTimes) -> String {
     let Times { next_ms, all_ms, nobody_ms, unwatched_ms, question_ms } = *times;
     let computer_lost = Readable(Condition::ComputerLost.held()).to_string();
     let rows = [
-        (duration(next_ms), "nobody has answered an alarm: the next person is asked"),
-        (duration(all_ms), "everybody is asked"),
-        (duration(nobody_ms), "all screens say that NOBODY ANSWERS"),
+        (duration(next_ms), "an unanswered alarm escalates to the next person"),
+        (duration(all_ms), "an unanswered alarm escalates to all staff"),
+        (duration(nobody_ms), "all screens mark the alarm as unanswered"),
         (duration(unwatched_ms), "a patient is without monitoring: an alarm of high priority"),
         (duration(unwatched_ms / 2), "one vital sign is not measured: an alarm of low priority"),
-        (duration(unwatched_ms.saturating_mul(2)), "it is still not measured: an alarm of medium priority"),
+        (duration(unwatched_ms.saturating_mul(2)), "the vital sign is still missing: an alarm of medium priority"),
         (duration(question_ms), "a patient's message has no answer: an alarm of low priority"),
-        ("10 s".into(), "at most, until a device or gateway that is gone is missed"),
+        ("10 s".into(), "at most, to detect a lost connection to a device or the gateway"),
         (computer_lost, "a patient's computer stays off: an alarm of low priority"),
         (Readable(BACK).to_string(), "a value is well back within its limits: it has recovered"),
-        (Readable(LONGEST_SILENCE).to_string(), "the longest silence"),
+        (Readable(LONGEST_SILENCE).to_string(), "at most, silenced alarms sound again"),
     ];
     let rows = rows.map(|(time, what)| [time, what.to_owned()]);
     let reminders =
         reminders.iter().flat_map(|all| [(all.remind_high_ms, "high"), (all.remind_medium_ms, "medium")]);
     let reminders = reminders.map(|(ms, priority)| {
-        [duration(ms), format!("an accepted {priority} alarm lasts: its owner is reminded")]
+        [duration(ms), format!("an accepted {priority} alarm persists: its owner is reminded")]
     });
     table(["AFTER", "WHAT"], rows.into_iter().chain(reminders))
-        + "how long a value is beyond its limit first: gateway limits PATIENT"
+        + "for the delay before a limit alarm, see: gateway limits PATIENT"
 }
 
 pub(super) async fn silence(common: &Common, time: Duration) -> Result<(), Stop> {
     let said = |ms: &u64| match ms {
         0 => "alarms sound again".into(),
-        ms => format!("no alarm sounds for {}, unless a new urgent one begins", duration(*ms)),
+        ms => format!("alarms are silenced for {}, unless a new urgent alarm begins", duration(*ms)),
     };
     common.print(op::Silence { time_ms: millis(time) }, said).await
 }

@@ -1,4 +1,4 @@
-//! The verbs that send something to patients, or call it off, and wait for receipts.
+//! Commands that send or cancel an alert to patients and wait for receipts.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::{
     print::receipts,
 };
 
-/// What to send.
+/// The arguments for sending or cancelling an alert.
 pub(super) struct Asked {
     pub(super) text: Option<String>,
     pub(super) is_message: bool,
@@ -33,7 +33,7 @@ pub(super) struct Asked {
 
 pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     let Asked { text, is_message, to, cancel, wait, expires, yes } = asked;
-    // Nobody shall answer questions about what cannot go out.
+    // Check the connection first, so that the user is not asked to confirm an alert that cannot be sent.
     common.connect().await.map_err(|stop| exit::reworded(&stop, format!("NOT SENT: {stop}")))?;
     let to: Option<Vec<String>> =
         (to != "all").then(|| to.split(',').map(|id| id.trim().to_owned()).collect());
@@ -43,9 +43,9 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     };
     if !yes && can_ask() {
         let question = match (&earlier, &text) {
-            (Some(earlier), _) => format!("Call off {}?", quoted(earlier)),
+            (Some(earlier), _) => format!("Cancel {}?", quoted(earlier)),
             (None, Some(text)) if cancel.is_none() => question(text, to.as_deref(), people(common).await),
-            _ => "Call it off?".into(),
+            _ => "Cancel this alert?".into(),
         };
         agreed(false, &question)?;
     }
@@ -54,8 +54,8 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     let text = text.unwrap_or_else(call_off);
     if expires > LONGEST_LIFE {
         let longest = Readable(LONGEST_LIFE);
-        // It goes out all the same.
-        notice(format!("who is away gets it within {longest} at most, not {}", Readable(expires)));
+        // An expiry time that is too long only causes a warning; the alert is still sent.
+        notice(format!("offline patients can receive this alert for at most {longest}, not {}", Readable(expires)));
     }
 
     let is_for_some = to.is_some();
@@ -67,27 +67,28 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     } else {
         line(receipts(&report, &Called::ask(common).await).trim_end())?;
     }
-    // Of a whole ward some may never have a computer; somebody who was named should have been reached.
+    // A patient without a paired computer counts as a failure only if named in `--to`, since some patients never have
+    // one.
     let misses = !report.missing.is_empty() || is_for_some && !report.no_computer.is_empty();
     Ok(if report.recipients > 0 && !misses { Exit::Done } else { Exit::InPart })
 }
 
-/// The alert whose id, or the start of it, was typed, with its text if it is one of the last.
+/// Resolves an alert id or id prefix. Also returns the alert's text if it is in `alerts`.
 fn called_by(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Option<String>), Stop> {
-    /// As long as a whole id.
+    /// Length of a full alert id.
     const WHOLE: usize = 36;
     let begins =
         |alert: &AlertReport| alert.alert.to_ascii_lowercase().starts_with(&typed.to_ascii_lowercase());
     let mut found: Vec<AlertReport> = alerts.into_iter().filter(begins).collect();
     match found.len() {
         1 => Ok(found.remove(0)).map(|alert| (alert.alert, Some(alert.text))),
-        // The gateway knows older ones, and how an id looks.
+        // Pass full or malformed ids to the gateway, which validates them and also knows older alerts.
         _ if typed.len() >= WHOLE || !typed.chars().all(|c| c.is_ascii_hexdigit() || c == '-') => {
             Ok((typed.to_owned(), None))
         }
         0 => {
             let said =
-                format!("no alert of late has an id that begins with {typed}; `gateway alerts` lists them");
+                format!("no recent alert has an id that begins with {typed}; `gateway alerts` lists them");
             Err(exit::failed(said))
         }
         _ => {
@@ -98,15 +99,16 @@ fn called_by(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Option<St
     }
 }
 
-/// Whom it reaches, whom not, and whether it is too long to be seen at once. An emergency does not wait for a gateway that cannot say so.
+/// Builds the confirmation prompt: the recipients, unreachable patients, and a warning if the text needs scrolling.
+/// `people` is `None` if the gateway was slow, because an emergency must not wait for that list.
 fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) -> String {
     let mut question = String::new();
     if is_longer_than_a_screen(text) {
-        question += "The text is longer than a patient's screen: its end is seen only by who scrolls.\n";
+        question += "The text is longer than a patient's screen: they must scroll to read the end.\n";
     }
     let Some(people) = people else {
         let whom = to.map_or_else(|| "all".into(), |to| to.join(", "));
-        return format!("{question}The gateway does not say now who gets it. Send to {whom}?");
+        return format!("{question}The list of recipients is unavailable. Send to {whom}?");
     };
     let called = Called::of_people(&people);
     let is_meant = |person: &&PersonView| {
@@ -115,7 +117,7 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
     let (there, without): (Vec<&PersonView>, Vec<&PersonView>) =
         people.iter().filter(is_meant).partition(|person| person.has_computer);
     for person in without {
-        question += &format!("{}: NO COMPUTER, tell them yourself\n", called.of(&person.id));
+        question += &format!("{}: NO COMPUTER, contact them directly\n", called.of(&person.id));
     }
     let whom = match there.as_slice() {
         [one] => called.of(&one.id),
@@ -124,10 +126,10 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
     format!("{question}Send to {whom}?")
 }
 
-/// An alert goes out before its verb is answered.
+/// Adds to a connection error that the alert may have been sent, because the gateway sends it before responding.
 fn may_be_sent(stop: Stop) -> Stop {
     if Stop::exit_of(&stop) != Exit::Unavailable {
         return stop;
     }
-    exit::unavailable(format!("{stop}. The alert may have been sent all the same: gateway alerts tells"))
+    exit::unavailable(format!("{stop}. The alert may have been sent anyway; check with: gateway alerts"))
 }

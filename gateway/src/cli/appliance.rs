@@ -1,5 +1,5 @@
-//! A gateway that is a box (`--appliance`): its radio, the verb that is its button, and its label. The radio has a socket of its own,
-//! for this machine's owner only, and knows nothing of the ward: whatever goes wrong here, the gateway watches on.
+//! Appliance mode (`--appliance`): the Wi-Fi setup hotspot, `gateway hotspot` and `gateway label`. The hotspot has its
+//! own owner-only socket and is independent of the ward, so its failures do not affect monitoring.
 
 use std::{fs::OpenOptions, io::Write, os::unix::fs::OpenOptionsExt, path::Path, sync::Arc, time::Duration};
 
@@ -23,22 +23,22 @@ use tokio::{net::unix::UCred, sync::broadcast, task::JoinHandle};
 use super::{Common, ask::agreed};
 use crate::config::Config;
 
-/// Longer than the radio's program may take.
+/// Timeout of a hotspot request. It exceeds the time allowed to the program that controls the radio.
 const PATIENCE: Duration = Duration::from_secs(70);
 
-/// What is asked of the radio.
+/// Actions of `gateway hotspot`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(tag = "verb", rename_all = "snake_case")]
 pub enum HotspotVerb {
-    /// Say what the radio does.
+    /// Show the Wi-Fi and hotspot status.
     Status,
-    /// The button: open the hotspot for ten minutes.
+    /// Open the setup hotspot for ten minutes.
     Open,
-    /// Close it before its time.
+    /// Close the setup hotspot early.
     Close,
 }
 
-/// The radio of a gateway that runs.
+/// The Wi-Fi setup hotspot of a running gateway.
 #[derive(Debug)]
 pub struct Appliance {
     hotspot: Hotspot,
@@ -46,7 +46,7 @@ pub struct Appliance {
 }
 
 impl Appliance {
-    /// Starts it if the gateway is an appliance. The caller holds the data folder.
+    /// Starts the hotspot controller if the gateway is an appliance. The caller must hold the data directory's lock.
     #[must_use]
     pub fn start(config: &Config, lines: &EventLines) -> Option<Self> {
         if !config.appliance {
@@ -67,7 +67,7 @@ impl Appliance {
         Some(Self { hotspot, button })
     }
 
-    /// Leaves no hotspot open.
+    /// Stops the controller and closes any open hotspot.
     pub async fn stop(self) {
         if let Some(button) = self.button {
             button.abort();
@@ -116,11 +116,11 @@ impl Desk for Button {
     }
 }
 
-/// The gateway that is meant, and the folder of its radio.
+/// Returns the selected gateway's status and its hotspot directory.
 async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
     if common.login()?.is_some() {
         return Err(exit::usage(
-            "this is for the owner of the machine; ask without --as and without a token",
+            "only the machine's owner may do this; run the command without --as and without a token",
         ));
     }
     let status = common.call(op::Status {}).await?;
@@ -129,7 +129,7 @@ async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
 }
 
 async fn ask(folder: &Folder, verb: HotspotVerb) -> Result<View, Stop> {
-    let none = "this gateway has no hotspot; start it with --appliance, or if it was, see its log";
+    let none = "this gateway has no hotspot; start it with --appliance, or check its log if you already did";
     let radio = Caller::connect("gateway", folder.path()).await;
     radio.map_err(|_| exit::failed(none))?.request_within(PATIENCE, &verb).await
 }
@@ -138,7 +138,8 @@ pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Re
     let (status, folder) = meant(common).await?;
     let before = ask(&folder, HotspotVerb::Status).await?;
     let has_network = before.network.is_some() && before.url.is_none();
-    // Somebody who leans on the button must not take the ward off the air.
+    // Require confirmation while clients are connected, so that an accidental button press cannot take the ward
+    // offline.
     let has_clients = status.patients_connected + status.wearables_connected > 0;
     let cuts_off = verb == HotspotVerb::Open && has_network && has_clients;
     let question = "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open it?";
@@ -150,11 +151,11 @@ pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Re
 pub(super) async fn label(common: &Common, file: &Path) -> Result<(), Stop> {
     let (status, folder) = meant(common).await?;
     let simulated = ask(&folder, HotspotVerb::Status).await?.simulated;
-    // From the disk: no answer has the passphrase.
+    // Read the label from disk, because no socket response includes the passphrase.
     let hotspot = &folder.label()?;
     let (serial, id) = (&status.doctor, &status.gateway);
     let label = Label { kind: "gateway", serial, id, hardware: "", simulated, hotspot };
-    let svg = label.svg().ok_or_else(|| exit::failed("this gateway's id fits on no label"))?;
+    let svg = label.svg().ok_or_else(|| exit::failed("this gateway's id does not fit on a label"))?;
     let name = file.display().to_string();
     let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
     made.and_then(|mut file| file.write_all(svg.as_bytes()))

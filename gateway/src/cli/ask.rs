@@ -1,4 +1,4 @@
-//! Questions before what others would notice; and what people call each other.
+//! Confirmation prompts, warnings, and the lookup of patient and device names for CLI output.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::{Common, notice, wearables::named};
 
-/// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
+/// Asks for confirmation. Without a terminal, as in a command run over `ssh`, it fails unless `--yes` was given.
 pub(super) fn agreed(yes: bool, question: &str) -> Result<(), Stop> {
     if yes {
         return Ok(());
@@ -31,7 +31,8 @@ pub(super) fn agreed(yes: bool, question: &str) -> Result<(), Stop> {
     }
 }
 
-/// As [`agreed`], for what a missing flag must not hold up, such as revoking a stolen device: a script has said yes by calling.
+/// Like [`agreed`], but proceeds without a terminal. For actions that a missing `--yes` must not block, such as
+/// revoking a stolen device.
 pub(super) fn not_declined(yes: bool, question: &str) -> Result<(), Stop> {
     agreed(yes || !can_ask(), question)
 }
@@ -83,24 +84,25 @@ pub(super) fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal()
 }
 
-/// How long a sentence may wait for names, and an emergency for who gets it.
+/// Timeout for optional lookups, such as patient names and an emergency's recipients.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Who is a patient here, if the gateway says so at once.
+/// The admitted patients, or `None` if the gateway does not respond promptly.
 pub(super) async fn people(common: &Common) -> Option<Vec<PersonView>> {
     at_once(common, op::People { all: false }).await
 }
 
-/// A further line that names some patients, if there are any. No alarm says that somebody has no device.
+/// Returns an extra output line with the ids of matching patients, or an empty string. Used for patients without a
+/// device, who raise no alarm.
 pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> bool) -> String {
-    // A gateway of the first release knows no such patients, nor the request.
+    // Ignore errors: a gateway of the first release has neither this request nor unpaired patients.
     let people = common.call(op::People { all: false }).await.unwrap_or_default();
     let mut ids: Vec<&str> = people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect();
     ids.sort_by_cached_key(|id| gateway_model::bed::pieces(id));
     if ids.is_empty() { String::new() } else { format!("\n{}", super::print::behind(label, &ids.join(", "))) }
 }
 
-/// The last alerts and messages and all older ones that are still valid, if the gateway says them at once.
+/// Recent alerts, plus older ones that are still valid. Empty if the gateway does not respond promptly.
 pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
     const LAST: u32 = 200;
     let mut last = at_once(common, op::Alerts { limit: LAST }).await.unwrap_or_default();
@@ -112,23 +114,24 @@ pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
     last
 }
 
-/// What people call a device of which the gateway says the UUID.
+/// Returns a function that maps a device's UUID to its name.
 pub(super) async fn device_names(common: &Common) -> impl Fn(&str) -> String + use<> {
     let all = if common.json { None } else { at_once(common, op::DeviceNames {}).await }.unwrap_or_default();
     move |id| all.get(id).map_or(id, String::as_str).to_owned()
 }
 
-/// Asked on a connection of its own: a late answer must not be taken for that to something else.
+/// Runs an optional lookup with a short timeout. It uses its own connection, so that a late response is not mistaken
+/// for that of another request.
 async fn at_once<O: Operation>(common: &Common, operation: O) -> Option<O::Response> {
     timeout(PATIENCE, common.call(operation)).await.ok()?.ok()
 }
 
-/// What people call the patients, by id.
+/// Patient names by id.
 #[derive(Debug, Default)]
 pub(super) struct Called(BTreeMap<String, String>);
 
 impl Called {
-    /// Asks the gateway; one that is older than names has none.
+    /// Fetches the patient names. The result is empty for an older gateway that stores none.
     pub(super) async fn ask(common: &Common) -> Self {
         Self::of_people(&people(common).await.unwrap_or_default())
     }
@@ -143,12 +146,12 @@ impl Called {
         Self(named.collect())
     }
 
-    /// `Patient C (P003)`, or the id alone.
+    /// Formats a patient as `Patient C (P003)`, or as the id if the name is unknown.
     pub(super) fn of(&self, id: &str) -> String {
         self.find(id).unwrap_or_else(|| id.to_owned())
     }
 
-    /// A sentence with `Patient C (P003)'s` for each `P003's` in it.
+    /// Replaces each possessive id in a sentence, such as `P003's`, with `Patient C (P003)'s`.
     pub(super) fn within(&self, sentence: &str) -> String {
         let named = |word: &str| {
             word.split_once('\'')
@@ -157,7 +160,7 @@ impl Called {
         sentence.split(' ').map(named).collect::<Vec<_>>().join(" ")
     }
 
-    /// [`Self::of`] for who has a name.
+    /// Like [`Self::of`], but returns `None` if the patient's name is unknown.
     pub(super) fn find(&self, id: &str) -> Option<String> {
         self.0.get(id).map(|name| format!("{name} ({id})"))
     }

@@ -1,4 +1,4 @@
-//! The verbs of the audit: to read the journal, to keep it elsewhere, and to check it.
+//! `gateway audit`: lists, exports and verifies the journal.
 
 use std::{
     collections::BTreeMap,
@@ -36,81 +36,82 @@ use super::{
 };
 use crate::audit::{check, source::Source};
 
-/// Findings that are said one by one.
+/// Maximum number of findings printed individually.
 const LISTED: usize = 50;
 
-/// What can be done with the audit. Nothing but `--remove` needs the gateway to run.
+/// Subcommands of `gateway audit`. Only `--remove` requires a running gateway.
 #[derive(Debug, Subcommand)]
 pub enum AuditVerb {
-    /// Show who did and read what, the newest first. Patients stand by their ids.
+    /// List actions and data reads, newest first. Patients are shown by id.
     List {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         gateway: Which,
-        /// List from this export instead, without any gateway.
+        /// Read this audit export instead of a gateway's journal.
         file: Option<PathBuf>,
-        /// Only rows about this patient.
+        /// Show only rows about this patient.
         #[arg(long, value_name = "ID")]
         patient: Option<PatientId>,
-        /// Only what this person did or read.
+        /// Show only this person's actions and reads.
         #[arg(long, value_name = "NAME")]
         person: Option<String>,
-        /// Only who read what: data of patients, signals, conversations and their files, exported records.
+        /// Show only reads: of patient data, waveforms, conversations, attachments and exported records.
         #[arg(long)]
         readings: bool,
-        /// From this time on: 8h (ago), 14:00, 2026-12-20.
+        /// Show rows from this time on: 8h (ago), 14:00, 2026-12-20.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         since: Option<Moment>,
-        /// Before this time; a day alone is included.
+        /// Show rows before this time; a date without a time includes that whole day.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         until: Option<Moment>,
-        /// How many at most.
+        /// Maximum number of rows to show.
         #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
         last: u32,
     },
-    /// Write the rows and a signed head into a new file, to be kept elsewhere.
+    /// Export the journal and its signed head to a new file, to store elsewhere.
     Export {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         gateway: Which,
-        /// The file.
+        /// The file to create; it must not exist yet.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
-        /// Only the rows before this time; a day alone is included.
+        /// Export only rows before this time; a date without a time includes that whole day.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         until: Option<Moment>,
-        /// No rows, only the head: two short lines that tell nothing of anybody.
+        /// Export only the signed head: two short lines with no personal data.
         #[arg(long, conflicts_with = "until")]
         head_only: bool,
-        /// Then verify the file and take its rows off the gateway's disk. They stay provable.
+        /// Verify the export, then delete its rows from the gateway. They remain verifiable from the file.
         #[arg(long, requires = "until")]
         remove: bool,
-        /// Also rows that another system, which follows the journal, has not got yet.
+        /// Also delete rows that a system following the journal has not read yet.
         #[arg(long, requires = "remove")]
         even_unread: bool,
     },
-    /// Name every row that was changed, removed or moved. Exit code 1: there is one; 3: a restore has lost some.
+    /// Find rows that were changed, removed or moved. Exits with status 1 if there are any, or 3 if a restore lost
+    /// rows.
     Verify {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         gateway: Which,
-        /// Check this export instead, without any gateway.
+        /// Verify this audit export instead of a gateway's journal.
         file: Option<PathBuf>,
-        /// What that file's key must be: `gateway keys list alert` shows it there.
+        /// The expected fingerprint of the export's signing key, as shown by `gateway keys list alert`.
         #[arg(long, value_name = "FINGERPRINT", requires = "file")]
         gateway_key: Option<Fingerprint>,
-        /// An earlier export, which the journal or that file must continue; may be given several times.
+        /// An earlier export that the verified journal or file must continue; can be repeated.
         #[arg(long, value_name = "FILE")]
         against: Vec<PathBuf>,
     },
 }
 
-/// A gateway, running or not.
+/// Selects a running or stopped gateway.
 #[derive(Debug, clap::Args)]
 pub struct Which {
     #[command(flatten)]
     common: Common,
-    /// A file with the passphrase, PIN or credential of a gateway that is stopped [default: it is asked for].
+    /// A file with the database passphrase, PIN or credential of a stopped gateway [default: prompt].
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
 }
@@ -193,13 +194,14 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
     let is_short = before.is_none_or(|before| before <= 1);
     let HeadView { archived, restores, .. } = source.ask(Request::AuditHead { size: None }).await?;
     let archived = (is_short && archived > 0)
-        .then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
+        .then(|| format!("NOT SEARCHED: {} archived to a file", self::rows(1, archived)));
 
     let devices = source.ask(Request::DeviceNames {}).await.unwrap_or_default();
     print_rows(&AuditMatches { rows, before }, &filter, devices, restored(&restores).chain(archived))
 }
 
-/// The rows of a file that was changed are shown, too, but nobody shall take them for the journal's.
+/// Lists the rows of an audit export. A modified file is still listed, but the command then fails so that its rows are
+/// not trusted.
 fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result<(), Stop> {
     let (export, verdict) = (check::open(path)?, check::verify_file(path)?);
     let found = check::search_file(path, filter, last)?;
@@ -209,7 +211,7 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
         let (first, size) = (export.after() + 1, export.head.size);
         let has = if first > size { "no rows".to_owned() } else { rows(first, size) };
         let searched = format!(
-            "the file has {has}; to prove whose they are: gateway audit verify FILE --gateway-key FINGERPRINT"
+            "the file has {has}; to verify its origin: gateway audit verify FILE --gateway-key FINGERPRINT"
         );
 
         print_rows(&found, filter, BTreeMap::new(), restored(&verdict.restores).chain([searched]))?;
@@ -218,12 +220,12 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
         return Ok(());
     }
     Err(exit::failed(format!(
-        "NOT PROVED: rows were changed or removed; this names them: gateway audit verify {}",
+        "NOT PROVED: rows were changed or removed; to list them: gateway audit verify {}",
         path.display()
     )))
 }
 
-/// `searched`: what is to be said of where they were looked for.
+/// Prints audit rows, followed by the notes in `searched` on what the search covered.
 fn print_rows(
     AuditMatches { rows, before }: &AuditMatches,
     filter: &Filter,
@@ -240,29 +242,30 @@ fn print_rows(
     let more = before
         .filter(|before| *before > 1)
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
-    // An alert is one row for all to whom it went.
+    // An alert has one row for all its recipients, so filtering by patient shows only the receipts.
     let has_receipt = |row: &EntryView| matches!(row.happening, JournalEvent::Receipt { .. });
     let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt))
-        .then(|| "an alert's words, its kind and who sent it stand before its receipts in the list without --patient".to_owned());
+        .then(|| "to see an alert's text, kind and sender, list without --patient: its row precedes its receipts".to_owned());
     let overviews = filter.patient.as_ref().map(|patient| {
-        format!("NOT LISTED: who saw {patient} among all beds. Those rows say \"overview of the ward\": --readings without --patient has them")
+        format!("NOT LISTED: who saw {patient} in the overview of the ward. To list those reads, use --readings without --patient")
     });
     let notes = [alerts, more, none, overviews].into_iter().flatten().chain(searched);
     line(&rows.iter().map(said).chain(notes).collect::<Vec<_>>().join("\n"))
 }
 
-/// Says what was searched: the time may be why, as well as a name.
+/// The message for an empty result. It repeats the time range and hints at names, since either filter may be the cause.
 fn none_fits(filter: &Filter) -> String {
     let bound = |word: &str, ms: Option<u64>| {
         or_empty(ms, |ms| format!(" {word} {}", time::exactly(&rfc3339(UnixMillis(ms)))))
     };
     let is_named = filter.patient.is_some() || filter.person.is_some();
     let hint =
-        if is_named { "; if there should be one, write the name or id whole, as in the rows" } else { "" };
-    format!("no row fits{}{}{hint}", bound("from", filter.since_ms), bound("until", filter.until_ms))
+        if is_named { "; names and ids must be given in full, as they appear in the rows" } else { "" };
+    format!("no matching rows{}{}{hint}", bound("from", filter.since_ms), bound("until", filter.until_ms))
 }
 
-/// Reads the file back; `remove`: and lets its rows go, with whether unread ones may.
+/// Verifies a new export and prints the result. If `remove` is `Some(even_unread)`, also deletes the exported rows from
+/// the gateway.
 async fn exported(
     common: &Common,
     source: &mut Source,
@@ -273,7 +276,7 @@ async fn exported(
     let (first, head) = (export.after() + 1, &export.head);
     let mut removed = false;
     if let Some(even_unread) = remove.filter(|_| verdict.findings.is_empty() && verdict.rows > 0) {
-        // What is evidence stays where it is.
+        // Delete nothing if the rows show signs of tampering, because they are evidence.
         verdict.findings = source.verify(&[path.to_owned()]).await?.0.findings;
         verdict.findings.retain(|finding| finding.first <= head.size);
         if verdict.findings.is_empty() {
@@ -291,10 +294,10 @@ async fn exported(
         format!("{} has {what} and the signed head of {}\n", path.display(), several(head.size, "row"));
     said += match remove {
         _ if removed => {
-            "they have left the gateway's disk, and leave its backup: keep the file, and a copy of it"
+            "the rows were deleted from the gateway and will be deleted from its backup: keep the file, and a copy of it"
         }
         Some(_) => "nothing was removed",
-        None => "keep it elsewhere; later: gateway audit verify --against FILE",
+        None => "store the file elsewhere; to check the journal later: gateway audit verify --against FILE",
     };
     let file = OfFile { first, gateway_key: Fingerprint::of(&export.key).to_string(), removed };
     tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
@@ -335,11 +338,11 @@ fn verify_file(
     tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
 }
 
-/// What is left after a restore is sound, and nothing in it shows how much is gone.
+/// Returns a warning for each restore, because a restored journal verifies correctly without showing how much was lost.
 pub(super) fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
     restores.iter().map(|(n, time)| {
         let time = time::exactly(&rfc3339(*time));
-        format!("RESTORED from a copy; that was done {time}, and row {n} says how old the copy was. Rows newer than the copy are lost, also of who read what; earlier exports have some, and `patient audit` those that a computer had fetched by then: at a login, or by that command")
+        format!("RESTORED from a copy on {time}; row {n} gives the copy's age. Rows newer than the copy are lost, including records of reads. Earlier exports may have some, and `patient audit` shows those that a patient app had already fetched, at login or with that command")
     })
 }
 
@@ -353,31 +356,31 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
         format!("all {read_rows} on the disk are as they were written")
     }];
     if *archived > 0 {
-        said.push(format!("{} left the disk for a file", rows(1, *archived)));
+        said.push(format!("{} archived to a file", rows(1, *archived)));
     }
     said.extend(restored(&verdict.restores));
-    // A few may have come since the head.
+    // Ignore a small difference: rows may have been added since the head was signed.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
-        said.push(format!("{behind} rows are not in the tree yet; a running gateway takes them in"));
+        said.push(format!("{behind} rows are not in the Merkle tree yet; the gateway adds them while it runs"));
     }
     said.push(format!("head: {}, root {}", several(head.size, "row"), hex::encode(head.root)));
     if is_changed {
         said.push(
-            "an older copy of the data folder that was put back looks like this, too. Next: take the backup's disk away, keep a \
-             `gateway audit export`, and verify --against every earlier one"
+            "rolling the data directory back to an older copy gives the same result. Next: disconnect the backup drive, save a \
+             `gateway audit export`, and verify --against every earlier export"
                 .into(),
         );
     } else if against.is_empty() {
         said.push(
-            "whoever has the database's key could have written it all anew; to rule that out, add --against FILE, an earlier `gateway audit export`".into(),
+            "anyone with the database key could have rewritten the whole journal; to rule that out, add --against FILE, an earlier `gateway audit export`".into(),
         );
     } else if findings.is_empty() {
-        said.push(format!("it has all that {} kept", several(against.len(), "file")));
+        said.push(format!("the journal contains everything recorded in {}", several(against.len(), "file")));
     }
     said.join("\n")
 }
 
-/// Prints the findings, then the rest; gives the exit code.
+/// Prints the findings and a summary, and returns the exit status.
 fn tell(common: &Common, told: &Told<'_>, rest: &str) -> Result<Exit, Stop> {
     let findings = &told.verdict.findings;
     let (exit, heading) = match findings.iter().map(|finding| finding.what).min() {
@@ -406,8 +409,8 @@ fn said(Finding { what, first, last, to, witness }: &Finding) -> String {
             format!("MOVED, now {}", to.map(|to| rows(to, to + (last - first))).unwrap_or_default())
         }
         What::CutOff => "CUT OFF the end".to_owned(),
-        What::Rebuilt => "REBUILT: one or more of these are not those of a signed head".to_owned(),
-        What::Tree => "the TREE does not fit itself from here on".to_owned(),
+        What::Rebuilt => "REBUILT: at least one of these rows does not match a signed head".to_owned(),
+        What::Tree => "the Merkle TREE is inconsistent from this row on".to_owned(),
         What::Lost => "LOST: the gateway was restored from a backup without them".to_owned(),
     };
     let witness = or_empty(witness.as_ref(), |witness| format!(" ({witness})"));

@@ -1,4 +1,4 @@
-//! The verbs about the backup: where it lies and how it stands, and the recovery key that opens it.
+//! `gateway backup` and `gateway recovery-key`.
 
 use std::{
     io::{self, Write},
@@ -20,20 +20,20 @@ use provision::qr;
 
 use super::{Common, print::or_empty, progress, run::Settings};
 
-/// How often whoever waits hears how far it is.
+/// Interval between progress updates during a backup.
 const SOON: Duration = Duration::from_secs(1);
 
-/// Sets the backup up in `folder`, copies now, or only says how it stands.
+/// Sets up the backup in `folder`, starts a copy if `now` is set, and prints the backup's status.
 pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) -> Result<Exit, Stop> {
     let mut client = common.connect().await?;
     let before: BackupView = client.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await?;
     let mut copy = 0;
     if folder.is_some() || now {
         let folder = folder.map(|folder| {
-            // The gateway runs elsewhere.
+            // Send an absolute path, because the gateway has a different working directory.
             let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
             let name = folder.to_str().map(str::to_owned);
-            name.ok_or_else(|| exit::usage("the folder's name is no text; give it another one"))
+            name.ok_or_else(|| exit::usage("the directory's name is not valid UTF-8; choose another name"))
         });
         copy = client.ask(&Request::BackUp { folder: folder.transpose()? }).await?;
     }
@@ -41,12 +41,12 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
     if let (Some(trouble), Some(old)) =
         (&view.trouble, before.folder.filter(|old| folder.is_some() && view.folder.as_ref() != Some(old)))
     {
-        // A good backup is not given up for a place that takes none.
+        // The copy to the new directory failed, so switch back to the previous one.
         client.ask::<u64>(&Request::BackUp { folder: Some(old.clone()) }).await?;
         let stands = if before.last.is_some() {
-            format!("The backup goes on in {old}")
+            format!("The backup continues in {old}")
         } else {
-            format!("There is still NO BACKUP: {old} has no copy either; name another folder")
+            format!("There is still NO BACKUP: {old} has no copy either; choose another directory")
         };
         return Err(exit::failed(format!("{trouble}. {stands}")));
     }
@@ -54,7 +54,7 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
     Ok(if copy > 0 && view.trouble.is_some() { Exit::Failed } else { Exit::Done })
 }
 
-/// How the backup stands when this copy was made or tried.
+/// Waits until copy number `copy` has succeeded or failed, and returns the backup's status.
 async fn wait_for(client: &mut Client, copy: u64) -> Result<BackupView, Stop> {
     let wait_ms = if copy == 0 { 0 } else { millis(SOON) };
     loop {
@@ -87,17 +87,17 @@ fn how_it_stands(view: &BackupView) -> String {
     };
     let old = or_empty(view.lacks_samples_until.as_deref().map(time::exactly), |until| {
         format!(
-            "\n            without the samples from before the upgrade (until {until}), which follow by themselves"
+            "\n            without the samples from before the upgrade (until {until}), which follow automatically"
         )
     });
     let checked = view.checked.as_deref().map(time::exactly);
-    let checked = checked.unwrap_or_else(|| "not yet; it is done each night".into());
+    let checked = checked.unwrap_or_else(|| "not yet; the check runs nightly".into());
     let worries: String = view.worries().iter().map(|worry| format!("\nWARNING     {worry}")).collect();
     let size = or_empty(view.bytes, |size| format!(" ({})", bytes(size)));
     format!("backup in   {folder}{size}\ncopied      {last}{old}\nchecked     {checked}{worries}")
 }
 
-/// Shows the recovery key. The gateway forgets it only when it was printed.
+/// Prints the recovery key. The gateway discards its copy only after printing has succeeded.
 pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop> {
     let mut client = common.connect().await?;
     let key: RecoveryKeyView = client.ask(&Request::RecoveryKey { new }).await?;
@@ -109,7 +109,7 @@ pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop>
     let mut output = io::stdout().lock();
     let printed = writeln!(output, "{text}").and_then(|()| output.flush());
     printed.map_err(|error| {
-        exit::failed(format!("the recovery key was not printed whole: {error}; ask for it again"))
+        exit::failed(format!("the recovery key was not printed completely: {error}; run the command again"))
     })?;
     client.ask::<()>(&Request::ForgetRecoveryKey {}).await?;
     let before: BackupView = client.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await?;
@@ -117,14 +117,14 @@ pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop>
         let copy = client.ask(&Request::BackUp { folder: None }).await?;
         if let Some(trouble) = wait_for(&mut client, copy).await?.trouble {
             return Err(exit::partial(format!(
-                "keep the old words, too: the backup in {folder} opens with them alone until it is copied again. Now {trouble}"
+                "keep the old recovery key too: only it unlocks the backup in {folder} until the next successful copy. The copy failed: {trouble}"
             )));
         }
     }
     Ok(())
 }
 
-/// The flags are remembered on the disk that a restore has to do without.
+/// Asks the user to write down the gateway's start command, because its saved flags are not in the backup.
 async fn start_to_note(client: &mut Client) -> String {
     let status = client.ask::<Status>(&Request::Status {}).await.ok();
     let remembered = status.and_then(|status| {
@@ -133,12 +133,12 @@ async fn start_to_note(client: &mut Client) -> String {
         settings.flags.secret_file = None;
         let flags: String = settings.flags().iter().map(|flag| format!(" {}", flag.display())).collect();
         Some(format!(
-            "\nUnless a service or script starts it with other flags, it is:\n\n    gateway --id {}{flags}",
+            "\nUnless a service or script uses other flags, the command is:\n\n    gateway --id {}{flags}",
             status.doctor
         ))
     });
     format!(
-        "Note beside the words the command that starts this gateway: the backup does not have it.{}",
+        "Also write down the command that starts this gateway: it is not in the backup.{}",
         remembered.unwrap_or_default()
     )
 }
@@ -150,9 +150,9 @@ fn on_paper(key: &RecoveryKeyView) -> String {
     format!(
         "RECOVERY KEY of this Vitalward gateway, as a QR code and in words:\n\n{}\n\
          Write these 12 words down NOW, or print this page. They are shown only once.\n\n{}\n\n\
-         If this machine is lost, they open its backup on another one: gateway restore DIR\n\
-         Keep the paper locked away, and not with the backup: both together open every patient's record.\n\
-         Without it nobody can open a backup, not even the makers of this program.",
+         If this machine is lost, they unlock its backup on another one: gateway restore DIR\n\
+         Lock the paper away, separately from the backup: together they give access to every patient's record.\n\
+         Without this key no one can open the backup, not even Vitalward's developers.",
         qr::printed(&key.qr).unwrap_or_default(),
         rows.join("\n")
     )
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_says_the_words_and_its_qr_code_does_too() {
+    fn recovery_sheet_has_the_key_as_words_and_qr_code() {
         let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
         let page = on_paper(&RecoveryKeyView { words: words.into(), qr: words.to_uppercase() });
         assert!(page.contains("   6. sausage") && page.contains("12. yellow"), "{page}");

@@ -1,5 +1,5 @@
-//! `gateway provision batch`: the devices of a table one after the other, and a sheet of labels for them. What is done the gateway
-//! knows, so the same command goes on where it stopped.
+//! `gateway provision batch`: provisions the devices in a CSV file one by one, and writes a label sheet. Devices that
+//! are already provisioned are skipped, so running the command again resumes it.
 
 use std::{collections::BTreeMap, fs, net::SocketAddr, path::Path, time::Duration};
 
@@ -28,15 +28,15 @@ use super::{
     provision::{Network, SPARE, warn_if_second},
 };
 
-/// Longest table, in bytes.
+/// Maximum size of the CSV file, in bytes.
 const LONGEST: usize = 4 << 20;
-/// How long labels wait for a device's first sample.
+/// How long to wait for a device's first sample, which shows whether its label must say SIMULATED.
 const FIRST_SAMPLE: Duration = Duration::from_secs(5);
-/// What is wrong with a row whose patient is left empty.
-const NOBODYS: &str = "it names no patient";
-/// By this a sheet is known that may be written over.
+/// The error for a row with an empty patient cell.
+const NOBODYS: &str = "the patient is missing";
+/// The label sheet's title. Only a file that contains it may be overwritten.
 const TITLE: &str = "Vitalward device labels";
-/// Three labels of 63.5 x 38.1 mm in a row, 21 on a page of A4.
+/// CSS for A4 sheets of 21 labels, three per row, each 63.5 x 38.1 mm.
 const STYLE: &str = "@page{size:A4;margin:15.1mm 7.2mm}body{margin:0;font:10pt sans-serif;display:grid;\
     grid-template-columns:repeat(3,63.5mm);column-gap:2.5mm;color:#000;background:#fff}\
     div{height:38.1mm;display:flex;align-items:center;overflow:hidden;break-inside:avoid;overflow-wrap:anywhere}\
@@ -48,14 +48,14 @@ struct Row {
     line: usize,
     patient: PatientId,
     code: PairingCode,
-    /// The whole text of its QR code.
+    /// The full text of the device's QR code, if it was scanned.
     scanned: Option<String>,
     serial: Option<String>,
     address: Option<SocketAddr>,
 }
 
 impl Row {
-    /// Provisioned devices that may be this row's, whoever has them.
+    /// Provisioned devices that match this row's serial number or code, for any patient.
     fn alike<'a>(&self, devices: &'a [DeviceView]) -> impl Iterator<Item = &'a DeviceView> {
         devices.iter().filter(|device| device.state == State::Provisioned).filter(|device| {
             match &self.serial {
@@ -70,12 +70,12 @@ impl Row {
         self.alike(devices).find(|device| is(device.patient.as_deref(), self.patient.as_str()))
     }
 
-    /// For a row that failed: who has its device, if somebody seems to.
+    /// A hint for a failed row whose device seems to be assigned to another patient.
     fn elsewhere(&self, devices: &[DeviceView]) -> String {
         let said = |DeviceView { name, patient, .. }: &DeviceView| {
             let (has, wanted) = (patient.as_deref().unwrap_or_default(), &self.patient);
             format!(
-                " (If it is {name}: {has} has that. To move it: gateway provision reprovision {name} --patient {wanted})"
+                " (If this is {name}, it is assigned to {has}. To move it: gateway provision reprovision {name} --patient {wanted})"
             )
         };
         self.alike(devices).next().map(said).unwrap_or_default()
@@ -86,25 +86,26 @@ fn is(known: Option<&str>, wanted: &str) -> bool {
     known.is_some_and(|known| known.eq_ignore_ascii_case(wanted))
 }
 
-/// What to ask if a patient stands in several rows: by a slip of the finger, somebody's vitals would count for another.
+/// Returns a confirmation prompt if a patient appears in several rows, because a typo would record one person's vitals
+/// under another.
 fn doubled(rows: &[Row], devices: &[DeviceView]) -> Option<String> {
     let mut of = BTreeMap::<String, Vec<&Row>>::new();
     rows.iter().for_each(|row| of.entry(row.patient.as_str().to_uppercase()).or_default().push(row));
     of.retain(|_, rows| rows.len() > 1 && rows.iter().any(|row| row.done(devices).is_none()));
     let lines = |rows: &[&Row]| rows.iter().map(|row| row.line.to_string()).collect::<Vec<_>>().join(", ");
     let said: Vec<String> =
-        of.iter().map(|(patient, rows)| format!("{patient} is in the lines {}", lines(rows))).collect();
+        of.iter().map(|(patient, rows)| format!("{patient} appears in lines {}", lines(rows))).collect();
     (!said.is_empty())
-        .then(|| format!("{}. Devices of one patient must be on the same body. Go on?", said.join("; ")))
+        .then(|| format!("{}. All devices of a patient must be worn by that person. Continue?", said.join("; ")))
 }
 
-/// What became of a row.
+/// The result of provisioning one row.
 #[derive(Serialize)]
 struct Outcome {
     line: usize,
     patient: String,
     device: Option<String>,
-    /// `provisioned`, `already` or `failed`.
+    /// The row's status: `provisioned`, `already` or `failed`.
     outcome: &'static str,
     error: Option<String>,
 }
@@ -125,7 +126,7 @@ pub(super) async fn batch(
     if let Some(question) = doubled(&rows, &before) {
         agreed(yes, &question)?;
     }
-    // No later row would fare better.
+    // These errors would affect every later row too, so they stop the batch.
     let is_fatal =
         |stop: &Stop| matches!(stop.code(), None | Some("not_allowed" | "locked" | "old_copy" | "storage"));
     let mut failed = 0;
@@ -147,7 +148,7 @@ pub(super) async fn batch(
                 Err(stop) if is_fatal(&stop) => {
                     let line = row.line;
                     let message =
-                        format!("stopped at line {line}: {stop}. The same command goes on from there");
+                        format!("stopped at line {line}: {stop}. Run the same command again to resume");
                     return Err(exit::reworded(&stop, message));
                 }
                 Err(stop) => {
@@ -162,7 +163,7 @@ pub(super) async fn batch(
         }
         let device = device.as_deref().unwrap_or("the device");
         let said = match (error, outcome) {
-            // The table may be at fault as well as the device.
+            // Name the line, because the fault may be in the CSV file rather than the device.
             (Some(error), _) => format!("line {} FAILED: {error}", row.line),
             (None, "already") => format!("{device} was provisioned before"),
             (None, _) => format!("{device} is provisioned"),
@@ -181,7 +182,7 @@ pub(super) async fn batch(
     }
     if failed > 0 {
         let exit = if failed == rows.len() { Exit::Failed } else { Exit::InPart };
-        let message = format!("{summary}. Mend the other lines and run the same command again");
+        let message = format!("{summary}. Fix the failed lines and run the same command again");
         return Err(Stop::new(exit, message));
     }
     if !common.json {
@@ -190,7 +191,7 @@ pub(super) async fn batch(
     Ok(())
 }
 
-/// Writes a sheet with the labels of these devices, however they were connected.
+/// Writes a label sheet for the named devices, whether paired or provisioned.
 pub(super) async fn label(common: &Common, names: &[String], out: &Path) -> Result<(), Stop> {
     refuse_other_file(out)?;
     let mut client = common.connect().await?;
@@ -217,7 +218,7 @@ fn refused(path: &Path, why: &str) -> Stop {
 
 fn refuse_other_file(path: &Path) -> Result<(), Stop> {
     if path.exists() && !file::read_text(path, 64 * LONGEST).is_ok_and(|text| text.contains(TITLE)) {
-        return Err(refused(path, "is there already, and is no sheet of labels; choose another name"));
+        return Err(refused(path, "already exists and is not a label sheet; choose another name"));
     }
     Ok(())
 }
@@ -227,8 +228,8 @@ async fn sheet_of(common: &Common, client: &mut Client, devices: &[&DeviceView])
     Ok(sheet(devices, &simulated, &people(common).await.unwrap_or_default()))
 }
 
-/// The ids of the wearables that are programs. Only their samples say so, and the first of the last device is still on its way.
-/// It asks again and again: whoever waits for events stands in the journal as having read the ward, and gets none of others' patients.
+/// Returns the ids of the simulated wearables. Only a sample reveals that, so this waits for each device's first one.
+/// It polls, because an event subscription is journalled as a read of the ward and omits other care teams' patients.
 async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<String>, Stop> {
     let end = tokio::time::Instant::now() + FIRST_SAMPLE;
     loop {
@@ -242,30 +243,31 @@ async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<S
     }
 }
 
-/// Excel's plain CSV is in the code page of its country. What is read of it here is ASCII, so other cells may be garbled.
+/// Decodes a CSV file. Excel saves plain CSV in a local code page; lossy decoding is safe because the columns used here
+/// are ASCII.
 fn text(saved: &[u8]) -> Result<String, String> {
-    // .xlsx and .ods; .xls.
+    // The magic bytes of ZIP (.xlsx, .ods) and of .xls files.
     if saved.starts_with(b"PK\x03\x04") || saved.starts_with(b"\xd0\xcf\x11\xe0") {
-        return Err("is a spreadsheet's own file; save it there as CSV".into());
+        return Err("is a spreadsheet workbook; save it as CSV".into());
     }
     file::text(saved)
         .or_else(|_| file::text(String::from_utf8_lossy(saved).as_bytes()))
         .map_err(|error| error.to_string())
 }
 
-/// All rows, or what is wrong with each that cannot be read.
+/// Parses all rows, or returns the errors of all invalid ones.
 fn rows(text: &str) -> Result<Vec<Row>, String> {
     let table = Table::parse(text).map_err(|error| error.to_string())?;
     let (head, _) = table
         .head(&["patient", "code"])
-        .map_err(|error| format!("{error}; the first line names the columns patient and code"))?;
+        .map_err(|error| format!("{error}; the first line must name the columns patient and code"))?;
     let mut lines = table.rows().iter().skip(head);
     let names = lines.next().map(|(_, names)| names.clone()).unwrap_or_default();
     let (mut rows, mut wrong, mut spares) = (Vec::<Row>::new(), Vec::new(), Vec::new());
     for (line, cells) in lines {
         match row(*line, &names, cells) {
             Ok(row) => match rows.iter().find(|earlier| earlier.code == row.code) {
-                Some(twin) => wrong.push(format!("line {line} has the code of line {}", twin.line)),
+                Some(twin) => wrong.push(format!("line {line} repeats the code of line {}", twin.line)),
                 None => rows.push(row),
             },
             Err(_) if cell(&names, cells, "patient").is_none() => spares.push(line),
@@ -275,14 +277,14 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
     if let Some((first, more)) = spares.split_first() {
         let more = match more.len() {
             0 => String::new(),
-            count => format!(", like {}", several(count, "later line")),
+            count => format!(", as in {}", several(count, "later line")),
         };
-        wrong.push(format!("line {first}: {NOBODYS}{more}. {SPARE}: take the lines of spares out"));
+        wrong.push(format!("line {first}: {NOBODYS}{more}. {SPARE}: remove the lines of spare devices"));
     }
     if !wrong.is_empty() {
         return Err(wrong.join("\n"));
     }
-    if rows.is_empty() { Err("there is no device below the names of the columns".into()) } else { Ok(rows) }
+    if rows.is_empty() { Err("the file lists no devices below its header".into()) } else { Ok(rows) }
 }
 
 fn cell<'a>(names: &StringRecord, cells: &'a StringRecord, wanted: &str) -> Option<&'a str> {
@@ -293,11 +295,11 @@ fn cell<'a>(names: &StringRecord, cells: &'a StringRecord, wanted: &str) -> Opti
 fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, Box<dyn std::error::Error>> {
     let cell = |wanted: &str| cell(names, cells, wanted);
     let patient = cell("patient").ok_or(NOBODYS)?.parse()?;
-    let (code, serial) = (cell("code").ok_or("it has no code")?, cell("serial").map(str::to_owned));
+    let (code, serial) = (cell("code").ok_or("the code is missing")?, cell("serial").map(str::to_owned));
     // A scanner types the whole QR code into the cell.
     if code.starts_with('{') {
         if !code.ends_with('}') {
-            return Err("the QR code's text is cut: scan it again. If it ends at one of its commas, put ; between the columns, or save the table from a spreadsheet".into());
+            return Err("the QR code's text is truncated: scan it again. If it ends at one of its commas, put ; between the columns, or save the table from a spreadsheet".into());
         }
         let scan = Scan::parse(code)?;
         let serial = serial.or_else(|| Some(scan.claims().identity.serial.to_string()));
@@ -306,11 +308,12 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
     }
     let address =
         cell("address").map(str::parse).transpose().map_err(|_| "an address looks like 192.0.2.7:40123")?;
-    let code = code.parse().map_err(|error| format!("its code: {error}"))?;
+    let code = code.parse().map_err(|error| format!("invalid code: {error}"))?;
     Ok(Row { line, patient, code, scanned: None, serial, address })
 }
 
-/// A label says which device goes to which bed. It names no person and opens nothing: its QR code is the device's id.
+/// Renders labels that match devices to beds. A label has no patient name and no secret: its QR code is the device's
+/// id.
 fn sheet(devices: &[&DeviceView], simulated: &[String], people: &[PersonView]) -> String {
     let room = |device: &DeviceView| {
         people.iter().find(|person| Some(&person.id) == device.patient.as_ref())?.room.as_ref()
@@ -345,22 +348,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_patient_in_two_rows_is_asked_about_before_any_device_is_given() {
+    fn duplicate_patient_requires_confirmation() {
         let asked = |last: &str| {
             doubled(&rows(&format!("patient,code\nP011,ABC-DEF-GH2\n{last},JKM-NPQ-RS3\n")).unwrap(), &[])
         };
         assert_eq!(asked("P012"), None);
-        assert!(asked("p011").unwrap().starts_with("P011 is in the lines 2, 3."));
+        assert!(asked("p011").unwrap().starts_with("P011 appears in lines 2, 3."));
     }
 
     #[test]
-    fn a_scanned_text_between_commas_is_not_blamed_on_the_scan() {
+    fn qr_text_split_at_commas_suggests_semicolons() {
         let why = rows("patient,code\nP001,{\"deviceId\":\"a\",\"pairingCode\":\"b\"}\n").unwrap_err();
         assert!(why.contains("put ; between the columns"), "{why}");
     }
 
     #[test]
-    fn a_table_reads_the_same_however_it_was_saved() {
+    fn csv_dialects_and_encodings_parse_alike() {
         let clean = rows("patient,code,serial\nP001,ABC-DEF-GH2,W1\nP002,ABC-DEF-GH3,\n").unwrap();
         assert_eq!((clean.len(), clean[0].serial.as_deref(), &clean[1].serial), (2, Some("W1"), &None));
         for saved in [
@@ -372,21 +375,21 @@ mod tests {
         let western =
             b"patient;code;serial;Pfleger\r\nP001;ABC-DEF-GH2;W1;\xe4\r\nP002;ABC-DEF-GH3;;\xdf\r\n";
         assert_eq!(rows(&text(western).unwrap()).unwrap(), clean);
-        assert!(text(b"PK\x03\x04\x14\0").unwrap_err().contains("save it there as CSV"));
+        assert!(text(b"PK\x03\x04\x14\0").unwrap_err().contains("save it as CSV"));
     }
 
     #[test]
-    fn a_table_with_a_mistake_is_refused_whole_and_the_line_is_named() {
+    fn invalid_row_rejects_the_file_and_names_its_line() {
         for (text, said) in [
-            ("patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n", "line 3: its code: 1 character is missing"),
-            ("patient,code\nP001,\nP002,\n", "line 2: it has no code\nline 3: it has no code"),
-            ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 has the code of line 2"),
-            ("patient,code\n,ABC-DEF-GH2\n", "line 2: it names no patient"),
+            ("patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n", "line 3: invalid code: 1 character is missing"),
+            ("patient,code\nP001,\nP002,\n", "line 2: the code is missing\nline 3: the code is missing"),
+            ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 repeats the code of line 2"),
+            ("patient,code\n,ABC-DEF-GH2\n", "line 2: the patient is missing"),
             (
                 "patient,code,serial\n,,W1\n,,W2\n,,W3\n",
-                "line 2: it names no patient, like 2 later lines. A spare",
+                "line 2: the patient is missing, as in 2 later lines. A spare",
             ),
-            ("P001,ABC-DEF-GH2\n", "names the columns patient and code"),
+            ("P001,ABC-DEF-GH2\n", "must name the columns patient and code"),
             ("patient,code\n", "no device"),
         ] {
             assert!(rows(text).unwrap_err().contains(said), "{:?}", rows(text));

@@ -1,4 +1,4 @@
-//! `gateway broker`: the folder of a mosquitto, and what to type next.
+//! `gateway broker`: manages a Mosquitto broker's configuration directory, and prints the next steps.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -15,64 +15,65 @@ use rustls::pki_types::ServerName;
 
 use super::{json, line, now};
 
-/// What is done with the folder of a broker. No gateway has to run.
+/// Subcommands of `gateway broker`. They do not require a running gateway.
 #[derive(Debug, Clone, Subcommand)]
 pub enum BrokerVerb {
-    /// Write certificates, configuration and access list for mosquitto. Run again, it keeps them and renews what ends soon.
+    /// Write the certificates, configuration and access list for Mosquitto. A second run keeps them, and renews
+    /// certificates that expire soon.
     Setup {
-        /// Which broker.
+        /// The broker's directory and the output format.
         #[command(flatten)]
         place: Place,
-        /// Its port on this machine [default: as before; at first 8883].
+        /// The broker's port on this machine [default: unchanged; initially 8883].
         #[arg(long, value_parser = value_parser!(u16).range(1..))]
         port: Option<u16>,
-        /// Also listen at this address, for devices with a certificate [default: as before; at first off].
+        /// Also listen on this address, for devices with a certificate [default: unchanged; initially off].
         #[arg(long, value_name = "ADDRESS[:PORT]|off", value_parser = parse_network)]
         network: Option<Network>,
-        /// What else devices call this machine; may be given several times [default: as before].
+        /// Another host name by which devices reach this machine; can be repeated [default: unchanged].
         #[arg(long = "name", value_name = "HOST", value_parser = parse_name)]
         names: Vec<String>,
     },
-    /// Give devices a certificate with which each may write its own topic and nothing else.
+    /// Issue device certificates, each allowed to publish only to its own topic.
     Allow {
-        /// Which broker.
+        /// The broker's directory and the output format.
         #[command(flatten)]
         place: Place,
-        /// Such as hospital/hospital_1/ward/ward_1/patient/patient_1.
+        /// The devices' topics, such as hospital/hospital_1/ward/ward_1/patient/patient_1.
         #[arg(required = true, value_name = "TOPIC", value_parser = parse_topic)]
         beds: Vec<Bed>,
     },
-    /// Make new certificates of the same authority; who is connected stays so.
+    /// Renew certificates with the same CA; connected clients stay connected.
     Renew {
-        /// Which broker.
+        /// The broker's directory and the output format.
         #[command(flatten)]
         place: Place,
-        /// server, client, or a device such as hospital_1_patient_1.
+        /// The certificates to renew: server, client, or a device such as hospital_1_patient_1.
         #[arg(value_name = "NAME", default_values = [SERVER, CLIENT])]
         holders: Vec<String>,
     },
-    /// Shut devices out of the broker, with every certificate that they had.
+    /// Revoke all certificates of these devices, blocking them from the broker.
     Revoke {
-        /// Which broker.
+        /// The broker's directory and the output format.
         #[command(flatten)]
         place: Place,
-        /// A device such as hospital_1_patient_1; or client, which gets a new key.
+        /// The device to revoke, such as hospital_1_patient_1; or client, which is then issued a new key.
         #[arg(required = true, value_name = "NAME")]
         holders: Vec<String>,
     },
 }
 
-/// Which broker, and how to print.
+/// The broker's directory and the output format.
 #[derive(Debug, Clone, Args)]
 pub struct Place {
-    /// The broker's folder, such as config/mosquitto.
+    /// The broker's configuration directory, such as config/mosquitto.
     dir: PathBuf,
-    /// Print JSON.
+    /// Print the result as JSON.
     #[arg(long)]
     json: bool,
 }
 
-/// Where a broker listens besides loopback, if anywhere.
+/// The broker's network address in addition to loopback, if any.
 #[derive(Debug, Clone, Copy)]
 pub struct Network(Option<(IpAddr, Option<u16>)>);
 
@@ -82,20 +83,20 @@ fn parse_network(text: &str) -> Result<Network, &'static str> {
         (Ok(whole), _) if whole.port() > 0 => Ok(Network(Some((whole.ip(), Some(whole.port()))))),
         (_, Ok(address)) => Ok(Network(Some((address, None)))),
         _ => Err(
-            "write an address of this machine, such as 192.168.1.5 or 0.0.0.0:8884; a name goes in --name",
+            "enter an address of this machine, such as 192.168.1.5 or 0.0.0.0:8884; use --name for a host name",
         ),
     }
 }
 
 fn parse_name(text: &str) -> Result<String, &'static str> {
     let name = text.trim_end_matches('.');
-    ServerName::try_from(name).map_err(|_| "write a name like broker.clinic, or an address")?;
+    ServerName::try_from(name).map_err(|_| "enter a host name such as broker.clinic, or an IP address")?;
     Ok(name.into())
 }
 
 fn parse_topic(text: &str) -> Result<Bed, &'static str> {
     Bed::of(text.as_bytes())
-        .ok_or("write the device's whole topic, such as hospital/hospital_1/ward/ward_1/patient/patient_1")
+        .ok_or("enter the device's full topic, such as hospital/hospital_1/ward/ward_1/patient/patient_1")
 }
 
 impl BrokerVerb {
@@ -151,22 +152,22 @@ impl BrokerVerb {
             }
             (Self::Allow { .. }, None) => {
                 let dir = shell_word(dir);
-                format!("No device gets in before: gateway broker setup {dir} --network ADDRESS")
+                format!("Devices cannot connect until you run: gateway broker setup {dir} --network ADDRESS")
             }
-            (Self::Renew { .. }, _) => "Renewed. Keys and certs/ca.crt are as before.".into(),
+            (Self::Renew { .. }, _) => "Renewed. The keys and certs/ca.crt are unchanged.".into(),
             (Self::Revoke { holders, .. }, _) => format!("Revoked: {}.", holders.join(", ")),
         };
         let running = if outcome.needs_restart {
-            "If mosquitto runs, end it and start it again: its settings have changed.".into()
+            "If mosquitto is running, restart it: its configuration has changed.".into()
         } else {
             let pid_file = shell_word(&dir.join(PID));
-            format!("A mosquitto that runs knows of it after:\n  kill -HUP $(cat {pid_file})")
+            format!("To apply this to a running mosquitto:\n  kill -HUP $(cat {pid_file})")
         };
         let parts = [
             Some(what),
             (!rows.is_empty()).then(|| table(["CERTIFICATE", "GOOD UNTIL", "FILE"], rows.into_iter()).trim_end().into()),
             (is_setup && outcome.user.as_deref() == Some("root")).then(|| {
-                "mosquitto will stay root: no user mosquitto reaches this folder. For a ward, set it up as another user."
+                "mosquitto will run as root: the user mosquitto is missing or cannot access this directory. For a real ward, run the setup as another user."
                     .into()
             }),
             (!is_setup || dir.join(PID).exists()).then_some(running),

@@ -1,4 +1,4 @@
-//! What each verb asks of the gateway, and how the answer is told.
+//! Dispatches each CLI command to its implementation.
 
 use gateway_model::{
     exit,
@@ -30,17 +30,17 @@ use super::{
 use crate::selftest;
 
 impl Verb {
-    /// Carries out every verb but `console`, which has a screen.
+    /// Runs any command except `console`, which the caller handles.
     ///
     /// # Errors
-    /// A [`Stop`] with the verb's exit code.
+    /// A [`Stop`] with the command's exit status.
     pub fn carry_out(self) -> BoxedHere<'static, Result<Exit, Stop>> {
         Box::pin(async move {
             let now = now();
-            // A gateway tells times in UTC.
+            // Convert the UTC times in the gateway's errors to local time.
             let local = |stop: Stop| exit::reworded(&stop, time::localised(&stop.to_string(), now));
             let ended = Box::pin(self.execute()).await;
-            // An error is not written into the middle of it.
+            // Clear the progress line before any error is printed.
             progress("");
             ended.map_err(local)
         })
@@ -59,7 +59,7 @@ impl Verb {
                 let has_nothing = |one: &PersonView| !one.has_computer && one.wearables.is_empty();
                 let others = match common.json {
                     true => String::new(),
-                    false => those(&common, "NOT WATCHED, nothing is paired: ", has_nothing).await,
+                    false => those(&common, "NOT MONITORED, nothing is paired: ", has_nothing).await,
                 };
                 let said = |beds: &[PatientView]| patients(beds, wide).trim_end().to_owned() + &others;
                 common.print_seen(op::Patients {}, said).await
@@ -98,14 +98,14 @@ impl Verb {
             Self::Channel(typed) => return channels::channel(typed).await,
             Self::Token(verb) => staff::token(verb).await,
             Self::DisconnectAll { common, yes } => {
-                let question = "Disconnect all patients? No emergency reaches them until each presses r.";
+                let question = "Disconnect all patients? They receive no emergencies until they press r to reconnect.";
                 not_declined(yes, question)?;
-                let said = |ended: &usize| text::patients(*ended) + " disconnected; each returns with a key";
+                let said = |ended: &usize| text::patients(*ended) + " disconnected; each must press r to reconnect";
                 common.print(op::DisconnectAll {}, said).await
             }
             Self::Pair { common, wearable, whose, replace, code, network: ssid, open_network, count } => {
                 let patient = whose.id()?;
-                // Their PIN comes before the passphrase.
+                // Read the PIN first: it precedes the Wi-Fi passphrase on standard input.
                 common.login()?;
                 let network = ssid.map(|ssid| network(ssid, open_network)).transpose()?;
                 pair(&common, wearable, patient, replace, code, network, count).await
@@ -190,7 +190,7 @@ async fn show_status(common: &Common) -> Result<(), Stop> {
     if common.json {
         return super::json(&stands);
     }
-    // Only who is turned away needs a name, and a gateway in trouble no second question.
+    // Fetch device names only if unpaired clients were refused, to spare a struggling gateway a second request.
     let said = if stands.not_paired.is_empty() {
         status(&stands, &str::to_owned)
     } else {

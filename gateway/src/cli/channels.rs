@@ -1,4 +1,4 @@
-//! Verbs about where people are told of alarms, and when: `channel`, `rota`, `quiet`.
+//! Commands that set where and when staff are notified of alarms: `channel`, `rota` and `quiet`.
 
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
@@ -17,69 +17,70 @@ use super::{
     print::{behind, or_dash},
 };
 
-/// A topic with fewer letters is easily guessed.
+/// An ntfy topic shorter than this is easy to guess, and causes a warning.
 const GUESSED: usize = 16;
 
-/// `gateway channel`.
+/// Arguments of `gateway channel`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct ChannelArgs {
-    /// What to do.
+    /// The subcommand; `list` by default.
     #[command(subcommand)]
     verb: Option<ChannelVerb>,
-    /// Which gateway.
+    /// Gateway selection, login and output options.
     #[command(flatten)]
     common: Common,
 }
 
 #[derive(Debug, Subcommand)]
 enum ChannelVerb {
-    /// List the channels, and which of them are down.
+    /// List the notification channels and their status.
     List {
         #[command(flatten)]
         common: Common,
     },
-    /// Tell somebody there of the alarms that ask them. For Telegram it makes a code.
+    /// Add a channel that notifies a staff member of their alarms. For Telegram, prints a sign-in code.
     Add {
         #[command(flatten)]
         common: Common,
-        /// A member of the staff.
+        /// The staff member's name.
         name: String,
-        /// By what.
+        /// The type of notification channel.
         kind: ChannelKind,
-        /// The mailbox. For ntfy the topic; without it one is made up that nobody can guess.
+        /// The email address or ntfy topic. Omit the topic to generate a random one.
         address: Option<String>,
-        /// Send the names of patients, and not only room and initials.
+        /// Include patients' full names in notifications, instead of only room and initials.
         #[arg(long)]
         names: bool,
     },
-    /// Tell somebody there no more, for example when the phone is lost.
+    /// Remove a staff member's channel, for example after losing a phone.
     Remove {
         #[command(flatten)]
         common: Common,
-        /// Whom.
+        /// The staff member's name.
         name: String,
-        /// By what.
+        /// The type of notification channel.
         kind: ChannelKind,
     },
-    /// Send a test, and say what the other side answered.
+    /// Send a test notification and show the response.
     Test {
         #[command(flatten)]
         common: Common,
-        /// A member of the staff, a webhook's name, or a server: telegram, ntfy, mail.
+        /// The channel to test: a staff member's name, a webhook's name, or a server (telegram, ntfy, mail).
         name: String,
     },
 }
 
-/// `gateway rota` and `gateway quiet`.
+/// Arguments of `gateway rota` and `gateway quiet`.
 #[derive(Debug, Args)]
 pub struct HoursArgs {
-    /// Which gateway.
+    /// Gateway selection, login and output options.
     #[command(flatten)]
     common: Common,
-    /// Whose.
+    /// The staff member's name; omit it to list all staff.
     name: Option<String>,
-    /// Such as 22:00-06:00, or "Mon-Fri 06:00-14:00, Sat 08:00-12:00", in the gateway's local time; off: none.
+    /// The hours in the gateway's local time, such as 22:00-06:00 or "Mon-Fri 06:00-14:00, Sat 08:00-12:00"; off clears
+    /// them.
     hours: Option<String>,
 }
 
@@ -90,7 +91,7 @@ pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result
             common.print(op::AddChannel { name, kind, address, names }, added).await?;
         }
         ChannelVerb::Remove { common, name, kind } => {
-            let said = |channel: &String| format!("{channel} is told nothing any more");
+            let said = |channel: &String| format!("{channel} no longer receives notifications");
             common.print(op::RemoveChannel { name, kind }, said).await?;
         }
         ChannelVerb::Test { common, name } => {
@@ -127,14 +128,14 @@ async fn list_or_set(
     };
     let said = |set: &Option<HoursView>| match (set, kind) {
         (None, HoursKind::Rota) => {
-            format!("{name} has no rota; who is on duty stays so until: gateway duty {name:?} off")
+            format!("{name} has no rota; any current duty continues until: gateway duty {name:?} off")
         }
         (None, HoursKind::Quiet) => format!("{name} has no quiet hours"),
         (Some(HoursView { who, hours, now, .. }), HoursKind::Rota) => {
-            format!("{who} is on duty {hours}{}", if *now { "; that is now" } else { "" })
+            format!("{who} is on duty {hours}{}", if *now { "; on duty now" } else { "" })
         }
         (Some(HoursView { who, hours, .. }), HoursKind::Quiet) => format!(
-            "{who} has quiet hours {hours}\non duty, every alarm comes all the same; off duty, one that no one on duty accepts"
+            "{who} has quiet hours {hours}\non duty, they still get every alarm; off duty, only alarms that no one on duty accepts"
         ),
     };
     let request = match kind {
@@ -146,7 +147,7 @@ async fn list_or_set(
 
 fn list(all: &[ChannelView]) -> String {
     if all.is_empty() {
-        return "alarms are only on screens. For phones, add [telegram], [ntfy] or [mail] to the settings file: docs/phones.md".into();
+        return "alarms are only on screens. To notify phones, add [telegram], [ntfy] or [mail] to the configuration file: docs/phones.md".into();
     }
     let rows = all.iter().map(|one| {
         let gets = match (&one.who, one.names) {
@@ -171,14 +172,14 @@ fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String
         ),
         (Some(code), None) => format!("{who} sends the bot: /start {code}"),
         (None, Some(link)) if address.len() < GUESSED => format!(
-            "{who} subscribes in the ntfy app to {link}\nWARNING: so short a topic can be guessed; leave it out, and one is made up"
+            "{who} subscribes in the ntfy app to {link}\nWARNING: such a short topic can be guessed; omit it to generate a random one"
         ),
         (None, Some(link)) => format!("{who} subscribes in the ntfy app to {link}"),
-        (None, None) => format!("{who} is told of alarms at {address}, and at no other mailbox"),
+        (None, None) => format!("{who} now gets alarm emails at {address} only"),
     };
     let once = code
         .as_ref()
-        .map(|_| format!("\nit works once, within 10 minutes; whoever sends it answers alarms as {who}"));
+        .map(|_| format!("\nthe code works once, within 10 minutes; anyone who sends it can answer alarms as {who}"));
     format!("{said}{}\nthen try it: gateway channel test {who:?}", once.unwrap_or_default())
 }
 
@@ -190,7 +191,7 @@ fn tested(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) ->
 fn timetables(all: &[HoursView], whose: Option<&str>, kind: HoursKind) -> String {
     if all.is_empty() {
         let example = if kind == HoursKind::Rota { "\"Mon-Fri 06:00-14:00\"" } else { "22:00-06:00" };
-        return format!("none are set. To begin: gateway {kind} {:?} {example}", whose.unwrap_or("NAME"));
+        return format!("no hours are set. To set them: gateway {kind} {:?} {example}", whose.unwrap_or("NAME"));
     }
     let rows = all.iter().map(|one| {
         let set = format!("{}, by {}", time::exactly(&one.changed), one.by);

@@ -1,4 +1,5 @@
-//! `gateway erase`: says what would go, asks for the id, and says what is left and where.
+//! `gateway erase`: previews the erasure, asks for the patient id as confirmation, and reports which data remains
+//! where.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -17,14 +18,14 @@ use protocol::id::PatientId;
 
 use super::{Common, json, line, notice, print::behind};
 
-/// What is typed.
+/// Arguments of `gateway erase`.
 #[derive(Debug, Args)]
 pub struct EraseArgs {
     #[command(flatten)]
     common: Common,
-    /// Who.
+    /// The id of the patient whose record to erase.
     patient: PatientId,
-    /// Do not ask for the id.
+    /// Erase without prompting for the patient id as confirmation.
     #[arg(long)]
     yes: bool,
 }
@@ -41,7 +42,7 @@ impl EraseArgs {
             notice("erasing, and waiting for the backup if there is one ...");
         }
         let after: ErasureView = gateway.ask(&request(true)).await?;
-        // A gateway of an earlier version has none.
+        // Ignore errors: an older gateway does not support replicas.
         let second: Option<SecondView> = gateway.ask(&Request::Second {}).await.unwrap_or_default();
         let lagging = second.filter(|second| second.state != SecondState::InStep);
         if self.common.json {
@@ -55,7 +56,7 @@ impl EraseArgs {
             line(&said(&after, &backup))?;
             if lagging.is_some() {
                 line(
-                    "second      STILL HAS the record, unless it was in step since; it loses it as it catches up",
+                    "replica     STILL HAS the record, unless it has synced since; it erases it when it catches up",
                 )?;
             }
         }
@@ -63,7 +64,7 @@ impl EraseArgs {
     }
 }
 
-/// Unlike other questions it wants the id, which a script may give as well.
+/// Confirms the erasure by asking for the patient id, which a script may also supply on standard input.
 fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(), Stop> {
     let goes = [
         several(amounts.samples, "sample"),
@@ -72,16 +73,16 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
         several(amounts.messages, "message"),
         several(amounts.files, "file"),
     ];
-    let goes = behind("goes    ", &format!("name and details, limits, {}", goes.join(", ")));
+    let goes = behind("erases  ", &format!("name and details, limits, {}", goes.join(", ")));
     let stays = behind(
-        "stays   ",
+        "keeps   ",
         &format!(
             "the journal's rows about {patient}: no name, but observed values and the texts of emergencies and announcements"
         ),
     );
     let who = name.as_ref().map_or_else(|| patient.clone(), |name| format!("{} ({patient})", harmless(name)));
     let question = format!(
-        "This erases {who} FOR GOOD, in the backup too. It cannot be undone.\n\
+        "This erases {who} PERMANENTLY, in the backup too. It cannot be undone.\n\
          {goes}\n{stays}\n\
          To keep a copy first: gateway export {patient} --out FILE.html\n\
          Type {patient} to erase: "
@@ -95,29 +96,29 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
         writeln!(io::stderr()).ok();
     }
     let exit = if answer.is_empty() && !io::stdin().is_terminal() { Exit::Usage } else { Exit::Failed };
-    let said = format!("nothing was erased: {patient} was not typed. A script says --yes");
+    let said = format!("nothing was erased: {patient} was not typed. In a script, use --yes");
     Err(Stop::new(exit, said).coded("unconfirmed"))
 }
 
 fn said(ErasureView { patient, erased, wiped, in_backup, .. }: &ErasureView, backup: &BackupView) -> String {
     let time = erased.as_deref().map(time::exactly).unwrap_or_default();
     let here = if *wiped {
-        "only the journal's rows stay, and the id on past pairings and receipts"
+        "only journal rows remain, and the id on past pairings and receipts"
     } else {
-        "LEFTOVERS are not wiped yet; the gateway tries again each minute. Ask again to see"
+        "LEFTOVERS are not wiped yet; the gateway retries every minute. Run this command again to check"
     };
     let there = match (&backup.folder, in_backup) {
         (None, _) => "none is set up".into(),
         (Some(folder), false) => format!("erased in {folder}, too"),
         (Some(_), true) => {
-            let why = backup.trouble.as_deref().unwrap_or("it is being copied to");
+            let why = backup.trouble.as_deref().unwrap_or("a copy is in progress");
             format!("STILL HAS THE RECORD, until its next copy: {why}")
         }
     };
     format!(
-        "{patient} was erased {time}; the id is never given again\n\
+        "{patient} was erased {time}; the id is never reused\n\
          here        {here}\n\
          backup      {there}\n\
-         elsewhere   other copies of the backup, exports, other systems and the patient's own devices keep what they have"
+         elsewhere   other copies of the backup, exports, other systems and the patient's own devices are not erased"
     )
 }

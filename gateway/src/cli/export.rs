@@ -1,4 +1,4 @@
-//! `gateway export`: asks for a patient's record part by part, and writes it into a file that gets its name when it is whole.
+//! `gateway export`: fetches a patient's record in parts into a temporary file, which is renamed when complete.
 
 use std::{
     collections::BTreeSet,
@@ -33,36 +33,36 @@ use super::{
     progress,
 };
 
-/// Rows that Excel and Calc have.
+/// The row limit of Excel and Calc.
 const SHEET: u64 = 1 << 20;
 
-/// What is typed.
+/// Arguments of `gateway export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
     #[command(flatten)]
     common: Common,
-    /// Whose.
+    /// The ids of the patients to export.
     #[arg(value_name = "PATIENT", required_unless_present = "all")]
     patients: Vec<PatientId>,
-    /// Of all who are or were patients here.
+    /// Export all current and former patients.
     #[arg(long, conflicts_with = "patients")]
     all: bool,
-    /// Where to; only you can read the file. For several patients a folder, with a file for each.
+    /// The output file, readable only by you. For several patients, a directory that gets one file each.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// What kind of file [default: as its name ends].
+    /// The output format [default: from the file extension].
     #[arg(long, value_enum, ignore_case = true)]
     format: Option<Format>,
-    /// Only what is of the time since then: 8h (ago), 14:00, 2026-12-20, "2026-12-20 14:00".
+    /// Export data from this time on: 8h (ago), 14:00, 2026-12-20, "2026-12-20 14:00".
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     since: Option<Moment>,
-    /// Only what is of the time before then; a day alone is included.
+    /// Export data before this time; a date without a time includes that whole day.
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     until: Option<Moment>,
-    /// How a table writes numbers that are not whole.
+    /// The decimal separator in CSV output.
     #[arg(long, value_enum, default_value_t)]
     decimals: Decimals,
-    /// Take the place of a file that is there.
+    /// Overwrite an existing file.
     #[arg(long)]
     overwrite: bool,
 }
@@ -72,12 +72,12 @@ pub struct ExportArgs {
 enum Format {
     /// A table, for spreadsheets.
     Csv,
-    /// JSON lines with everything, for programs.
+    /// The complete record as JSON lines, for programs.
     Jsonl,
-    /// A page to read and to print.
+    /// A web page for reading and printing.
     #[value(alias = "htm")]
     Html,
-    /// FHIR R4 resources, one a line, for a hospital's systems.
+    /// FHIR R4 resources, one per line, for hospital systems.
     Fhir,
 }
 
@@ -98,7 +98,7 @@ impl Format {
     }
 }
 
-/// What was written.
+/// Summary of one exported file.
 #[derive(Debug, Default, Serialize)]
 struct Exported {
     patient: String,
@@ -108,7 +108,7 @@ struct Exported {
     entries: u64,
     samples: u64,
     left_out: Vec<String>,
-    /// Whether something is left out because it cannot be read.
+    /// Whether any data was omitted because it is unreadable.
     damaged: bool,
 }
 
@@ -119,7 +119,7 @@ impl Exported {
             Entry::Record(head) => self.patient.clone_from(&head.patient),
             Entry::Limits(_) if self.format == Some(Format::Fhir) => {
                 self.left_out.push(
-                    "limits, stays, alarms but their ECG, and the conversation: html and jsonl have them"
+                    "limits, stays, alarms (except their ECG), and the conversation: html and jsonl include them"
                         .into(),
                 );
             }
@@ -141,7 +141,7 @@ impl Exported {
             format!("the record of {patient} is in {file} ({samples}, {size}). It is NOT ENCRYPTED");
         said.extend(self.left_out.iter().map(|what| format!("\nleft out: {what}")));
         if self.format == Some(Format::Csv) && self.entries >= SHEET {
-            said += "\nNOTE: a spreadsheet shows only the first million rows; choose less with --since and --until";
+            said += "\nNOTE: a spreadsheet shows only the first million rows; narrow the export with --since and --until";
         }
         said
     }
@@ -152,13 +152,13 @@ impl ExportArgs {
         let is_folder = self.all || self.patients.len() > 1 || self.out.to_string_lossy().ends_with('/');
         let Some(format) = self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)) else {
             return Err(exit::usage(if is_folder {
-                "--out is a folder here: say --format csv, jsonl, html or fhir"
+                "--out is a directory, so add --format csv, jsonl, html or fhir"
             } else {
-                "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format. For a PDF, print the .html in a browser"
+                "use a file name that ends with .csv, .jsonl, .html or .fhir.ndjson, or add --format. For a PDF, print the .html in a browser"
             }));
         };
         if self.out == Path::new("-") || is_folder && self.out.is_file() {
-            let said = "--out is the name of a file, such as record.html; for several patients, of a folder";
+            let said = "--out must name a file, such as record.html, or a directory for several patients";
             return Err(exit::usage(said));
         }
         if !is_folder {
@@ -182,10 +182,10 @@ impl ExportArgs {
         let mut exit = Exit::Done;
         for patient in &patients {
             let file = file(patient);
-            // What was begun is deleted when it is dropped.
+            // On a signal the export is dropped, which deletes its temporary file.
             let exported = tokio::select! {
                 exported = Box::pin(self.write(&mut gateway, patient, &file, format)) => exported,
-                () = signals.next() => Err(exit::failed(format!("given up; no file was written of {patient}"))),
+                () = signals.next() => Err(exit::failed(format!("interrupted; no file was written for {patient}"))),
             };
             progress("");
             let exported = exported?;
@@ -198,9 +198,9 @@ impl ExportArgs {
     }
 
     fn is_free(&self, file: &Path) -> Result<(), Stop> {
-        // A device or a pipe would be replaced, not written to.
+        // Reject devices and pipes, because the final rename would replace them.
         if file.metadata().is_ok_and(|there| !there.is_file()) {
-            return Err(exit::usage("--out is the name of a file, such as record.html"));
+            return Err(exit::usage("--out must name a file, such as record.html"));
         }
         if !self.overwrite && file.symlink_metadata().is_ok() {
             return Err(not_written(file, &ErrorKind::AlreadyExists.into()));
@@ -246,7 +246,7 @@ impl ExportArgs {
                 exported.count(entry);
                 writer.write(entry)
             };
-            // Asked first, so that the gateway reads the next part while this one is written.
+            // Send the request first, so that the gateway reads the next part while this one is written.
             let (asked, written) = tokio::join!(biased; asked, async { part.unpack(patient, each) });
             written.map_err(failed)?;
             next = asked?;
@@ -257,7 +257,8 @@ impl ExportArgs {
         exported.bytes = file.sync_all().and_then(|()| file.metadata()).map_err(failed)?.len();
         let named = if self.overwrite { draft.persist(&path) } else { draft.persist_noclobber(&path) };
         named.map_err(|error| failed(error.error))?;
-        // Not every disk can; the file is whole under either name.
+        // Some file systems cannot sync a directory. The file's contents are already durable, even if the rename is
+        // lost.
         File::open(folder).and_then(|folder| folder.sync_all()).ok();
         Ok(exported)
     }
@@ -265,11 +266,11 @@ impl ExportArgs {
 
 fn not_written(file: &Path, error: &io::Error) -> Stop {
     let (why, code) = match error.kind() {
-        ErrorKind::AlreadyExists => ("it is there already; give another name, or add --overwrite", "exists"),
-        ErrorKind::NotFound => ("its folder is not there; make it, or choose another", "file"),
-        ErrorKind::PermissionDenied => ("you may not write there; choose another folder", "file"),
+        ErrorKind::AlreadyExists => ("it already exists; choose another name, or add --overwrite", "exists"),
+        ErrorKind::NotFound => ("its directory does not exist; create it, or choose another", "file"),
+        ErrorKind::PermissionDenied => ("permission denied; choose another directory", "file"),
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
-            ("its disk has no room for it; choose another, or less with --since and --until", "file")
+            ("not enough disk space; choose another disk, or narrow the export with --since and --until", "file")
         }
         _ => (&*error.to_string(), "file"),
     };

@@ -1,4 +1,5 @@
-//! The verb that invites somebody at home: a code that works for longer, and all that they need to know, on a sheet if wanted.
+//! `gateway invite`: creates a long-lived pairing code for a patient at home, with instructions and an optional
+//! printable sheet.
 
 use std::{
     fs::{self, OpenOptions},
@@ -22,13 +23,13 @@ use serde::Serialize;
 
 use super::{Common, ask::Called, json, line, print::or_empty};
 
-/// What is said of an invitation.
+/// The `--json` output of `gateway invite`.
 #[derive(Debug, Serialize)]
 struct Invited {
     patient: String,
     code: String,
     address: String,
-    /// All that the patient's program needs, in one line.
+    /// The one-line invitation to pass to `patient --invite`.
     invitation: String,
     expires: String,
 }
@@ -43,13 +44,13 @@ pub(super) async fn invite(
     let mut client = common.connect().await?;
     let status: Status = client.ask(&Request::Status {}).await?;
     let address = invitation::address(&status, patient.as_str())?.to_owned();
-    // Whoever reads the sheet can use the code.
+    // Create the sheet as a private file, because anyone who reads it can use the pairing code.
     let open = |sheet: &Path| {
         let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(sheet);
         opened.map_err(|error| {
             let why = match error.kind() {
                 ErrorKind::AlreadyExists => {
-                    "is there already, perhaps with another patient's code; choose another name".into()
+                    "already exists, perhaps with another patient's code; choose another name".into()
                 }
                 _ => format!("cannot be written: {error}"),
             };
@@ -61,7 +62,7 @@ pub(super) async fn invite(
     let request = Request::Pair { kind, patient, replace, code: None, network: None, valid_ms };
     let offered = client.ask::<OfferView>(&request).await;
     if let (Err(_), Some(sheet)) = (&offered, sheet) {
-        // It was made a moment ago, and would be in the way of the next try.
+        // Remove the empty sheet that was just created, or it would block a retry.
         fs::remove_file(sheet).ok();
     }
     let offer = offered?;
@@ -79,7 +80,7 @@ pub(super) async fn invite(
         return json(&Invited { patient, code, address, invitation, expires });
     }
     let where_ = or_empty(sheet, |sheet| format!("\n\nTo print it: {}", sheet.display()));
-    let no_phone = "\n\nTELL THEM THE CLINIC'S TELEPHONE NUMBER, and write it on the sheet: their program has none. To give it one: gateway clinic --phone NUMBER";
+    let no_phone = "\n\nGIVE THE PATIENT THE CLINIC'S TELEPHONE NUMBER, and write it on the sheet: the patient app has none. To set it: gateway clinic --phone NUMBER";
     let no_phone = if status.clinic.phone.is_none() { no_phone } else { "" };
     line(&format!(
         "Invitation for {name}, until {until} and for 3 tries:\n\n    {}\n\n\

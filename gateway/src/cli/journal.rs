@@ -1,4 +1,4 @@
-//! What happened, for people; and both streams for other systems.
+//! `gateway journal`, which lists events, and `gateway follow`, which streams events or samples to other systems.
 
 use std::{
     collections::BTreeMap,
@@ -19,14 +19,14 @@ use rustix::fs::FileType;
 
 use super::{Common, ask::Called, json, notice, now, print::behind};
 
-/// Rows that are asked for at once.
+/// Number of rows per request.
 const PAGE: u32 = 500;
-/// How often a gateway that went away is looked for.
+/// Interval between attempts to reconnect to the gateway.
 const AGAIN: Duration = Duration::from_secs(1);
-/// How long one question waits for news.
+/// How long each long-poll request waits for new rows.
 const WAIT: Duration = Duration::from_secs(30);
 
-/// What a row calls a device: by its name, or by the beginning of its UUID.
+/// Returns a function that labels a device by its name, or else by the start of its UUID.
 pub(super) fn names(names: BTreeMap<String, String>) -> impl Fn(&DeviceId) -> String {
     move |device: &DeviceId| {
         let id = device.to_string();
@@ -34,7 +34,7 @@ pub(super) fn names(names: BTreeMap<String, String>) -> impl Fn(&DeviceId) -> St
     }
 }
 
-/// Lists the newest rows.
+/// Lists the newest journal rows.
 pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
     if common.json {
         return json(&common.call(op::Journal { last }).await?);
@@ -50,27 +50,28 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
     common.print(op::Journal { last }, |entries| entries.iter().map(said).collect()).await
 }
 
-/// Follows the chain of hashes.
+/// Verifies the journal's hash chain.
 pub(super) async fn verify(common: &Common) -> Result<Exit, Stop> {
-    // A released gateway knows no head.
+    // Ignore errors: older gateways have no signed audit head.
     let head = common.call(op::AuditHead { size: None }).await.ok();
     let restored = head.iter().flat_map(|head| super::audit::restored(&head.restores));
     let restored: String = restored.map(|line| line + "\n").collect();
     let said = |proof: &JournalProof| match proof.broken_at {
         None => format!(
-            "all {} rows are as they were written\n{restored}keep this elsewhere, to see later that none was taken off the end: {} {}\n\
+            "all {} rows are as they were written\n{restored}store this count and hash elsewhere, to detect truncation later: {} {}\n\
              for a signed proof: gateway audit export --out FILE",
             proof.rows, proof.rows, proof.hash
         ),
         Some(n) => format!(
-            "THE JOURNAL WAS CHANGED: row {n} is not what was written, or is missing; all such rows: gateway audit verify"
+            "THE JOURNAL WAS CHANGED: row {n} was modified or is missing; to list all such rows: gateway audit verify"
         ),
     };
     let proof = common.print_response(&Request::VerifyJournal {}, said).await?;
     Ok(if proof.broken_at.is_none() { Exit::Done } else { Exit::Failed })
 }
 
-/// Prints a stream. What is printed counts as dealt with when the next is asked for. A gateway that goes away is waited for.
+/// Prints a stream as JSON lines. Each request acknowledges the rows printed before it. Reconnects if the gateway
+/// stops.
 pub(super) async fn follow(
     common: &Common,
     reader: String,
@@ -85,8 +86,8 @@ pub(super) async fn follow(
         let request = Request::Follow { reader: reader.clone(), stream, done, limit: PAGE, wait_ms };
         let rows: Vec<Row> = match client.ask(&request).await {
             Err(stop) if !once && Stop::exit_of(&stop) == Exit::Unavailable => {
-                // Whoever reads only the rows needs no word of it.
-                notice(format!("gateway: {stop}; going on when it is back"));
+                // Report the outage on standard error, so that standard output has only rows.
+                notice(format!("gateway: {stop}; waiting to reconnect"));
                 client = common.target().connect_again(AGAIN).await.logged_in(common.login()?);
                 continue;
             }
@@ -103,7 +104,8 @@ pub(super) async fn follow(
     }
 }
 
-/// Prints all rows or, to a file whose disk gets full, none: half a line would spoil the one that comes after it.
+/// Prints the rows. If a write to a file fails, as on a full disk, it is undone, because a partial line would corrupt
+/// the next one.
 fn print_whole(rows: &[Row]) -> io::Result<()> {
     let mut lines = Vec::new();
     for row in rows {

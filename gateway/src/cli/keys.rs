@@ -1,4 +1,4 @@
-//! `gateway keys`: the keys of devices, and through `own_keys` the gateway's.
+//! `gateway keys`: manages device keys. The gateway's own keys are handled in `own_keys`.
 
 use std::{
     fmt::Display,
@@ -36,96 +36,97 @@ use super::{
     own_keys,
 };
 
-/// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
+/// Subcommands of `gateway keys`. A device is named HOSPITAL_PATIENT, from its MQTT topic.
 #[derive(Debug, Clone, Subcommand)]
 pub enum KeysVerb {
-    /// List the gateway's keys, who still has an old one, and the keys of devices; no secrets.
+    /// List the gateway's keys, clients that still use old ones, and device keys. Shows no secrets.
     List {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Only this key of the gateway, or this device.
+        /// Show only this gateway key or device.
         #[arg(value_name = "NAME")]
         device: Option<String>,
     },
-    /// Make keys for a hospital's devices, new or revoked. Wearables and computers: gateway provision.
+    /// Create keys for new or revoked MQTT monitors. For wearables and patient apps, use gateway provision.
     Provision {
-        /// Where the keys go.
+        /// Gateway selection and the destination of the keys.
         #[command(flatten)]
         output: Output,
-        /// HOSPITAL_PATIENT as in its topic, such as hospital_1_patient_1.
+        /// Device names as HOSPITAL_PATIENT from the MQTT topic, such as hospital_1_patient_1.
         #[arg(required = true, value_name = "DEVICE")]
         devices: Vec<String>,
     },
-    /// Make new keys; nobody has to pair anew.
+    /// Rotate keys; clients do not have to pair again.
     Rotate {
-        /// Where the keys go.
+        /// Gateway selection and the destination of the keys.
         #[command(flatten)]
         output: Output,
-        /// Of the gateway: login, alert, tls, devices, web, group, samples, recovery, or database (with the gateway stopped). Or a device, such
-        /// as hospital_1_patient_1.
+        /// The gateway keys to rotate: login, alert, tls, devices, web, group, samples, recovery, or database (stop the
+        /// gateway first). Or a device, such as hospital_1_patient_1.
         #[arg(required = true, value_name = "NAME")]
         devices: Vec<String>,
-        /// For how long a device's old key is taken: 0s to 24h [default: 10m].
+        /// How long a device's old key is still accepted: 0s to 24h [default: 10m].
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         grace: Option<Duration>,
-        /// For `database`: a file with its passphrase, PIN or credential [default: it is asked for].
+        /// When rotating `database`: a file with its passphrase, PIN or credential [default: prompt].
         #[arg(long, value_name = "FILE")]
         secret_file: Option<PathBuf>,
-        /// Rotate a key of the gateway even if the backup cannot take it now.
+        /// Rotate a gateway key even if it cannot be backed up now.
         #[arg(long)]
         without_backup: bool,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// End the keys of a hospital's devices at once and for good; their patients' beds then raise "no data".
+    /// Revoke the keys of MQTT monitors immediately and permanently. Their patients then raise a "no data" alarm.
     Revoke {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Such as hospital_1_patient_1.
+        /// The devices to revoke, such as hospital_1_patient_1.
         #[arg(required = true, value_name = "DEVICE")]
         devices: Vec<String>,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// Take new, changed and revoked keys from a file; other devices stay.
+    /// Import new, changed and revoked keys from a file; other devices are unaffected.
     Import {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// A device_keys.json or backend_keys.json; for Pico boxes a DEVICES_KEYS.txt.
+        /// The key file: device_keys.json, backend_keys.json, or DEVICES_KEYS.txt for legacy Pico devices.
         file: PathBuf,
     },
-    /// Give out secrets, as a device_keys.json; the journal notes it.
+    /// Export secret device keys as a device_keys.json; the export is journalled.
     Export {
-        /// Where the keys go.
+        /// Gateway selection and the destination of the keys.
         #[command(flatten)]
         output: Output,
-        /// Without one: all.
+        /// The devices whose keys to export [default: all].
         #[arg(value_name = "DEVICE")]
         devices: Vec<String>,
     },
-    /// Give a hospital's device that is nobody's to a patient, whatever its topic says; `gateway revoke DEVICE` takes it back.
+    /// Assign an unassigned MQTT monitor to a patient, regardless of its topic. To unassign it, use
+    /// `gateway revoke DEVICE`.
     Assign {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Such as hospital_1_patient_1.
+        /// The device's name, such as hospital_1_patient_1.
         device: String,
-        /// Who wears it, such as P001.
+        /// The id of the patient who wears the device, such as P001.
         patient: String,
     },
 }
 
-/// Where secrets go.
+/// Options for commands that output secret keys.
 #[derive(Debug, Clone, Args)]
 pub struct Output {
     #[command(flatten)]
     common: Common,
-    /// Put them into this file, such as device_keys.json, instead of printing them; its other devices stay.
+    /// Merge the keys into this file, such as device_keys.json, instead of printing them.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -142,21 +143,21 @@ impl KeysVerb {
                 if devices.iter().any(|name| own_keys::is_own(name)) =>
             {
                 if grace.is_some() || output.out.is_some() {
-                    let said = "--grace and --out are for the keys of devices: the gateway's own never leave it, and are served until the last client has the new ones";
+                    let said = "--grace and --out apply only to device keys: the gateway's own keys are never exported, and old ones stay in use until every client has the new ones";
                     return Err(exit::usage(said));
                 }
                 own_keys::rotate(&output.common, &devices, secret_file, yes, without_backup).await
             }
             Self::Rotate { output, devices, grace, .. } => {
                 let more = match grace.unwrap_or(GRACE) {
-                    Duration::ZERO => "; the old is refused from now on".into(),
-                    grace => format!("; the old is taken for {}", Readable(grace)),
+                    Duration::ZERO => "; the old key is rejected from now on".into(),
+                    grace => format!("; the old key is accepted for {}", Readable(grace)),
                 };
                 output.give(&Request::KeysRotate { devices, grace_ms: grace.map(millis) }, &more).await
             }
             Self::Revoke { common, devices, yes } => {
                 warn_of_wearers(&common, &devices).await;
-                not_declined(yes, &format!("Take no more vitals from {}?", devices.join(", ")))?;
+                not_declined(yes, &format!("Stop accepting vitals from {}?", devices.join(", ")))?;
                 list(&common, op::KeysRevoke { devices }).await
             }
             Self::Import { common, file } => {
@@ -177,7 +178,7 @@ impl KeysVerb {
 
 impl Output {
     async fn give(&self, request: &Request, more: &str) -> Result<(), Stop> {
-        // First, so that no key is rotated for a file that cannot take it.
+        // Check the output file first, so that no key is rotated if it cannot be saved.
         let file = self.out.as_deref().map(|path| keys_in(path).map(|keys| (path, keys))).transpose()?;
         let answer: Value = self.common.ask(request).await?;
         let new = keyfile::parse(&Zeroizing::new(answer.to_string())).map_err(exit::partial)?;
@@ -196,24 +197,24 @@ impl Output {
     }
 }
 
-/// What a file has that keys are to go into.
+/// Reads the keys already in the output file, and checks that its directory is writable.
 fn keys_in(path: &Path) -> Result<Keys, Stop> {
     let refuse = |why: &dyn Display| exit::in_file(Exit::Usage, path, why);
     let folder = std::path::absolute(path).map(|path| path.with_file_name(""));
     folder
         .and_then(tempfile::tempfile_in)
-        .map_err(|_| refuse(&"its folder is missing, or cannot be written"))?;
+        .map_err(|_| refuse(&"its directory is missing or not writable"))?;
     match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {
         Ok(text) if text.trim().is_empty() => Ok(Keys::new()),
         Ok(text) => {
-            keyfile::parse(&text).map_err(|error| refuse(&format_args!("it is left alone, since {error}")))
+            keyfile::parse(&text).map_err(|error| refuse(&format_args!("the file was not changed, because {error}")))
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Keys::new()),
         Err(error) => Err(refuse(&error)),
     }
 }
 
-/// The gateway's keys of a name; without one all, and those of devices.
+/// Lists the gateway keys with this name. Without a name, lists all gateway and device keys.
 async fn list_all(common: &Common, name: Option<&str>) -> Result<(), Stop> {
     let own = own_keys::ask(common, name).await?;
     let devices = if name.is_none() { common.call(op::Keys { device: None }).await? } else { Vec::new() };
@@ -267,9 +268,9 @@ fn imported(
         (!names.is_empty()).then(|| format!("\n{what}: {}", names.join(", ")))
     };
     let more = [
-        naming(&format!("the key before is taken for {}", Readable(GRACE)), rotated),
-        naming("NOT taken, because the gateway has a later key, or has revoked this one", outdated),
-        naming("everybody can guess these keys, so rotate them", sample_keys),
+        naming(&format!("the previous key is accepted for {}", Readable(GRACE)), rotated),
+        naming("NOT imported, because the gateway has a newer key or has revoked this one", outdated),
+        naming("these keys are easy to guess, so rotate them", sample_keys),
     ];
     std::iter::once(counts).chain(more.into_iter().flatten()).collect()
 }

@@ -1,4 +1,4 @@
-//! `gateway legacy`: old devices.
+//! `gateway legacy`: manages legacy devices.
 
 use std::path::PathBuf;
 
@@ -21,37 +21,37 @@ use super::{
     ask::{Called, agreed},
 };
 
-/// What is done with old devices.
+/// Subcommands of `gateway legacy`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum LegacyVerb {
-    /// List whose they are, what came from them, and who was refused.
+    /// List legacy devices with their patients, record counts and refused connections.
     List(Common),
-    /// Take new and changed keys from a file; other devices stay.
+    /// Import new and changed keys from a file; other devices are unaffected.
     Import {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// A DEVICES_KEYS.txt.
+        /// The key file, in the format of DEVICES_KEYS.txt.
         file: PathBuf,
     },
-    /// Give a device to a patient; `gateway revoke NAME` takes it back.
+    /// Assign a legacy device to a patient. To unassign it, use `gateway revoke NAME`.
     Assign {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its id in the file of keys, such as iot_med_dev_01.
+        /// The device's id in the key file, such as iot_med_dev_01.
         name: String,
-        /// Who wears it, such as P001.
+        /// The id of the patient who wears the device, such as P001.
         patient: String,
     },
-    /// Forget the key of a device that is nobody's; its samples stay.
+    /// Delete the key of an unassigned device; its samples are retained.
     Remove {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its id in the file of keys.
+        /// The device's id in the key file.
         name: String,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
@@ -78,14 +78,14 @@ impl LegacyVerb {
                         "it is not connected now"
                     };
                     let patient = called.of(patient.as_deref().unwrap_or_default());
-                    format!("{name} is given to {patient}; {sends}")
+                    format!("{name} is assigned to {patient}; {sends}")
                 };
                 common.print(op::LegacyAssign { name, patient }, said).await
             }
             Self::Remove { common, name, yes } => {
-                agreed(yes, &format!("Forget the key of {name}?"))?;
+                agreed(yes, &format!("Delete the key of {name}?"))?;
                 let said = |name: &String| {
-                    format!("the key of {name} is forgotten; the device is refused from now on")
+                    format!("the key of {name} is deleted; the device is refused from now on")
                 };
                 common.print(op::LegacyRemove { name }, said).await
             }
@@ -95,8 +95,8 @@ impl LegacyVerb {
 
 fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String {
     let port = status.listen.as_ref().map_or_else(
-        || "the port for old devices is off; [legacy] listen in the settings file (--config) opens it".into(),
-        |listen| format!("old devices send to {listen}, over an insecure link"),
+        || "the port for legacy devices is off; to open it, set [legacy] listen in the configuration file (--config)".into(),
+        |listen| format!("legacy devices send to {listen}, over an insecure link"),
     );
     let row = |device: &LegacyDeviceView| {
         [
@@ -120,7 +120,7 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String 
         Some(format!("{}: last refused record: {}", device.name, device.last_refusal.as_ref()?))
     }));
     lines.extend(status.waiting.first().map(|name| {
-        format!("nothing is kept of a device that is nobody's; give it to somebody: gateway legacy assign {name} PATIENT")
+        format!("data from an unassigned device is discarded; assign it to a patient: gateway legacy assign {name} PATIENT")
     }));
     lines.extend(status.refused.iter().map(|refusal| {
         format!("{} refused {}: {}", time::exactly(&refusal.time), refusal.source, refusal.reason)
@@ -133,7 +133,7 @@ fn imported(ImportView { added, changed, unchanged, sample_keys }: &ImportView) 
     let mut said = format!("{keys} added, {} changed, {unchanged} known already", changed.len());
     if !sample_keys.is_empty() {
         said += &format!(
-            "\nsample keys, which everybody knows, are refused without allow_sample_keys = true: {}",
+            "\nsample keys are public, and are refused without allow_sample_keys = true: {}",
             sample_keys.join(", ")
         );
     }

@@ -1,4 +1,4 @@
-//! Who asks with a verb, and what they type without it being seen.
+//! CLI login credentials, and hidden input of secrets.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -12,11 +12,11 @@ use zeroize::Zeroizing;
 
 use super::Common;
 
-/// Holds the token of a program that asks.
+/// The environment variable that holds an access token.
 const TOKEN: &str = "VITALWARD_TOKEN";
 
 impl Common {
-    /// How who asks shows who they are; `None`: as the owner of the data folder.
+    /// The caller's PIN or token, or `None` to act as the owner of the data directory.
     pub(super) fn login(&self) -> Result<Option<Login>, Stop> {
         if let Some(login) = self.login.get() {
             return Ok(login.clone());
@@ -35,7 +35,7 @@ impl Common {
     }
 }
 
-/// What somebody types unseen, or the next line of standard input.
+/// Reads a secret: from a hidden prompt on a terminal, or else from the next line of standard input.
 pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, Stop> {
     let input = io::stdin();
     if input.is_terminal() {
@@ -43,17 +43,17 @@ pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, Stop> {
     }
     let why = match file::read_line(&mut input.lock()) {
         Ok(line) if !line.trim().is_empty() => return Ok(line.into()),
-        Ok(_) => "there is no line for it".into(),
+        Ok(_) => "the line is missing or empty".into(),
         Err(error) => format!("it cannot be read: {error}"),
     };
     Err(exit::usage(format!("{what} is expected on standard input, and {why}")))
 }
 
-/// Asks on the terminal; what is typed does not show.
+/// Prompts on the terminal without echoing the input.
 pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
-    let failed = |error: io::Error| exit::failed(format!("nothing can be typed unseen here: {error}"));
+    let failed = |error: io::Error| exit::failed(format!("cannot read hidden input from this terminal: {error}"));
     let mut out = io::stderr();
-    // First: what is typed the moment the question stands there must not show either.
+    // Disable echo before printing the prompt, so that even the first keystrokes are hidden.
     enable_raw_mode().map_err(failed)?;
     write!(out, "{question}").and_then(|()| out.flush()).ok();
     let typed = typed();
@@ -62,7 +62,7 @@ pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
     typed.map_err(failed)?.ok_or_else(|| exit::failed("nothing was done"))
 }
 
-/// A line of keys; `None` if somebody gave it up.
+/// Reads one line in raw mode. Returns `None` if the user cancels.
 fn typed() -> io::Result<Option<Zeroizing<String>>> {
     const MOST: usize = 1_024;
     let mut line = Zeroizing::new(String::with_capacity(MOST));

@@ -1,4 +1,4 @@
-//! `gateway message`: to one patient into their conversation, which is confidential; to several an announcement.
+//! `gateway message`: sends a confidential message to one patient, or an announcement to several.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -30,31 +30,32 @@ use super::{
     progress,
 };
 
-/// What is sent, and to whom.
+/// Arguments of `gateway message`.
 #[derive(Debug, Args)]
 pub struct MessageArgs {
-    /// Which gateway.
+    /// Gateway selection, login and output options.
     #[command(flatten)]
     common: Common,
-    /// What patients will read, in quotes; beside a file it may be left out.
+    /// The message text, in quotes; optional with an attachment.
     #[arg(required_unless_present = "attach")]
     text: Option<String>,
-    /// With a second word the first is the patient.
+    /// The message text, when the first argument is a patient id.
     #[arg(hide = true, value_name = "TEXT", conflicts_with = "to")]
     second: Option<String>,
-    /// One patient: confidential. Everybody (all), or patients separated by commas: an announcement that all staff can read.
+    /// The recipients. One patient id sends a confidential message; all, or several ids separated by commas, sends an
+    /// announcement that all staff can read.
     #[arg(long, default_value = "all")]
     to: String,
-    /// For one patient: a picture (JPEG, PNG, WebP, HEIC), PDF or .txt file, up to 20 MB.
+    /// Attach an image (JPEG, PNG, WebP, HEIC), PDF or .txt file of up to 20 MB; for one patient only.
     #[arg(long, value_name = "FILE")]
     attach: Option<PathBuf>,
-    /// Longest wait until it has arrived.
+    /// How long to wait for delivery.
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     wait: Duration,
-    /// For an announcement: how long absent patients still get it.
-    #[arg(long, value_parser = parse_duration, help = format!("For an announcement: how long absent patients still get it [default: {MESSAGE_LIFE_TYPED}]"))]
+    /// How long offline patients can still receive an announcement.
+    #[arg(long, value_parser = parse_duration, help = format!("How long offline patients can still receive an announcement [default: {MESSAGE_LIFE_TYPED}]"))]
     expires: Option<Duration>,
-    /// Do not ask.
+    /// Skip the confirmation prompt.
     #[arg(long)]
     yes: bool,
 }
@@ -70,11 +71,12 @@ impl MessageArgs {
         alert(&common, Asked { text, is_message: true, to, cancel: None, wait, expires, yes }).await
     }
 
-    /// `P001 "text"` is `"text" --to P001`. Only for one patient: `all good` without its quotes must not go to everybody.
+    /// Treats `P001 "text"` as `"text" --to P001`. Only a single patient id is accepted, so that an unquoted `all good`
+    /// is not sent to every patient.
     fn arrange(&mut self) -> Result<(), Stop> {
         let said = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
         let Some(text) = self.second.take() else {
-            // An id whose text is missing is no announcement.
+            // A lone patient id means that the text was forgotten, so do not broadcast the id.
             let number = self.text.as_deref().and_then(|text| text.strip_prefix('P'));
             let is_id = self.to == "all" && number.is_some_and(|number| number.parse::<u32>().is_ok());
             return if is_id { Err(exit::usage(said)) } else { Ok(()) };
@@ -87,16 +89,17 @@ impl MessageArgs {
         Ok(())
     }
 
-    /// The patient, if it is for one; a comma too many must not show it to all staff.
+    /// Returns the recipient if there is exactly one. Stray commas and duplicates are ignored, so that they cannot turn
+    /// a confidential message into an announcement.
     fn only_reader(&self) -> Result<Option<String>, Stop> {
         let mut named = self.to.split(',').map(str::trim).filter(|id| self.to != "all" && !id.is_empty());
         let one = named.next().filter(|first| named.all(|other| other.eq_ignore_ascii_case(first)));
         let refused = match one {
             Some(_) if self.expires.is_some() => {
-                "--expires is for announcements: a message to one patient waits until they are back. Leave it out"
+                "--expires is for announcements only: a message to one patient never expires. Omit the flag"
             }
             None if self.attach.is_some() => {
-                "a file goes to one patient only; say whom, for example: --to P001"
+                "a file can be sent to one patient only; name the patient, for example: --to P001"
             }
             _ => return Ok(one.map(str::to_owned)),
         };
@@ -124,7 +127,7 @@ impl MessageArgs {
         let request = Request::Message { patient: patient.to_owned(), text, id, attachment, wait_ms };
         let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match Stop::exit_of(&stop) {
             Exit::Unavailable => {
-                let said = format!("{stop}. It may have been sent all the same: gateway messages {patient}");
+                let said = format!("{stop}. The message may have been sent anyway; check with: gateway messages {patient}");
                 exit::unavailable(said)
             }
             _ => not_sent(&stop),
@@ -132,14 +135,14 @@ impl MessageArgs {
         if common.json {
             return json(&sent);
         }
-        // Without messages: nothing is read by it.
+        // Fetch only the conversation's summary, so that no message is marked as read.
         let heading = Request::Messages { patient: patient.to_owned(), last: 0, before: None };
         let heading: Option<ConversationView> = gateway.ask(&heading).await.ok();
         let whom =
             heading.as_ref().map_or_else(|| patient.to_owned(), |one| name_and_id(&one.name, &one.patient));
         line(&outcome(&sent, &whom, heading.as_ref().map(|heading| heading.computer)))?;
         if heading.is_some_and(|heading| heading.question_since.is_some()) {
-            line(&format!("A question that you have not read still waits: gateway messages {patient}"))?;
+            line(&format!("This patient has a question that you have not read: gateway messages {patient}"))?;
         }
         Ok(())
     }
@@ -150,22 +153,22 @@ fn not_sent(stop: &Stop) -> Stop {
     exit::reworded(stop, format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
 }
 
-/// What became of a message that is stored.
+/// Describes the delivery state of a stored message.
 fn outcome(sent: &MessageView, whom: &str, computer: Option<Computer>) -> String {
     let number = sent.number;
     match (sent.state, computer) {
         _ if sent.as_notice => format!(
-            "message {number} is stored. {whom} has an older program: it gets the text as a notice, no files, and cannot answer"
+            "message {number} is stored. {whom} has an older patient app: it gets the text as a notice, no files, and cannot answer"
         ),
         (MessageState::Waiting, Some(Computer::Away)) => {
-            format!("message {number} is stored. {whom} is away and gets it when they are back")
+            format!("message {number} is stored. {whom} is offline and gets it when they are back")
         }
         (MessageState::Waiting, Some(Computer::None)) => format!(
-            "message {number} is stored, but {whom} has no computer paired: tell them yourself, or pair one with gateway pair"
+            "message {number} is stored, but {whom} has no computer paired: contact them directly, or pair one with gateway pair"
         ),
         (MessageState::Waiting, _) => format!("message {number} is stored, and on its way to {whom}"),
         _ if sent.attachment.is_some() => {
-            format!("message {number} is on the computer of {whom}; its file follows by itself")
+            format!("message {number} is on the computer of {whom}; its file follows automatically")
         }
         _ => format!("message {number} is on the computer of {whom}"),
     }
@@ -186,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_for_one_patient_is_confidential() {
+    fn only_a_single_recipient_makes_a_message_confidential() {
         for flags in ["--to P001", "--to P001,", "--to P001,p001", "--to P001 --attach a.png"] {
             assert_eq!(reader(flags), Ok(Some("P001".into())), "{flags}");
         }
@@ -196,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn one_patient_may_stand_before_the_text_and_nobody_else() {
+    fn only_a_single_patient_id_may_precede_the_text() {
         let read = |words: &str| {
             let line = format!("gateway message {words}");
             let Some(Verb::Message(mut typed)) = Cli::try_parse_from(line.split(' ')).ok()?.verb else {
@@ -213,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn no_flag_is_ignored() {
+    fn inapplicable_flags_are_rejected() {
         assert!(reader("--to P001 --expires 1h").unwrap_err().contains("--expires is for announcements"));
         assert!(reader("--attach a.png").unwrap_err().contains("one patient only"));
         assert!(reader("--to P001,P002 --attach a.png").is_err());
     }
 
     #[test]
-    fn who_sends_hears_why_a_message_has_not_arrived() {
+    fn output_explains_why_a_message_is_undelivered() {
         let waiting = MessageView { state: MessageState::Waiting, ..written(3, Some(""), "Hello") };
         let said = |computer| outcome(&waiting, "P001", Some(computer));
         assert!(said(Computer::Away).contains("gets it when they are back"));

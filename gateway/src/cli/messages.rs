@@ -1,4 +1,4 @@
-//! `gateway messages`: who waits, a patient's conversation, and what is done with its messages.
+//! `gateway messages`: lists conversations, shows one, saves attachments and withdraws messages.
 
 use std::path::PathBuf;
 
@@ -14,31 +14,31 @@ use serde_json::json;
 
 use super::{Common, now, print};
 
-/// Whose conversation, and what of it.
+/// Arguments of `gateway messages`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("instead").requires("patient").conflicts_with_all(["last", "before"])))]
 pub struct MessagesArgs {
-    /// Which gateway.
+    /// Gateway selection, login and output options.
     #[command(flatten)]
     common: Common,
-    /// Whose conversation, for example P001; without it, who has written and who waits.
+    /// The patient whose conversation to show, such as P001; omit it to list all conversations.
     patient: Option<String>,
-    /// How many, up to 200: the last ones.
+    /// Number of recent messages to show, up to 200.
     #[arg(long, value_name = "N", default_value_t = 20, requires = "patient", value_parser = clap::value_parser!(u32).range(1..=200))]
     last: u32,
-    /// Only those before this message.
+    /// Show only messages before this message number.
     #[arg(long, value_name = "NUMBER", requires = "patient")]
     before: Option<u64>,
-    /// Save the file of this message, for you alone to read and over nothing that is there.
+    /// Save this message's attachment, readable only by you. Never overwrites a file.
     #[arg(long, value_name = "NUMBER", group = "instead")]
     save: Option<u64>,
-    /// Where to save it: a file or a folder [default: here, under its own name].
+    /// The file or directory for the saved attachment [default: its own name, in the current directory].
     #[arg(long, value_name = "FILE", requires = "save", conflicts_with_all = ["withdraw", "done", "last", "before"])]
     out: Option<PathBuf>,
-    /// Withdraw a message of your own; both sides see that there was one.
+    /// Withdraw one of your own messages; both sides see that it was withdrawn.
     #[arg(long, value_name = "NUMBER", group = "instead")]
     withdraw: Option<u64>,
-    /// What the patient wrote, and somebody has read, needs no answer.
+    /// Mark the patient's messages that staff have read as needing no answer.
     #[arg(long, group = "instead")]
     done: bool,
 }
@@ -61,7 +61,7 @@ impl MessagesArgs {
         } else if let Some(message) = withdraw {
             let said = |_: &MessageView| {
                 format!(
-                    "message {message} is withdrawn; the patient may have read it, and sees that there was one"
+                    "message {message} is withdrawn; the patient may have read it, and sees that it was withdrawn"
                 )
             };
             common.print(op::Withdraw { patient, message }, said).await

@@ -1,4 +1,4 @@
-//! A time as people type it: so long ago, or by the clock on their wall.
+//! Parses time arguments: relative durations, local times and dates.
 
 use gateway_model::{exit, time};
 use host::{command_line::parse_duration, exit::Stop, plain::local};
@@ -11,39 +11,42 @@ use protocol::time::UnixMillis;
 
 use super::now;
 
-/// A time that was typed.
+/// A parsed time argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
-    /// When, or the last time that it was that time of the day.
+    /// The time itself. For a time of day, its most recent occurrence.
     pub at: UnixMillis,
-    /// The next time that it is, if only a time of the day was typed, or if daylight saving repeats it.
+    /// The next occurrence of a time of day, or of a time that daylight saving repeats.
     pub next: Option<UnixMillis>,
-    /// When it is over: the next midnight if only a day was typed, the repetition of a repeated time, else `at`.
+    /// The value as the end of a range: the next midnight for a date, the second occurrence of a repeated time,
+    /// otherwise `at`.
     pub end: UnixMillis,
 }
 
 impl Moment {
-    /// The end of a time that begins with `since`: `--since 22:00 --until 6:00` is a night, and `--until 2026-12-31` has that day.
+    /// Resolves this time as the end of a range that starts at `since`: `--since 22:00 --until 6:00` spans a night, and
+    /// `--until 2026-12-31` includes that day.
     pub(super) fn after(self, since: Option<Self>) -> UnixMillis {
         self.next.filter(|_| since.is_some_and(|since| self.at <= since.at)).unwrap_or(self.end)
     }
 }
 
-/// `8h` (ago), `14:00` (the last time that it was), `2026-12-20`, `2026-12-20 14:00`, or with its zone, as `--json` prints it.
+/// Parses `8h` (ago), `14:00` (most recent), `2026-12-20`, `2026-12-20 14:00`, or an RFC 3339 timestamp as `--json`
+/// prints it.
 pub(super) fn parse_moment(text: &str) -> Result<Moment, String> {
     let now = local(now()).ok_or("this machine's clock is not set")?;
     moment(text.trim(), &now).ok_or_else(|| {
-        format!("{text:?} is no time; write 8h (ago), 14:00, yesterday, 2026-12-20 or \"2026-12-20 14:00\"")
+        format!("{text:?} is not a valid time; use 8h (ago), 14:00, yesterday, 2026-12-20 or \"2026-12-20 14:00\"")
     })
 }
 
-/// A time to come: `2h` (from now), `16:00` (the next time that it is), or a day with a time.
+/// Parses a future time: `2h` (from now), `16:00` (next occurrence), or a date and time.
 pub(super) fn parse_end(text: &str) -> Result<UnixMillis, String> {
     if let Ok(from_now) = parse_duration(&text.replace(' ', "")) {
         return Ok(now() + from_now);
     }
     let typed = parse_moment(text)
-        .map_err(|_| format!("{text:?} is no time; write 2h (from now), 16:00 or \"2026-12-22 08:00\""))?;
+        .map_err(|_| format!("{text:?} is not a valid time; use 2h (from now), 16:00 or \"2026-12-22 08:00\""))?;
     Ok(typed.next.unwrap_or(typed.at))
 }
 
@@ -89,7 +92,7 @@ pub(super) fn time_range(
     until: Option<Moment>,
 ) -> Result<(Option<u64>, Option<u64>), Stop> {
     match (since.map(|since| since.at.0), until.map(|until| until.after(since).0)) {
-        (Some(since), Some(until)) if until <= since => Err(exit::usage("--until is a time before --since")),
+        (Some(since), Some(until)) if until <= since => Err(exit::usage("--until must be later than --since")),
         range => Ok(range),
     }
 }
@@ -110,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_as_people_type_them() {
+    fn common_time_formats_are_parsed() {
         for (typed, means) in [
             ("8h", "2026-12-21T01:30:00Z"),
             ("8 h", "2026-12-21T01:30:00Z"),
@@ -140,7 +143,7 @@ mod tests {
             ("2026-12-31", "2026-12-31T23:00:00Z"),
             ("31.12.2026", "2026-12-31T23:00:00Z"),
             ("yesterday", "2026-12-20T23:00:00Z"),
-            // It has 25 hours.
+            // Daylight saving ends on this day, so it has 25 hours.
             ("2026-10-25", "2026-10-25T23:00:00Z"),
             ("2026-12-31 0:00", "2026-12-30T23:00:00Z"),
         ] {
@@ -150,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_by_the_clock_is_the_next_after_the_beginning() {
+    fn until_time_of_day_resolves_after_since() {
         let typed = |text| moment(text, &now()).unwrap();
         let between = |since, until| typed(until).after(Some(typed(since)));
         assert_eq!(between("10:00", "10:35"), at("2026-12-21T09:35:00Z"), "in five minutes");

@@ -1,4 +1,4 @@
-//! `gateway observe` and `gateway news2`: what people observe, and the score that comes of it; of patients here, or of a table that needs no
+//! `gateway observe` and `gateway news2`: record observations and show NEWS2 scores. Scoring a CSV file needs no
 //! gateway.
 
 use std::{
@@ -34,17 +34,17 @@ use super::{
     print::{behind, name_and_id, or_dash, or_empty},
 };
 
-/// Longest table.
+/// Maximum size of a CSV file, in bytes.
 const MAX_FILE: usize = 64 << 20;
-/// Columns that are read, in the order of [`Part::ALL`]; and by which scale oxygen is judged.
+/// The input columns, in the order of [`Part::ALL`].
 const READ: [&str; 7] = ["rr", "spo2", "on_o2", "sbp", "pulse", "acvpu", "temp_c"];
 const SCALE: &str = "scale";
-/// Columns that are written, in the same order, with what comes of them.
+/// The output columns: the points for each parameter, then the total and the risk.
 const WRITTEN: [&str; 9] =
     ["s_rr", "s_spo2", "s_o2", "s_sbp", "s_pulse", "s_acvpu", "s_temp", "total", "risk"];
-/// What people type where there is no value.
+/// Cell contents that mean a missing value.
 const NOTHING: [&str; 7] = ["", "-", "--", "?", "na", "n/a", "null"];
-/// Faults that are said at once.
+/// Maximum number of row errors in one message.
 const FAULTS: usize = 5;
 
 pub(super) async fn observe(
@@ -79,7 +79,7 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
             let score = common.print_response(&Request::OxygenScale { patient, scale }, whole).await?;
             if scale == 2 { super::alarms::offer_scale_2_limits(common, score.patient).await } else { Ok(()) }
         }
-        (None, Some(_)) => Err(exit::usage("say for whom, for example: gateway news2 P001 --scale 2")),
+        (None, Some(_)) => Err(exit::usage("--scale requires a patient, for example: gateway news2 P001 --scale 2")),
         (patient @ Some(_), None) => {
             let scores = common.call(op::News2 { patient }).await?;
             let Some(score) = scores.first() else { return Ok(()) };
@@ -89,7 +89,7 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
     }
 }
 
-/// No patient's id looks like one.
+/// Whether the argument names a file or standard input, rather than a patient.
 fn is_table(what: &str) -> bool {
     let lower = what.to_lowercase();
     what == "-"
@@ -102,23 +102,24 @@ fn parts(parts: &[Part]) -> String {
     parts.iter().map(|part| part.said()).collect::<Vec<_>>().join(", ")
 }
 
-/// What `gateway observe` takes for a part. Nobody must write down a healthy patient by copying a line.
+/// The `gateway observe` flag for a NEWS2 parameter. It has a placeholder, not an example value, so that pasting it
+/// cannot record false normal observations.
 const fn flag(part: Part) -> &'static str {
     match part {
         Part::Respiration => "--resp NUMBER",
         Part::SpO2 => "--spo2 NUMBER",
         Part::Oxygen => "--oxygen YES-OR-NO",
-        Part::Systolic => "--bp UPPER/LOWER",
+        Part::Systolic => "--bp SYS/DIA",
         Part::Pulse => "--hr NUMBER",
         Part::Consciousness => "--acvpu LETTER",
         Part::Temperature => "--temp NUMBER",
     }
 }
 
-/// Observations that are told; all that are kept stand in `--json`.
+/// Number of recent observations printed as text. `--json` is not limited to these.
 const OBSERVED: usize = 5;
 
-/// A patient's score with all that it is made of.
+/// Formats a patient's NEWS2 score with its parameters and recent observations.
 fn whole(score: &News2View) -> String {
     let id = &score.patient;
     let who = name_and_id(&score.name, id);
@@ -129,7 +130,7 @@ fn whole(score: &News2View) -> String {
     let stands = match (score.total, score.shown) {
         (Some(total), _) => format!("{total}{trend}"),
         (None, 0) => "INCOMPLETE".into(),
-        (None, shown) => format!("INCOMPLETE, {shown} by what is known"),
+        (None, shown) => format!("INCOMPLETE, at least {shown}"),
     };
     let risk = match score.shown_risk {
         Risk::Incomplete => "todo: ".into(),
@@ -146,7 +147,7 @@ fn whole(score: &News2View) -> String {
     });
     said += &table(["", "VALUE", "POINTS", "FROM"], rows);
     if let Some(by) = &score.ordered_by {
-        said += &format!("\noxygen is judged by scale 2 (88 to 92 %), by order of {by}");
+        said += &format!("\nSpO2 is scored on scale 2 (88 to 92 %), by order of {by}");
     }
     if score.missing.is_empty() {
         let next = score.next.as_deref().map(time::exactly);
@@ -158,7 +159,7 @@ fn whole(score: &News2View) -> String {
     said + &observations(score)
 }
 
-/// The last observations as a table; a child's have no score.
+/// Formats recent observations as a table. The score column is omitted for a child.
 fn observations(score: &News2View) -> String {
     let before = score.observed.iter().take(OBSERVED).map(|observed| {
         let (total, what) = match (&observed.withdrawn_by, &observed.observation) {
@@ -175,7 +176,7 @@ fn observations(score: &News2View) -> String {
         _ if score.child => table(without_score(head), before.map(without_score)),
         _ => table(head, before),
     };
-    format!("\n\n{table}\none that was a mistake: gateway observe {} --withdraw NUMBER", score.patient)
+    format!("\n\n{table}\nto withdraw a wrong entry: gateway observe {} --withdraw NUMBER", score.patient)
 }
 
 fn without_score<T>([number, time, _, what, by]: [T; 5]) -> [T; 4] {
@@ -184,7 +185,7 @@ fn without_score<T>([number, time, _, what, by]: [T; 5]) -> [T; 4] {
 
 fn all(scores: &[News2View]) -> String {
     if scores.is_empty() {
-        return "nobody has observed anything yet; to begin: gateway observe P001 --bp 120/80 --acvpu A --oxygen no --temp 36.8"
+        return "no observations yet; to record some: gateway observe P001 --bp 120/80 --acvpu A --oxygen no --temp 36.8"
             .into();
     }
     let mut scores: Vec<&News2View> = scores.iter().collect();
@@ -203,13 +204,13 @@ fn all(scores: &[News2View]) -> String {
     table(["PATIENT", "NEWS2", "OBSERVE AGAIN", "MISSING", "CALLS FOR"], rows)
 }
 
-/// A row of a table that was scored.
+/// The NEWS2 result for one CSV row.
 #[derive(Serialize)]
 struct Scored {
     line: usize,
     points: [Option<u8>; 7],
     total: Option<u8>,
-    /// `incomplete` where something is missing.
+    /// The risk level, or `incomplete` if a parameter is missing.
     risk: String,
     missing: Vec<Part>,
 }
@@ -236,7 +237,7 @@ fn is_nothing(text: &str) -> bool {
     NOTHING.iter().any(|nothing| text.eq_ignore_ascii_case(nothing))
 }
 
-/// The value of a cell.
+/// Parses one CSV cell into `signs`.
 fn cell(part: Part, text: &str, signs: &mut Signs) -> Result<(), String> {
     if is_nothing(text) {
         return Ok(());
@@ -247,7 +248,7 @@ fn cell(part: Part, text: &str, signs: &mut Signs) -> Result<(), String> {
         }
         Part::Oxygen => text.parse::<Given>().map(|Given(given)| given.into())?,
         _ => {
-            let number = decimal(text).ok_or_else(|| format!("{text:?} is no number"))?;
+            let number = decimal(text).ok_or_else(|| format!("{text:?} is not a number"))?;
             return signs.set(part, number).map_err(|error| error.to_string());
         }
     };
@@ -255,7 +256,7 @@ fn cell(part: Part, text: &str, signs: &mut Signs) -> Result<(), String> {
     Ok(())
 }
 
-/// Scores each row of a table and writes it again with its points. Nothing is written if a row cannot be read.
+/// Prints a CSV file with NEWS2 columns added. Prints nothing if any row is invalid.
 fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
     let failed = |why: String| exit::failed(format!("{path}: {why}"));
     let bytes = if path == "-" {
@@ -271,7 +272,7 @@ fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
     let is_shown = io::stdout().is_terminal();
     let mut out = io::BufWriter::new(io::stdout().lock());
     let put = table.iter().try_for_each(|line| {
-        // A file gets it as it is, a terminal nothing that it would obey.
+        // Neutralise control characters for a terminal; redirected output stays unchanged.
         let line = if is_shown { plain::shown(line).into() } else { Cow::from(line) };
         out.write_all(line.as_bytes())
     });
@@ -289,7 +290,7 @@ fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
     let (head, places) = parsed.head(&READ)?;
     let (_, names) = parsed.rows().get(head).ok_or(BadTable::NoColumn(READ[0]))?;
     let scale = names.iter().position(|name| name.eq_ignore_ascii_case(SCALE));
-    // A table that was scored before is scored anew; a risk of its own stays.
+    // Replace the score columns of an already scored file, but keep any unrelated `risk` column.
     let last = |wanted: &&str| {
         let is_it = |at: &usize| names.get(*at).is_some_and(|name| name.eq_ignore_ascii_case(wanted));
         (0..names.len()).rfind(is_it)
@@ -309,7 +310,7 @@ fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
         let text = |place: usize| cells.get(place).unwrap_or_default();
         let (mut signs, mut wrong) = (Signs::default(), Vec::new());
         if cells.iter().skip(names.len()).any(|cell| !cell.is_empty()) {
-            wrong.push("there are more cells than names; is a decimal comma not in quotes?".into());
+            wrong.push("the row has more cells than the header; check for an unquoted decimal comma".into());
         }
         for (part, place) in Part::ALL.into_iter().zip(&places) {
             wrong.extend(cell(part, text(*place), &mut signs).err());
@@ -319,7 +320,7 @@ fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
             Some(1.0) => Scale::One,
             None if scale.is_none_or(|place| is_nothing(text(place))) => Scale::One,
             _ => {
-                wrong.push("the scale is 1, or 2 where a clinician ordered it".into());
+                wrong.push("the scale must be 1, or 2 if a clinician ordered it".into());
                 Scale::One
             }
         };
@@ -347,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_comes_back_with_its_scores_however_it_was_saved() {
+    fn all_csv_dialects_are_scored() {
         let wanted =
             [format!("{HEAD},{}", WRITTEN.join(",")), "16,91.5,1,0,120,75,A,37.5,0,2,0,0,0,0,0,2,low".into()];
         assert_eq!(table(&format!("{HEAD}\n16,91.5,1,0,120,75,A,37.5\n")), wanted);
@@ -355,7 +356,7 @@ mod tests {
             table(&format!("{};\n16;91,5;1;0;120;75;A;37,5;\n;;;;;;;;\n", HEAD.replace(',', ";")))[1],
             "16,91.5,1,0,120,75,A,37.5,0,2,0,0,0,0,0,2,low"
         );
-        assert_eq!(table(&wanted.join("\n")), wanted, "scored before");
+        assert_eq!(table(&wanted.join("\n")), wanted, "scoring a scored file changes nothing");
         let shuffled = "name,temp_c,acvpu,pulse,sbp,on_o2,spo2,rr\n=1+1,37,alert,75,120,no,97,25\n";
         assert_eq!(table(shuffled)[1], "'=1+1,37,alert,75,120,no,97,25,3,0,0,0,0,0,0,3,low_medium");
         let own = format!("{HEAD},risk,remark\n16,97,NA,0,120,75,A,37,falls,a; b\n");
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_in_a_row_makes_it_incomplete_and_not_low() {
+    fn missing_value_scores_incomplete_not_low() {
         for (cells, points) in [
             ("16,97,1,0,,75,A,37.0", "0,0,0,,0,0,0"),
             ("16,97,1,0,n/a,75,A", "0,0,0,,0,0,"),
@@ -376,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_cannot_be_read_are_named_with_what_is_wrong() {
+    fn invalid_rows_are_reported_with_line_and_cause() {
         let refused = |text: &str| scored(text).err().unwrap().to_string();
         assert_eq!(refused("rr,spo2\n1,2\n"), "has no column \"on_o2\"");
         let row = "16,97,1,0,120,75,A,98.6\n";
@@ -384,7 +385,7 @@ mod tests {
         let several = refused(&format!("{HEAD}\n{}", row.repeat(7)));
         assert!(several.contains("line 6:") && several.ends_with("; and 2 more"), "{several}");
         for (cells, why) in [
-            ("x,97,1,0,120,75,A,37", "no number"),
+            ("x,97,1,0,120,75,A,37", "not a number"),
             ("16,97,3,0,120,75,A,37", "scale"),
             ("16,97,1,0,120,75,Z,37", "type A"),
             ("16,97,1,0,120,75,A,39,1", "decimal comma"),
@@ -394,9 +395,10 @@ mod tests {
         }
     }
 
-    /// Every edge of the chart, made elsewhere; and hours of real patients whose oxygen falls.
+    /// Uses independently scored data: every threshold of the NEWS2 chart, and hours of recordings of real patients
+    /// with falling SpO2.
     #[test]
-    fn the_reference_tables_come_back_as_they_are() {
+    fn scores_match_the_reference_tables() {
         let recordings = std::env::var("VITALWARD_RECORDINGS")
             .unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/recordings").into());
         let folder = Path::new(&recordings).join("news2");
@@ -422,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patient_is_told_from_a_table() {
+    fn patient_ids_are_distinguished_from_file_names() {
         for (what, is_one) in [
             ("P001", false),
             ("p.7", false),

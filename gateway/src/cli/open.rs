@@ -1,4 +1,5 @@
-//! `gateway` in a terminal: shows the gateway that runs, or starts it first. It never ends with the window.
+//! Running `gateway` in a terminal: opens the console, first starting the gateway if needed. Closing the terminal does
+//! not stop the gateway.
 
 use std::{
     io::{self, Write},
@@ -28,18 +29,19 @@ use super::{
 };
 use crate::background;
 
-/// Longest wait for a gateway that ends or starts: it says goodbye to everybody, and looks through its database.
+/// Timeout for a gateway to start or stop, which includes checking its database or closing all sessions.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
-/// How often it is looked whether it has.
+/// Polling interval while waiting for a gateway to start or stop.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Whoever has lost a disk starts the gateway first, and would take the empty ward for all that is left.
-const NEW: &str = "Write its recovery key down: gateway recovery-key. Or, if one was lost: gateway stop, then gateway restore STICK";
+/// The hint for a new gateway. It mentions restoring, because a user who lost a disk might assume from the empty ward
+/// that all data is gone.
+const NEW: &str = "Write its recovery key down: gateway recovery-key. To restore a lost one: gateway stop, then gateway restore DIR";
 
-/// Opens the console, of a gateway that is started if it does not run.
+/// Opens the console, first starting the gateway if it is not running.
 ///
 /// # Errors
-/// A [`Stop`]: it cannot be started, or the terminal cannot be used.
+/// A [`Stop`] if the gateway cannot start or the terminal is unusable.
 pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
     let args = match which(args).await? {
         Which::Running(target) => return show(form, &target, None).await,
@@ -67,7 +69,7 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
     show(form, &target, welcome).await
 }
 
-/// Whether it runs. One that is just starting or ending is waited for.
+/// Checks that the gateway is running. Waits if it is still starting or stopping.
 async fn reach(target: &Target, start: &Start) -> Result<(), Stop> {
     let settled = async {
         loop {
@@ -87,12 +89,12 @@ async fn reach(target: &Target, start: &Start) -> Result<(), Stop> {
     timeout(PATIENCE, settled).await.map_err(late)?
 }
 
-/// The console of a gateway that runs, until somebody closes it.
+/// Runs the console of a running gateway until the user closes it.
 ///
 /// # Errors
-/// A [`Stop`]: nobody answers, or the terminal cannot be used.
+/// A [`Stop`] if the gateway does not respond or the terminal is unusable.
 pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Result<Exit, Stop> {
-    // A second machine has no ward to show, and says so.
+    // A replica has no ward to display, so print its replication status instead.
     if let Ok(mut client) = target.connect().await
         && let Some(view) = super::second::here(&mut client).await
     {
@@ -101,20 +103,20 @@ pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Resul
     let closed = gateway_console::run(form, target, welcome).await?;
     let said = match closed {
         Closed::View => {
-            "The view is closed; the gateway goes on, as long as you are logged in. To see it again: gateway. To have it run always: gateway install"
+            "The console is closed; the gateway keeps running while you are logged in. To reopen the console: gateway. To run as a service: gateway install"
         }
-        Closed::Gateway => "The gateway is stopped: nobody is watched over. To start it again: gateway",
+        Closed::Gateway => "The gateway is stopped: no patients are monitored. To start it again: gateway",
     };
-    // Nobody reading it is no error of ours.
+    // A closed standard output is not an error here.
     writeln!(io::stdout(), "{said}").ok();
     Ok(Exit::Done)
 }
 
-/// What somebody means who need not have said it.
+/// The gateway that the user means, inferred when the flags do not name one.
 enum Which {
-    /// One that runs, whose folder is elsewhere.
+    /// A running gateway whose data directory is not in the default location.
     Running(Target),
-    /// One that is kept here, or a new one.
+    /// A gateway with a known data directory, or a new one.
     Kept(RunArgs),
 }
 
@@ -128,12 +130,12 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
     if is_here {
         return Ok(Which::Kept(args.clone()));
     }
-    // It may be a service of this machine. Another one beside it would be an empty clinic.
+    // Look for a system service first, to avoid creating a second, empty gateway beside it.
     let target = Target { id: args.id.clone(), data_dir: None };
     match target.connect().await {
         Ok(_) if has_settings(args) => {
-            let said = "nothing was started or changed: a gateway runs whose data folder is elsewhere, see `gateway status`. \
-                        These flags are for it with --data-dir FOLDER (a service: after `gateway install`), for a new one with --create --id ID";
+            let said = "nothing was started or changed: a gateway is running with another data directory, see `gateway status`. \
+                        To apply these flags to it, add --data-dir DIR (for a service, pass them to `gateway install`). For a new gateway, add --create --id ID";
             Err(exit::usage(said))
         }
         Ok(_) => Ok(Which::Running(target)),
@@ -141,33 +143,33 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
         Err(_) if !service_of_machine(args).is_empty() => {
             let services = service_of_machine(args).join(" ");
             Err(exit::unavailable(format!(
-                "the gateway of this machine is a service, and does not run: sudo systemctl start {services}. To make another one: --create"
+                "this machine's gateway is a service that is not running: sudo systemctl start {services}. To create another gateway: --create"
             )))
         }
         Err(_) if args.id.is_some() => Ok(Which::Kept(args.clone())),
         Err(_) => {
-            let mut question = "No gateway is kept here. If one was lost, press Ctrl-C and type: gateway restore STICK\n\
-                                Which short name shall a new one have, such as D001?";
+            let mut question = "No gateway was found. To restore a lost one, press Ctrl-C and type: gateway restore DIR\n\
+                                To create one, enter a short name for it";
             let id = loop {
                 let answer = prompt(&format!("{question} [D001]: "))?;
                 let name = if answer.is_empty() { "D001" } else { &answer };
                 if let Ok(id) = name.parse() {
                     break id;
                 }
-                question = "Letters and digits only, please; the clinic's own name comes later:";
+                question = "Use letters and digits only; you can set the clinic's full name later";
             };
             Ok(Which::Kept(RunArgs { id: Some(id), ..args.clone() }))
         }
     }
 }
 
-/// Whether settings were typed, where the gateway has no folder: then all of them are a change.
+/// Whether any setting was given on the command line, for a gateway that has no saved settings here.
 fn has_settings(args: &RunArgs) -> bool {
     let id = args.id.clone().or_else(|| "D001".parse().ok());
     RunArgs { id, create: true, ..args.clone() }.start().is_ok_and(|start| start.is_changed)
 }
 
-/// Services of this machine that this may be.
+/// The system-wide gateway services that match the arguments.
 fn service_of_machine(args: &RunArgs) -> Vec<String> {
     if datadir::is_home_chosen() {
         return Vec::new();
@@ -182,9 +184,9 @@ fn is_unit_of(unit: &str, id: &str) -> bool {
     ['-', '@'].iter().any(|separator| unit == format!("vitalward-gateway{separator}{id}.service"))
 }
 
-/// Starts it, as the service that it is or by itself.
+/// Starts the gateway through its service if one is installed, and otherwise as a background process.
 pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: bool) -> Result<(), Stop> {
-    // What is wrong is said here, not in a log.
+    // Validate the configuration first, so that errors appear on the terminal instead of in a log.
     let config = start.config()?;
     if !is_quiet {
         writeln!(io::stdout(), "Starting the {} of {} ..", start.role(), start.id).ok();
@@ -204,7 +206,7 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
 
 fn settings_of(service: &Service) -> Stop {
     let said =
-        format!("this gateway is the service {}; type the same flags after: gateway install", service.name);
+        format!("this gateway is the service {}; to change its settings, pass these flags to: gateway install", service.name);
     exit::usage(said)
 }
 
@@ -214,7 +216,7 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
     }
     let config = start.config()?;
     let question = format!(
-        "The gateway of {} runs with other settings. Start it again with these? Nobody is watched over for some seconds, nothing is lost.",
+        "The gateway of {} runs with other settings. Restart it with these? Monitoring pauses for a few seconds; no data is lost.",
         start.id
     );
     not_declined(false, &question)?;
@@ -222,18 +224,18 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
     let secret = unlock::proven(&config)?;
     end(target.connect().await?).await?;
     let Err(stop) = begin(start, secret.clone(), false).await else { return Ok(()) };
-    // Better as before than not at all.
+    // The new settings failed, so restart with the previous ones rather than leave the gateway down.
     begin(&Start { settings: last, ..start.clone() }, secret, false).await?;
     Err(exit::reworded(&stop, format!("{stop}. The gateway runs as before")))
 }
 
-/// Ends a gateway and waits until its folder is free.
+/// Stops a gateway and waits until it releases its data directory.
 pub(super) async fn end(mut client: Client) -> Result<(), Stop> {
     let data_dir = match super::second::here(&mut client).await {
         Some(second) => second.data_dir.unwrap_or_default(),
         None => client.ask::<Status>(&Request::Status {}).await?.data_dir,
     };
-    // It may be gone before it has answered.
+    // The gateway may exit before it responds.
     match client.ask::<()>(&Request::Stop {}).await {
         Err(stop) if Stop::exit_of(&stop) != Exit::Unavailable => return Err(stop),
         _ => {}
@@ -248,11 +250,11 @@ pub(super) async fn end(mut client: Client) -> Result<(), Stop> {
         .map_err(|_| exit::unavailable("the gateway was asked to stop and still runs; see gateway status"))
 }
 
-/// Waits until a service answers.
+/// Waits until a gateway started as a service responds.
 pub(super) async fn wait_for(start: &Start, service: &Service) -> Result<(), Stop> {
     timeout(PATIENCE, start.target().connect_again(LOOK)).await.map(drop).map_err(|_| {
         let said =
-            format!("the service was started, but the gateway does not answer; why: {}", service.log());
+            format!("the service was started, but the gateway does not respond; see its log: {}", service.log());
         exit::unavailable(said)
     })
 }
@@ -274,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_for_a_gateway_that_is_not_kept_here_are_not_overlooked() {
+    fn settings_are_detected_without_a_local_data_directory() {
         let mut args = RunArgs { id: "not-kept".parse().ok(), ..RunArgs::default() };
         assert!(!has_settings(&args));
         args.settings.lan = Some(true);

@@ -16,17 +16,17 @@ use super::{Common, ask::agreed, backup, now, print::or_dash, rotate};
 
 const DATABASE: &str = "database";
 const RECOVERY: &str = "recovery";
-/// For how long clients in session are given to come back with the new keys, before the list is printed.
+/// How long to wait for connected clients to reconnect with the new keys before printing the list.
 const COMING_BACK: Duration = Duration::from_secs(5);
-/// Clients that are named on a screen; `--json` has all.
+/// Maximum number of clients listed as text; `--json` lists all.
 const MOST_NAMED: usize = 50;
 
-/// Whether a name is that of a key of the gateway, and not of a device.
+/// Whether the name refers to one of the gateway's keys rather than to a device.
 pub(super) fn is_own(name: &str) -> bool {
     name.parse::<KeyName>().is_ok() || name == RECOVERY
 }
 
-/// All, or those of one name.
+/// Fetches the gateway's keys, optionally filtered by name.
 pub(super) async fn ask(common: &Common, name: Option<&str>) -> Result<Vec<OwnKeyView>, Stop> {
     let mut all = common.call(op::OwnKeys {}).await?;
     all.retain(|key| name.is_none_or(|name| key.name.eq_ignore_ascii_case(name)));
@@ -46,7 +46,7 @@ pub(super) async fn rotate(
         }
         [name] if name == RECOVERY => {
             let question =
-                "The words on paper will not open the backup any more. Can you write down new ones now?";
+                "The current recovery key will no longer unlock the backup. Can you write down a new one now?";
             agreed(yes, question)?;
             return backup::recovery_key(common, true).await;
         }
@@ -54,32 +54,32 @@ pub(super) async fn rotate(
     }
     let key = |name: &String| match name.parse() {
         Ok(key) if key != KeyName::Database => Ok(key),
-        _ if is_own(name) => Err(format!("rotate {name} by itself")),
+        _ if is_own(name) => Err(format!("rotate {name} in a separate command")),
         _ => Err(format!(
-            "the gateway has no key {name:?}; `gateway keys list` lists them. Rotate the keys of devices by themselves"
+            "the gateway has no key {name:?}; `gateway keys list` lists them. Rotate device keys in a separate command"
         )),
     };
     let keys: Vec<KeyName> = typed.iter().map(key).collect::<Result<_, _>>().map_err(exit::usage)?;
     let noticed: Vec<&str> = keys.iter().filter_map(|key| noticed(*key)).collect();
-    agreed(yes || noticed.is_empty(), &format!("{} Go on?", noticed.join(" ")))?;
+    agreed(yes || noticed.is_empty(), &format!("{} Continue?", noticed.join(" ")))?;
     let done = common.call(op::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
     let changed = when_back(common, &keys).await?;
     common.output(&changed, format!("{}\n{}", said(&changed), noticed.join("\n")).trim_end())?;
     done.not_backed_up.map_or(Ok(()), |why| {
         Err(exit::partial(format!(
-            "the keys are new, but the backup may lack them ({why}): after a restore from it, everybody would have to pair anew. \
+            "the keys were rotated, but the backup may lack them ({why}): after a restore, every client would have to pair again. \
              Next: gateway backup --now"
         )))
     })
 }
 
-/// What people will notice of a rotation.
+/// The user-visible effect of rotating this key, if any.
 const fn noticed(key: KeyName) -> Option<&'static str> {
     match key {
         KeyName::Alert => {
-            Some("With a new alert key every browser has to sign in again, also screens on walls.")
+            Some("With a new alert key every browser has to sign in again, including wall displays.")
         }
-        KeyName::Web => Some("With a new web key browsers warn until they trust it: gateway web says how."),
+        KeyName::Web => Some("With a new web key browsers warn until they trust it: gateway web explains how."),
         KeyName::Login
         | KeyName::Tls
         | KeyName::Devices
@@ -89,7 +89,7 @@ const fn noticed(key: KeyName) -> Option<&'static str> {
     }
 }
 
-/// The keys that were rotated, once those clients are back that take them by themselves, or a few seconds have passed.
+/// Returns the rotated keys, after waiting a few seconds for clients that update their keys automatically.
 async fn when_back(common: &Common, keys: &[KeyName]) -> Result<Vec<OwnKeyView>, Stop> {
     let is_new =
         |name: KeyName| keys.contains(&name) || name == KeyName::Login && keys.contains(&KeyName::Alert);
@@ -105,7 +105,7 @@ async fn when_back(common: &Common, keys: &[KeyName]) -> Result<Vec<OwnKeyView>,
     }
 }
 
-/// The keys, and who still has an old one.
+/// Formats the gateway's keys, and the clients that still use old ones.
 pub(super) fn said(keys: &[OwnKeyView]) -> String {
     let now = now();
     let row = |key: &OwnKeyView| {
@@ -138,7 +138,7 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
             format!("{patient}'s wearable {client}")
         };
         let next =
-            if *takes_keys { "takes the new by itself when it connects" } else { "update its program" };
+            if *takes_keys { "updates automatically when it connects" } else { "update its program" };
         [who, keys.join(", "), next.into()]
     };
     said += "\n";
@@ -147,7 +147,7 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
         said += &format!("and {} more: --json names all\n", behind.len() - MOST_NAMED);
     }
     if behind.keys().any(|holder| !holder.takes_keys) {
-        said += "\nWhat cannot be updated gets new login and alert keys by pairing anew.\n";
+        said += "\nA client that cannot be updated must pair again to get new login and alert keys.\n";
     }
     if behind.iter().any(|(holder, keys)| !holder.takes_keys && keys.contains(&"tls")) {
         said += "For tls, --replace is not enough: `gateway revoke ID` for all such computers, then `gateway pair ID` for each.\n";

@@ -1,4 +1,5 @@
-//! The verb that invites: offers, the line to type on the other machine, and the network that a wearable is given.
+//! `gateway pair`: creates pairing codes, prints the command to run on the client, and reads a wearable's Wi-Fi
+//! credentials.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -39,7 +40,7 @@ pub(super) async fn pair(
     let kind = if wearable { "wearable" } else { "patient" };
     let reached = if wearable { &status.wearables_address } else { &status.patients_address };
     if reached.is_none() && !common.json {
-        // Whoever reads the code only can do so all the same.
+        // Warn on standard error, so that scripts can still read the code from standard output.
         notice(only_here(&status.doctor));
     }
     let shown_here = code.is_none();
@@ -71,7 +72,7 @@ pub(super) async fn pair(
     Ok(())
 }
 
-/// One wrong digit in an id would put two people's vitals on one bed. `own`: the wearable that this is about.
+/// Warns if the patient already has a wearable other than `own`, because a mistyped id would mix two people's vitals.
 pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own: Option<&str>) {
     let Some(person) = people.iter().find(|person| person.id.eq_ignore_ascii_case(patient)) else { return };
     let others: Vec<&str> =
@@ -82,8 +83,8 @@ pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own:
     }
 }
 
-/// A network and its passphrase, from standard input: it must not stand on a command line, which others can see. An open network
-/// has none, and is asked for in so many words: an empty file must not send patients' data over the air for all to hear.
+/// Reads a Wi-Fi passphrase from standard input, because other users can see command lines. An open network must be
+/// requested explicitly, so that an empty input cannot select unencrypted Wi-Fi by accident.
 pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials, Stop> {
     if is_open {
         return NetworkCredentials::new(ssid, Zeroizing::default()).map_err(exit::usage);
@@ -97,7 +98,7 @@ pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials,
     let typed = Zeroizing::new(read?);
     if typed.is_empty() {
         return Err(exit::usage(format!(
-            "the first line on standard input is empty, and the passphrase of {ssid} belongs there; if the \
+            "expected the passphrase of {ssid} on standard input, but the first line is empty; if the \
              network has none, add --open-network"
         )));
     }

@@ -1,4 +1,4 @@
-//! Verbs about patients as people: who is here, under which name, in which room; and what the clinic itself is called.
+//! `gateway patient` and `gateway clinic`: admissions, patient details, and the clinic's name and telephone number.
 
 use std::collections::BTreeMap;
 
@@ -26,100 +26,100 @@ use super::{
     standby,
 };
 
-/// What can be done about a patient.
+/// Subcommands of `gateway patient`.
 #[derive(Debug, Subcommand)]
 pub enum PatientVerb {
-    /// Admit a patient. No computer is needed: a wearable alone will do.
+    /// Admit a patient. They need no computer: a wearable is enough.
     Add {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// What people call them.
+        /// The patient's name.
         #[arg(value_name = "NAME")]
         called: String,
-        /// The id [default: the next free one]. Who was discharged comes back under the same.
+        /// The patient id [default: the next free one]. Use a discharged patient's id to readmit them.
         #[arg(long, value_name = "ID")]
         patient: Option<String>,
-        /// What else is known of them.
+        /// The patient's other details.
         #[command(flatten)]
         known: Known,
     },
-    /// Change what is known of a patient; "" takes it away.
+    /// Change a patient's details; an empty value ("") clears a field.
     Edit {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The patient id, such as P001.
         patient: String,
-        /// What people call them.
+        /// The patient's name.
         #[arg(long)]
         name: Option<String>,
-        /// What else.
+        /// The patient's other details.
         #[command(flatten)]
         known: Known,
     },
-    /// Give a patient another room or bed.
+    /// Move a patient to another room or bed.
     Move {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The patient id, such as P001.
         patient: String,
-        /// Where to.
+        /// The new room or bed.
         #[arg(value_name = "ROOM", required_unless_present = "to")]
         room: Option<String>,
-        /// Where to; the same.
+        /// The new room or bed, as an alternative to the positional argument.
         #[arg(long = "room", value_name = "ROOM", conflicts_with = "room")]
         to: Option<String>,
     },
-    /// Nobody needs to watch over a patient until then, for instance during an examination.
+    /// Pause a patient's monitoring alarms until a given time, for example during an examination.
     #[command(arg = super::added::yes("Do not ask about open alarms or a distant time of day"))]
     Standby {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The patient id, such as P001.
         patient: String,
-        /// The end: 2h (from now), 16:00, "2026-12-22 08:00"; at most 7 days.
+        /// When standby ends: 2h (from now), 16:00, "2026-12-22 08:00"; at most 7 days.
         #[arg(long, value_name = "T", value_parser = parse_end, required_unless_present = "end")]
         until: Option<UnixMillis>,
-        /// End it now.
+        /// End standby now.
         #[arg(long, conflicts_with = "until")]
         end: bool,
     },
-    /// A patient leaves: the bed is free, and their computer and wearables may not connect any more. What was measured stays.
+    /// Discharge a patient. Frees the bed and revokes their patient app and wearables; their record is retained.
     Discharge {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The patient id, such as P001.
         patient: String,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// Show what is known of a patient.
+    /// Show a patient's details.
     Show {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The patient id, such as P001.
         patient: String,
     },
-    /// List everybody who is or was a patient here.
+    /// List all current and former patients.
     List {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
     /// Mark a vital sign as no longer monitored: its absence raises no alarm until a device measures it again.
     Unmonitor {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The patient id, such as P001.
         patient: String,
-        /// hr, spo2, resp, temp, sys, dia, map or etco2.
+        /// The vital sign: hr, spo2, resp, temp, sys, dia, map or etco2.
         #[arg(value_parser = parse_sign)]
         sign: Sign,
     },
@@ -131,19 +131,19 @@ fn parse_sign(text: &str) -> Result<Sign, &'static str> {
     Sign::ALL.into_iter().find(is_named).ok_or("use hr, spo2, resp, temp, sys, dia, map or etco2")
 }
 
-/// What the clinic knows of a patient beside the name.
+/// Flags for a patient's details other than the name.
 #[derive(Debug, Args)]
 pub struct Known {
-    /// Room or bed.
+    /// The patient's room or bed.
     #[arg(long)]
     room: Option<String>,
-    /// Telephone number.
+    /// The patient's telephone number.
     #[arg(long)]
     phone: Option<String>,
-    /// Date of birth.
+    /// The patient's date of birth.
     #[arg(long, value_name = "1950-02-01")]
     born: Option<String>,
-    /// Anything else.
+    /// Free-text notes about the patient.
     #[arg(long)]
     notes: Option<String>,
 }
@@ -163,7 +163,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
         PatientVerb::Edit { common, patient, name, known } => {
             let person = known.of(name);
             if person == Details::default() {
-                return Err(exit::usage("say what to change, for example --room 12"));
+                return Err(exit::usage("specify what to change, for example --room 12"));
             }
             (common, Request::EditPatient { patient, person })
         }
@@ -208,7 +208,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
         ));
     }
     if is_new && !common.json {
-        // Entered twice, they would be two beds.
+        // Warn about a duplicate name, because a patient admitted twice would appear as two beds.
         for other in people(&common).await.unwrap_or_default() {
             if other.id != person.id && other.name == person.name {
                 line(&format!("NOTE: there is another {}{}", who(&other), in_room(&other)))?;
@@ -218,7 +218,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
     Ok(())
 }
 
-/// What a discharge means, as a question.
+/// Builds the confirmation prompt that lists the consequences of a discharge.
 async fn consequences(common: &Common, person: &PersonView) -> Result<String, Stop> {
     let wearables = common.call(op::Wearables {}).await?;
     let beds = common.call(op::Patients {}).await?;
@@ -250,7 +250,7 @@ async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
     common.output(&person, &(who(&person) + &known.collect::<String>()))
 }
 
-/// `Patient C (P003)`.
+/// Formats a patient as `Patient C (P003)`.
 pub(super) fn who(person: &PersonView) -> String {
     name_and_id(&person.name, &person.id)
 }
@@ -259,7 +259,7 @@ fn in_room(person: &PersonView) -> String {
     or_empty(person.room.as_ref(), |room| format!(", room {room}"))
 }
 
-/// One line about how it stands with somebody now.
+/// Summarises a patient's current status, with pairing hints if nothing is paired.
 fn about(person: &PersonView) -> String {
     let state = match (&person.discharged, &person.standby_until) {
         (Some(when), _) => {
@@ -275,7 +275,7 @@ fn about(person: &PersonView) -> String {
     if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {
         let id = &person.id;
         text += &format!(
-            "\na wearable for them: gateway pair --wearable {id}\na computer: gateway pair {id}\neither, if it shows a QR code: gateway provision enter CODE --patient {id}"
+            "\nto pair a wearable: gateway pair --wearable {id}\nto pair a computer: gateway pair {id}\nif either shows a QR code: gateway provision enter CODE --patient {id}"
         );
     }
     text
@@ -283,7 +283,7 @@ fn about(person: &PersonView) -> String {
 
 fn list(people: &[PersonView]) -> String {
     if people.is_empty() {
-        return "no patient was entered yet; enter one with: gateway patient add \"NAME\" --room 12".into();
+        return "no patients yet; admit one with: gateway patient add \"NAME\" --room 12".into();
     }
     let (mut known, mut twins) = (BTreeMap::<String, &str>::new(), Vec::<&str>::new());
     for person in people {
@@ -306,7 +306,7 @@ fn list(people: &[PersonView]) -> String {
     let mut text = table(["ID", "NAME", "ROOM", "STATE", "DEVICES"], rows);
     if !twins.is_empty() {
         text +=
-            &format!("\nids that differ by capitals alone, to be typed as they stand: {}", twins.join(", "));
+            &format!("\nthese ids differ only in capitals, so type them exactly: {}", twins.join(", "));
     }
     text
 }
@@ -314,7 +314,7 @@ fn list(people: &[PersonView]) -> String {
 pub(super) async fn clinic(common: &Common, name: Option<String>, phone: Option<String>) -> Result<(), Stop> {
     let said = |clinic: &ClinicView| match clinic {
         ClinicView { name: None, phone: None } => {
-            "not entered yet; patients see it on their screens: gateway clinic --name \"NAME\" --phone NUMBER"
+            "the clinic's details are not entered yet; patients see them on their screens: gateway clinic --name \"NAME\" --phone NUMBER"
                 .into()
         }
         ClinicView { name, phone } => {
@@ -334,9 +334,9 @@ mod tests {
     }
 
     #[test]
-    fn ids_that_differ_by_capitals_alone_are_named() {
+    fn list_warns_about_ids_that_differ_only_in_case() {
         let people = ["P001", "P002", "p001"].map(person);
-        assert!(list(&people).ends_with("as they stand: P001, p001"), "{}", list(&people));
+        assert!(list(&people).ends_with("type them exactly: P001, p001"), "{}", list(&people));
         assert!(!list(&people[..2]).contains("capitals"));
     }
 }

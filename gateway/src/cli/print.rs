@@ -1,5 +1,5 @@
-//! How verbs print what the gateway answered, for people: lists as tables, alerts as their proof of delivery. Nothing that
-//! is stale looks current. Times are those of this machine's clock.
+//! Formats the gateway's responses as text: lists as tables, alerts with their receipts. Stale values are never shown
+//! as current, and times are local.
 
 mod messages;
 mod patients;
@@ -52,7 +52,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
 
     let (connected, paired) = (status.wearables_connected, status.wearables_paired);
     let address = match &status.second {
-        Some(second) if second.state == SecondState::Replaced => "closed: this is an old copy".into(),
+        Some(second) if second.state == SecondState::Replaced => "closed: this primary is superseded".into(),
         _ => port(&status.wearables_listen, &status.wearables_address),
     };
     said += &format!("\nwearables   {connected} of {paired} connected   port {address}");
@@ -79,23 +79,23 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
         said += &format!("\nsecond      {}: {}", second.address, time::localised(&second.said(), now));
     }
     said.extend(status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said())));
-    said.extend(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
+    said.extend(status.central.iter().map(|one| format!("\ncentral     {}", one.said())));
     let servers = status.channels.iter().filter(|channel| channel.who.is_none());
     said.extend(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
 
     said.extend(status.storage_checking.iter().map(|table| {
-        format!("\nchecking    the database (now {table}), which was not closed when the gateway ended; nothing to do")
+        format!("\nchecking    the database (now {table}) after an unclean shutdown; no action is needed")
     }));
     if status.to_take_over > 0 {
         let samples = several(status.to_take_over, "sample");
         said += &format!(
-            "\ntaking over the record of the earlier version: {samples} left; the ward goes on meanwhile"
+            "\nmigrating   data from the previous version: {samples} left; monitoring continues meanwhile"
         );
     }
     for worry in status.all_worries() {
         said += &format!("\nWARNING     {}", time::localised(&worry, now));
     }
-    // Labels are as wide as these.
+    // Every label is padded to the same width, so split there and wrap the rest.
     let line = |line: &str| match line.split_at_checked("storage     ".len()) {
         Some((label, text)) => behind(label, text),
         None => line.to_owned(),
@@ -103,17 +103,17 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     said.lines().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// How many were refused, which of that is harmless, and for whom somebody has to do something.
+/// Summarises refused connections: the total, the harmless ones, and the clients that need pairing.
 fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     let refused = status.refused.saturating_sub(status.refused_before_pairing);
     let mut said = format!("{refused} since start");
     if status.refused_before_pairing > 0 {
         let count = status.refused_before_pairing;
-        said += &format!(", beside {count} of wearables that waited for their code and were then paired");
+        said += &format!(", plus {count} from wearables that were waiting for their code and have since paired");
     }
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
-        said += &format!("; {count} only had to log in afresh, as after a restore or a revocation");
+        said += &format!("; {count} only had to log in again, as after a restore or a revocation");
     }
     if refused > status.refused_resumptions {
         said += "; who and why: gateway refusals";
@@ -127,7 +127,7 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
         };
     }
     if !status.not_paired.is_empty() {
-        said += "\n            These were revoked, or paired after a backup that was restored. Admit their patients and pair them anew, or switch them off";
+        said += "\n            These were revoked, or paired after the restored backup was made. Admit their patients and pair them again, or switch them off";
     }
     said
 }
@@ -170,7 +170,7 @@ pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String
     table(["TIME", "SOURCE", "CLIENT", "REASON"], rows)
 }
 
-/// A text behind a label. On a terminal it goes on below itself.
+/// Formats a label followed by text. On a terminal, the text wraps with a hanging indent.
 pub(super) fn behind(label: &str, text: &str) -> String {
     let indent = columns(label);
     let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(indent).max(20));
@@ -178,7 +178,7 @@ pub(super) fn behind(label: &str, text: &str) -> String {
     format!("{label}{}", rows.join(&format!("\n{:indent$}", "")))
 }
 
-/// `Patient C (P003)`, or the id alone.
+/// Formats a patient as `Patient C (P003)`, or as the id if the name is unknown.
 pub(super) fn name_and_id(name: &Option<String>, id: &str) -> String {
     name.as_ref().map_or_else(|| id.to_owned(), |name| format!("{name} ({id})"))
 }
@@ -188,7 +188,7 @@ pub(super) fn or_dash(value: &Option<impl ToString>) -> String {
     value.as_ref().map_or_else(|| "-".into(), ToString::to_string)
 }
 
-/// An optional part of a text.
+/// Renders an optional value, or returns an empty string.
 pub(super) fn or_empty<T>(value: Option<T>, render: impl FnOnce(T) -> String) -> String {
     value.map(render).unwrap_or_default()
 }
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_list_says_what_came_over_an_insecure_link() {
+    fn lists_mark_values_from_an_insecure_link() {
         let (beds, samples) = ([old_bed()], [old_sample(true)]);
         let devices = |is_wide| wearables(&[old_device()], &beds, protocol::time::UnixMillis(0), is_wide);
         for (said, part) in [
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_call_the_skins_temperature_what_the_wards_screen_calls_it() {
+    fn lists_label_skin_temperature_like_the_console() {
         let of_skin = serde_json::to_string(&old_bed()).unwrap().replace("body temp", "skin temp");
         let beds = [serde_json::from_str(&of_skin.replace("P001", "P002")).unwrap(), old_bed()];
         let samples = beds.each_ref().map(|bed| bed.last_vitals.clone().unwrap());
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_have_what_a_hospitals_device_sends_and_no_column_of_a_spreadsheet_moves() {
+    fn lists_show_mqtt_monitor_values_with_stable_csv_columns() {
         let beds = ["p_10", "p_2"].map(|id| hospital_bed(id, protocol::reading::Method::DIRECT, Some(0.4)));
         let samples = [beds[0].last_vitals.clone().unwrap()];
         let devices = ["p_10", "p_2"].map(hospital_device);

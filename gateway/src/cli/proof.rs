@@ -1,4 +1,4 @@
-//! Verbs about what can be proved: who received an alert, and that one would arrive.
+//! Commands that export and verify an alert's proof of delivery, and send test broadcasts.
 
 use std::{
     io::{self, Write},
@@ -22,28 +22,28 @@ use host::{
 
 use super::{Common, ask::Called, line, now, print};
 
-/// What can be done about alerts besides listing them.
+/// Subcommands of `gateway alerts`.
 #[derive(Debug, Subcommand)]
 pub enum AlertsVerb {
-    /// Print what proves who received an emergency or announcement, or how a drill went.
+    /// Export the signed proof of delivery of an emergency, announcement or test broadcast.
     Export {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its id as `gateway alerts` or `gateway drill` shows it, or the beginning of that.
+        /// The alert's id or a prefix of it, as shown by `gateway alerts` or `gateway drill`.
         alert: String,
-        /// Write it into this new file instead.
+        /// Write the proof to this new file instead of standard output.
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Check such a file; needs no running gateway. Exit code 1: it is not what the gateway wrote.
+    /// Verify a proof of delivery; needs no running gateway. Exits with status 1 if the file was altered.
     Verify {
-        /// The file.
+        /// The proof file from `gateway alerts export`.
         file: PathBuf,
-        /// What the gateway's key must be: `gateway keys list alert` shows it there.
+        /// The expected fingerprint of the gateway's signing key, as shown by `gateway keys list alert`.
         #[arg(long, value_name = "FINGERPRINT")]
         gateway_key: Option<Fingerprint>,
-        /// Print JSON.
+        /// Print the result as JSON.
         #[arg(long)]
         json: bool,
     },
@@ -63,11 +63,11 @@ pub(super) async fn alerts(verb: AlertsVerb) -> Result<Exit, Stop> {
     }
 }
 
-/// Never over another file: that may be a proof, too.
+/// Saves a proof of delivery. Never overwrites a file, which might be another proof.
 fn keep(common: &Common, proof: &str, out: &Path) -> Result<(), Stop> {
     let name = out.display().to_string();
     if out.exists() {
-        return Err(exit::failed(format!("{name} is there already; choose another name")));
+        return Err(exit::failed(format!("{name} already exists; choose another name")));
     }
     file::write_private(out, proof.as_bytes())
         .map_err(|error| exit::failed(format!("{name} cannot be written: {error}")))?;
@@ -95,7 +95,7 @@ fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, S
     Err(exit::failed(format!("NOT PROVED, the file is not as the gateway wrote it. {wrong}")))
 }
 
-/// Receipts that are said one by one.
+/// Maximum number of receipts printed individually.
 const LISTED: usize = 50;
 
 fn said(verdict: &Verdict, key_is_known: bool) -> String {
@@ -124,7 +124,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
         said += &format!("  and {} more: --json\n", more + 1);
     }
     if !verdict.received.is_empty() {
-        said += "  (times at which the receipts came: later than the reading if a computer was not connected, or sent its own again after a restore)\n";
+        said += "  (these are the receipts' arrival times: later than the reading if the patient app was offline, or resent its receipt after a restore)\n";
     }
     let label = if verdict.drill { "not reached" } else { "not read" };
     for Missing { patient, reason, .. } in &verdict.missing {
@@ -133,11 +133,11 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     if verdict.wrong.is_empty() {
         let proved =
             if key_is_known { "PROVED by signatures" } else { "PROVED if the key below is your gateway's" };
-        said += &format!("  {proved}, as it stood {}\n", time::exactly(&verdict.exported));
+        said += &format!("  {proved}, as of {}\n", time::exactly(&verdict.exported));
     }
     said += &format!("  gateway's key {gateway_key}\n");
     if !key_is_known {
-        said += "  Compare this key with those that `gateway keys list alert` shows there: whoever makes up a file has another one\n";
+        said += "  Compare this key with those that `gateway keys list alert` shows on the gateway: a forged file has a different key\n";
     }
     said
 }
@@ -163,7 +163,7 @@ fn drilled(view: &DrillView, called: &Called) -> String {
         said += &format!("  NOT REACHED: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     if !view.recorded {
-        said += "  NOT RECORDED: the gateway's disk does not take it; nothing proves this drill later\n";
+        said += "  NOT RECORDED: the gateway cannot write to its disk, so there is no proof of this test broadcast\n";
     }
     said
 }

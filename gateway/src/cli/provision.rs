@@ -1,4 +1,4 @@
-//! The technician's verbs: `gateway provision` and `gateway cert`.
+//! Commands for technicians: `gateway provision` and `gateway cert`.
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -31,33 +31,33 @@ use super::{
     wearables::read_public_key,
 };
 
-/// What to do with stock: a device that is provisioned is somebody's, and is missed when it is off.
+/// Advice about spare devices: a provisioned device always belongs to a patient, and raises an alarm when it is off.
 pub(super) const SPARE: &str = "A spare is provisioned only when a patient gets it";
 
-/// The network that wearables are given.
+/// Flags for the Wi-Fi network to configure on a wearable.
 #[derive(Debug, Args)]
 pub struct Network {
-    /// Give a wearable this network; its passphrase is read from standard input.
+    /// The Wi-Fi network for the wearable; its passphrase is read from standard input.
     #[arg(long, value_name = "SSID")]
     network: Option<String>,
-    /// That network is open: it has no passphrase.
+    /// The Wi-Fi network is open, with no passphrase.
     #[arg(long, requires = "network")]
     open_network: bool,
 }
 
 impl Network {
     pub(super) fn read(self, common: &Common) -> Result<Option<(String, String)>, Stop> {
-        // Their PIN comes before the passphrase.
+        // Read the PIN first: it precedes the Wi-Fi passphrase on standard input.
         common.login()?;
         let read = self.network.map(|ssid| network(ssid, self.open_network)).transpose()?;
         Ok(read.map(|network| (network.ssid().to_owned(), network.expose().to_owned())))
     }
 }
 
-/// Whose a device will be.
+/// The patient and Wi-Fi network to assign to a device.
 #[derive(Debug, Args)]
 pub struct For {
-    /// Whose the device will be, for example P001.
+    /// The patient to assign the device to, such as P001.
     #[arg(long)]
     patient: Option<PatientId>,
     #[command(flatten)]
@@ -65,50 +65,51 @@ pub struct For {
 }
 
 impl For {
-    /// `None` if nothing was said.
+    /// Reads the assignment, or returns `None` if neither a patient nor a network was given.
     fn read(self, common: &Common) -> Result<Option<Assignment>, Stop> {
         let (patient, network) = (self.patient.map(|id| id.to_string()), self.network.read(common)?);
         Ok((patient.is_some() || network.is_some()).then_some(Assignment { patient, network }))
     }
 }
 
-/// A device that is paired, and the consent to change it.
+/// Arguments that select a paired device and confirm a change to it.
 #[derive(Debug, Args)]
 pub struct Named {
-    /// A wearable's name or the start of its UUID; for a computer its patient's id.
+    /// A wearable's name or UUID prefix; for a patient app, the patient id.
     device: String,
-    /// Do not ask.
+    /// Skip the confirmation prompt.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     common: Common,
 }
 
-/// What is typed behind `provision`.
+/// Subcommands of `gateway provision`.
 #[derive(Debug, Subcommand)]
 pub enum ProvisionVerb {
-    /// Begin: the next code that you scan or enter is taken. Without --patient the device gets a new patient without a name.
+    /// Start provisioning, for the next code that you scan or enter. Without --patient, a new unnamed patient is
+    /// admitted.
     Start {
         #[command(flatten)]
         whose: For,
         #[command(flatten)]
         common: Common,
     },
-    /// Provision the device whose QR code says this. With --patient it needs no start.
+    /// Provision a device from its scanned QR code. With --patient, you can skip `start`.
     Scan {
-        /// What the scanner read; - reads a line of standard input.
+        /// The text of the QR code; - reads it from standard input.
         text: String,
         #[command(flatten)]
         whose: For,
         #[command(flatten)]
         common: Common,
     },
-    /// Provision the device that shows this code. With --patient it needs no start.
+    /// Provision a device by the code that it displays. With --patient, you can skip `start`.
     Enter {
-        /// XXX-XXX-XXX, in any case.
+        /// The pairing code, as XXX-XXX-XXX in upper or lower case.
         #[arg(required = true, num_args = 1..=3)]
         code: Vec<String>,
-        /// Where the device listens, on a network that passes no multicast DNS.
+        /// The device's address, for networks that block multicast DNS.
         #[arg(long, value_name = "IP:PORT")]
         at: Option<SocketAddr>,
         #[command(flatten)]
@@ -116,32 +117,34 @@ pub enum ProvisionVerb {
         #[command(flatten)]
         common: Common,
     },
-    /// Give up; the device keeps what it had.
+    /// Cancel provisioning; the device keeps its previous configuration.
     Cancel(Common),
-    /// Try the code again that failed last.
+    /// Retry the last failed provisioning attempt.
     Retry(Common),
-    /// Begin for a device that is paired: it shows a new code, keeps its data, and its old certificate is revoked.
+    /// Provision a paired device again. It displays a new code and keeps its data; its old certificate is revoked.
     Reprovision {
         #[command(flatten)]
         named: Named,
         #[command(flatten)]
         whose: For,
     },
-    /// Revoke a device, as `gateway revoke` does, in a script without asking: it is Not Provisioned again, and keeps what it has not sent.
+    /// Revoke a device, like `gateway revoke`. It returns to Not Provisioned and keeps its unsent data. Scripts are not
+    /// asked to confirm.
     Reset(Named),
-    /// Erase a device that is connected, after saying what it has not sent. For administrators.
+    /// Erase a connected device, after showing how much unsent data it has. Administrators only.
     FactoryReset(Named),
-    /// List computers and wearables: state, connection, certificate. Batteries and last data: gateway wearables.
+    /// List patient apps and wearables with their state, connection and certificate. For batteries and last data, use
+    /// gateway wearables.
     List(Common),
-    /// Provision the devices of a table with the columns patient and code, and perhaps serial and address. Run it again to go on.
+    /// Provision the devices listed in a CSV file. Run it again to resume.
     Batch {
-        /// The table, as a spreadsheet saves it.
+        /// A CSV file with the columns patient and code, and optionally serial and address.
         #[arg(value_name = "FILE.csv")]
         file: PathBuf,
-        /// Write a sheet of labels to print.
+        /// Write a printable label sheet to this file.
         #[arg(long = "out", alias = "labels", value_name = "FILE.html")]
         labels: Option<PathBuf>,
-        /// Do not ask about a patient who stands in several rows.
+        /// Do not ask for confirmation if a patient appears in several rows.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
@@ -149,46 +152,47 @@ pub enum ProvisionVerb {
         #[command(flatten)]
         common: Common,
     },
-    /// Write a sheet of labels for devices that are paired, such as one that replaces another.
+    /// Write a label sheet for paired devices, for example for a replacement.
     Label {
-        /// A wearable's name; for a computer its patient's id.
+        /// A wearable's name; for a patient app, the patient id.
         #[arg(value_name = "DEVICE", required = true)]
         devices: Vec<String>,
-        /// Where to.
+        /// The HTML file to write the labels to.
         #[arg(long, value_name = "FILE.html")]
         out: PathBuf,
         #[command(flatten)]
         common: Common,
     },
-    /// Learn from a maker's manifests which serial number is which device.
+    /// Import a manufacturer's manifests, which map serial numbers to devices.
     ImportManifest {
-        /// As `maker factory --manifest` writes them.
+        /// Manifest files, as written by `maker factory --manifest`.
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
-        /// The maker's public key; without it anybody may have signed them.
+        /// A file with the manufacturer's public key; without it the signer is not verified.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
         #[command(flatten)]
         common: Common,
     },
-    /// Run all steps on a SIMULATED device and a mock station; only with gateway --profile development.
+    /// Run all provisioning steps with a SIMULATED device and a mock station. Requires a gateway started with --profile
+    /// development.
     Simulate(Common),
 }
 
-/// What is typed behind `cert`.
+/// Subcommands of `gateway cert`.
 #[derive(Debug, Subcommand)]
 pub enum CertVerb {
-    /// List devices' certificates.
+    /// List device certificates.
     List(Common),
-    /// Give a device that is connected its next certificate now; the old one is revoked when it has it.
+    /// Issue a new certificate to a connected device. The old one is revoked once the device has the new one.
     Rotate {
-        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        /// A wearable's name or UUID prefix; for a patient app, the patient id.
         #[arg(value_name = "DEVICE")]
         name: String,
         #[command(flatten)]
         common: Common,
     },
-    /// Revoke a device and its certificate at once; the same as: gateway provision reset.
+    /// Revoke a device and its certificate immediately; the same as gateway provision reset.
     Revoke(Named),
 }
 
@@ -221,7 +225,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<(), Stop> {
         ProvisionVerb::FactoryReset(named) => {
             let said = |ResetView { name, erased_samples }: &ResetView| {
                 format!(
-                    "{name} is erased and revoked; it had {}. That is its own memory: the patient's record stays",
+                    "{name} is erased and revoked; it had {}. Only the device's memory was erased: the patient's record stays",
                     several(erased_samples.unwrap_or_default(), "unsent sample")
                 )
             };
@@ -253,14 +257,14 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<(), Stop> {
         _ => stop,
     })?;
     if let Some(name) = view.device.filter(|_| view.took_ms.is_some() && !common.json) {
-        // It is provisioned, whatever comes of this.
+        // Provisioning has succeeded, so ignore errors from this optional lookup.
         let all = common.call(op::Wearables {}).await.unwrap_or_default();
         let set = all.iter().find(|one| one.name.as_ref() == Some(&name)).and_then(|one| one.set);
         if let Some([sample, upload]) = set.map(|both| <[u32; 2]>::from(both).map(interval)) {
             line(&format!(
                 "it measures every {sample} and sends every {upload}; to change that, for instance: gateway settings {name} --sample 1s --upload 60s"
             ))?;
-            line(&format!("its label: gateway provision label {name} --out label.html"))?;
+            line(&format!("to print its label: gateway provision label {name} --out label.html"))?;
         }
     }
     Ok(())
@@ -279,7 +283,7 @@ pub(super) async fn cert(verb: CertVerb) -> Result<(), Stop> {
     }
 }
 
-/// Says so if a wearable has just joined another one on its patient.
+/// Warns if the patient of a newly provisioned wearable already has another one.
 pub(super) fn warn_if_second(view: &JobView, people: &[PersonView]) {
     let device =
         view.configuration.as_ref().and_then(|pushed| pushed.get("deviceId")?.as_str()?.parse().ok());
@@ -296,15 +300,16 @@ fn scanned_line() -> Result<String, Stop> {
 }
 
 async fn reset(named: Named) -> Result<(), Stop> {
-    // As with `gateway revoke`: a script that revokes a stolen device has said so by calling.
+    // As with `gateway revoke`, scripts need no `--yes`, so that a missing flag cannot block revoking a stolen device.
     let named = Named { yes: named.yes || !can_ask(), ..named };
     let said = |reset: &ResetView| {
-        format!("{} is revoked and Not Provisioned; no certificate of it is taken any more", reset.name)
+        format!("{} is revoked and Not Provisioned; its certificates are no longer accepted", reset.name)
     };
     confirmed(&named, |device, confirmed| op::ProvisionReset { device, confirmed }, said).await
 }
 
-/// The gateway says what would happen, and does it when somebody has agreed to that.
+/// Runs a destructive operation in two steps: the gateway describes its effect, and executes it after the user
+/// confirms.
 async fn confirmed<O: Operation>(
     named: &Named,
     request: impl Fn(String, bool) -> O,
@@ -317,7 +322,7 @@ async fn confirmed<O: Operation>(
             return Err(would);
         }
         let question = Called::ask(common).await.within(&would.to_string());
-        agreed(false, &format!("{question} Go on?"))?;
+        agreed(false, &format!("{question} Continue?"))?;
     }
     common.print(request(device.clone(), true), said).await
 }
@@ -326,11 +331,11 @@ async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Res
     let key = key.as_deref().map(read_public_key).transpose()?;
     let said = |ManifestView { serial, device, simulated, verified, is_new }: &ManifestView| {
         let (mark, known) =
-            (if *simulated { "SIMULATED " } else { "" }, if *is_new { "" } else { ", as was known" });
+            (if *simulated { "SIMULATED " } else { "" }, if *is_new { "" } else { ", already imported" });
         let signed = if *verified {
-            "its maker signed that"
+            "the manufacturer's signature is valid"
         } else {
-            "who signed that was not checked: add --key FILE"
+            "the signer was not checked: add --key FILE"
         };
         format!("{serial} is {mark}device {device}{known}; {signed}")
     };
@@ -366,7 +371,7 @@ fn job(view: &JobView, called: &Called) -> String {
         (State::Reprovisioning, _) => format!(
             "{state} {device} for {whose}, {left}\nif it shows no code by itself, start it with --provision\n{next}"
         ),
-        _ => "provisioning is cancelled; the device keeps what it had".into(),
+        _ => "provisioning is cancelled; the device keeps its previous configuration".into(),
     }
 }
 
@@ -404,7 +409,7 @@ fn devices(all: &[DeviceView]) -> String {
         .find(|device| device.state == State::Provisioned && device.certificate_status == Status::None);
     let offer = or_empty(without, |DeviceView { name, .. }| {
         format!(
-            "\nDevices without a certificate keep working. To give one: gateway provision reprovision {name}"
+            "\nDevices without a certificate keep working. To issue one: gateway provision reprovision {name}"
         )
     });
     table(["DEVICE", "PATIENT", "STATE", "CONNECTION", "SENT", "ERRORS", "CERTIFICATE"], all.iter().map(row))

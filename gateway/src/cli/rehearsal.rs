@@ -1,4 +1,5 @@
-//! `gateway limits rehearse`: what other limits would have changed, a few patients at a time, so that one sees how far it is.
+//! `gateway limits rehearse`: previews alarm limits against stored vitals. Patients are processed in small batches to
+//! show progress.
 
 use alarms::Priority;
 use clap::Subcommand;
@@ -20,26 +21,27 @@ use super::{
     progress,
 };
 
-/// Patients that are asked for at once.
+/// Number of patients per request.
 const AT_ONCE: usize = 4;
 const DAY_MS: f64 = 86_400_000.0;
-/// Urgent alarms that are listed of a patient; `--json` has all.
+/// Maximum number of high-priority alarms listed per patient; `--json` lists all.
 const LISTED: usize = 10;
 
-/// What can be done about limits besides showing and changing them.
+/// Subcommands of `gateway limits`.
 #[derive(Debug, Subcommand)]
 pub enum LimitsVerb {
-    /// Show how many alarms there would have been with other limits, and which would have been missed. It changes nothing.
+    /// Preview limits against stored vitals: how many alarms they would have raised, and which they would have missed.
+    /// Changes nothing.
     Rehearse {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Whose; absent: all patients', each with their own limits and this change.
+        /// The patient id [default: all patients, with the change applied to each one's own limits].
         patient: Option<String>,
-        /// The other limits.
+        /// The limits to preview.
         #[command(flatten)]
         limits: TypedLimits,
-        /// Since when: 7d (ago), 14:00, 2026-12-20; at most 31d.
+        /// Replay vitals from this time on: 7d (ago), 14:00, 2026-12-20; at most 31d.
         #[arg(long, value_name = "T", value_parser = parse_moment, default_value = "7d")]
         since: Moment,
     },
@@ -58,7 +60,7 @@ pub(super) async fn limits(
     };
     let (mut rehearsed, typed) = (Vec::<RehearsalView>::new(), typed(&limits));
     for patients in whose.chunks(AT_ONCE) {
-        progress(&format!("rehearsing: {} of {}", rehearsed.len(), several(whose.len(), "patient")));
+        progress(&format!("previewing limits: {} of {}", rehearsed.len(), several(whose.len(), "patient")));
         let request = Request::Rehearse {
             patients: patients.to_vec(),
             since_ms: since.at.0,
@@ -69,11 +71,11 @@ pub(super) async fn limits(
     }
     progress("");
     let said: Vec<String> = rehearsed.iter().map(|view| told(view, &typed)).collect();
-    let text = if said.is_empty() { "there is no patient here".into() } else { said.join("\n\n") };
+    let text = if said.is_empty() { "no patients are admitted".into() } else { said.join("\n\n") };
     common.output(&rehearsed, text.trim_end())
 }
 
-/// The flags that make it so.
+/// The `gateway limits` flags that would apply these limits.
 fn typed(limits: &TypedLimits) -> String {
     let profile = limits.profile.map(|profile| format!(" --profile {profile}"));
     let own = limits.own().into_iter().map(|(sign, range)| {
@@ -89,14 +91,14 @@ fn told(view: &RehearsalView, typed: &str) -> String {
         time::parsed(&view.until).zip(time::parsed(&view.since)).map(|(until, since)| until.since(since));
     let length = Readable(length.unwrap_or_default());
     if view.measured_ms == 0 {
-        return format!("{who}: no vitals of the last {length}");
+        return format!("{who}: no vitals in the last {length}");
     }
     let mut said = format!("{who}: measured for {} of the last {length}\n", duration(view.measured_ms));
     if view.alarms.is_empty() {
-        return said + "no alarm about a vital sign, with these limits neither";
+        return said + "no vital sign alarms, with either the current or the proposed limits";
     }
-    // A number in 100 s of data says nothing of a day.
-    #[expect(clippy::cast_precision_loss, reason = "a month has few milliseconds")]
+    // Divide by at least one hour, because a daily rate extrapolated from seconds of data is meaningless.
+    #[expect(clippy::cast_precision_loss, reason = "a month in milliseconds fits an f64 exactly")]
     let days = (view.measured_ms as f64 / DAY_MS).max(1.0 / 24.0);
     let a_day = |count: u64| format!("{:.1}", f64::from(u32::try_from(count).unwrap_or(u32::MAX)) / days);
     let rows = view.alarms.iter().map(|CountView { sign, priority: how, before, after, missed }| {
@@ -105,7 +107,7 @@ fn told(view: &RehearsalView, typed: &str) -> String {
     });
     said += &table(["", "PRIORITY", "NOW (A DAY)", "THEN (A DAY)", "MISSED"], rows);
 
-    for (title, list) in [("Urgent ones missed", &view.missed), ("Urgent ones later", &view.later)] {
+    for (title, list) in [("Urgent alarms missed", &view.missed), ("Urgent alarms delayed", &view.later)] {
         let urgent = list.iter().filter(|spell| spell.priority == Priority::High);
         let count = urgent.clone().count();
         if count > 0 {
@@ -117,15 +119,15 @@ fn told(view: &RehearsalView, typed: &str) -> String {
         }
     }
     if let Some(longest) = view.later.iter().filter_map(|spell| spell.later_ms).max() {
-        said += &format!("{} later, by {} at most\n", several(view.later.len(), "alarm"), duration(longest));
+        said += &format!("{} delayed, by {} at most\n", several(view.later.len(), "alarm"), duration(longest));
     }
     if !typed.is_empty() {
-        said += &format!("To make it so: gateway limits {}{typed}", view.patient);
+        said += &format!("To apply these limits: gateway limits {}{typed}", view.patient);
     }
     said.trim_end().to_owned()
 }
 
-/// `2026-12-20 03:12:04  SpO2 too low: 83 for 40 s`.
+/// Formats one alarm, such as `2026-12-20 03:12:04  SpO2 too low: 83 for 40 s`.
 fn one(spell: &SpellView) -> String {
     let worst = or_empty(spell.worst, |worst| format!(": {worst}"));
     let lasts = spell.for_ms.map_or_else(|| "until now".into(), |ms| format!("for {}", duration(ms)));

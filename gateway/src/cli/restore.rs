@@ -1,4 +1,4 @@
-//! The verb for the day on which the gateway's machine is gone.
+//! `gateway restore`: recreates a gateway from its backup.
 
 use std::{
     fs::{self, DirBuilder},
@@ -28,7 +28,7 @@ use zeroize::Zeroizing;
 use super::{line, now, print::behind, progress};
 use crate::app::Shown;
 
-/// What was typed.
+/// Arguments of `gateway restore`.
 pub(super) struct Typed {
     pub(super) folder: PathBuf,
     pub(super) data_dir: Option<PathBuf>,
@@ -43,7 +43,7 @@ pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
     let default = || datadir::resolve("gateway", doctor, None, true);
     let data_dir = typed.data_dir.clone().map_or_else(default, Ok)?;
     if !typed.only_look {
-        // Before somebody types twelve words.
+        // Check the destination first, so that the user does not type the recovery key in vain.
         refuse_taken(&data_dir)?;
     }
     let key = recovery_key(typed.from_stdin)?;
@@ -68,7 +68,7 @@ pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
     Ok(if restored.lost_files == 0 { Exit::Done } else { Exit::InPart })
 }
 
-/// The words from standard input, or from a person.
+/// Reads the recovery key from standard input, or prompts for it.
 fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, Stop> {
     let mut typed = Zeroizing::new(Vec::new());
     if from_stdin {
@@ -83,7 +83,8 @@ fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, Stop> {
     asked_for(io::stdin().lock(), io::stderr()).map_err(exit::usage)
 }
 
-/// Says a mistake at once, and lets it be put right: nobody should have to begin the restore anew for a letter.
+/// Prompts for the recovery key. Mistakes are reported after each line, so a typo can be corrected without restarting
+/// the restore.
 fn asked_for(lines: impl BufRead, mut screen: impl Write) -> Result<RecoveryKey, NoRecoveryKey> {
     let mut typed = Zeroizing::new(Vec::new());
     write!(screen, "Type the {WORDS} words of the recovery key, on one line or several:\n> ").ok();
@@ -107,16 +108,16 @@ fn asked_for(lines: impl BufRead, mut screen: impl Write) -> Result<RecoveryKey,
     RecoveryKey::read(&typed)
 }
 
-/// Opens the backup for the other verbs, until somebody ends it. Neither it nor a running gateway is changed.
+/// Serves the backup read-only to other commands until interrupted. Changes neither the backup nor a running gateway.
 async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop> {
     let folder = std::env::temp_dir().join(format!("vitalward-look-{}", std::process::id()));
     fs::remove_dir_all(&folder).ok();
-    // Others write there, too: what somebody has put in its place is not taken.
+    // The temporary directory is shared, so fail if another user has created this path.
     DirBuilder::new().mode(0o700).create(&folder).map_err(exit::failed)?;
     clear_at_the_end(folder.clone(), true, Exit::Done)?;
     let ended = async {
         let data_dir = DataDir::open(&folder)?;
-        // It is written nowhere: what a power cut leaves of the folder nobody can read, and no gateway starts on it.
+        // This key exists only in memory, so files left after a power cut cannot be read or used to start a gateway.
         let own = Secret::generate(&mut system_rng());
         let store = found.open(key, &data_dir, own).await?;
         let samples = fs::canonicalize(found.folder.join("samples")).map_err(exit::failed)?;
@@ -136,12 +137,13 @@ async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop
     ended
 }
 
-/// When somebody ends the program, this folder goes first. A disk that does not answer cannot hold that up.
+/// On a termination signal, deletes `folder` and exits. Runs in its own task, so that an unresponsive backup disk
+/// cannot block it.
 fn clear_at_the_end(folder: PathBuf, with_screen: bool, exit: Exit) -> Result<JoinHandle<()>, Stop> {
     let mut signals = Signals::listen(with_screen).map_err(exit::failed)?;
     Ok(tokio::spawn(async move {
         signals.next().await;
-        // Something may just come into it.
+        // Retry, because the restore may still be creating files in the directory.
         while fs::remove_dir_all(&folder).is_err_and(|error| error.kind() == ErrorKind::DirectoryNotEmpty) {}
         std::process::exit(exit.code().into());
     }))
@@ -153,7 +155,7 @@ fn summary(restored: &Restored) -> String {
     format!(
         "It is the gateway of {} as it was at {}: {}, {}, {}.",
         restored.doctor,
-        reaches.as_deref().unwrap_or("a time that is not known"),
+        reaches.as_deref().unwrap_or("an unknown time"),
         several(of("patient"), "computer"),
         several(of("wearable"), "wearable"),
         several(restored.samples, "sample")
@@ -164,33 +166,33 @@ fn on_screen(restored: &Restored, start: &str) -> String {
     let mut said = format!("The gateway is restored in {}.\n{}\n", restored.data_dir, summary(restored));
     if restored.lost_files > 0 {
         said += &format!(
-            "\nDamaged in the backup: {}. About as many hours of vitals are MISSING. Keep the backup; somebody may save more of it.\n",
+            "\nDamaged in the backup: {}. About one hour of vitals per file is MISSING. Keep the backup; more may be recoverable.\n",
             several(restored.lost_files, "file")
         );
     }
     if let Some(until) = &restored.lacks_samples_until {
         let until = time::exactly(until);
         said +=
-            &format!("\nVitals from before {until}, of the earlier version, were not in the backup yet.\n");
+            &format!("\nVitals from before {until}, stored by the previous version, were not in the backup yet.\n");
     }
     said += &format!(
-        "\nStart it with the command that is noted beside the twelve words: the backup does not have its flags.\n\
-         If none was noted, and computers and wearables came over the network:\n\n    {start} --lan\n\nThen:\n\n"
+        "\nStart it with the command noted with the recovery key: the backup does not include its flags.\n\
+         If none was noted, and computers and wearables connected over the network:\n\n    {start} --lan\n\nThen:\n\n"
     );
     let steps = [
-        "Lead the clinic's address or name to this machine. Nobody who is in the backup has to be paired anew. What wearables still hold comes by itself; the journal says what is missing.",
-        "Tell the staff: beds may show \"ALARM: some vitals are missing\", for what came after the backup was made. That ends by itself, 10 minutes after the gap was found. The journal may say that a batch \"does not follow the one before: one was lost or altered\". The restore is the cause of both.",
-        "Emergencies and announcements that were sent after the backup was made are not known here, and cannot be called off; patients still see them. Send again what still holds, and tell them what is over: gateway alert, gateway message",
-        "Give it a backup of its own: gateway backup DIR. The same twelve words open it.",
-        "If it had a settings file, bring that, too, and start with --config FILE: none is in the backup.",
-        "Whoever was admitted or discharged after the backup was made must be entered again, before anybody new: ids that were given since are given anew, to other people. Give each the id that they had: gateway patient add \"NAME\" --patient ID",
-        "What was paired after the backup was made is refused, and must be paired anew; gateway status names it.",
-        "Staff who were removed, and PINs, tokens and access that were ended after the backup was made, work again; alarms, observations, limits and the journal since then are lost. Check: gateway staff, gateway token list; what was lost, an earlier audit export may tell: gateway audit list FILE",
+        "Point the clinic's address or host name at this machine. Clients in the backup do not need to pair again. Wearables upload their buffered data automatically; the journal reports any gaps.",
+        "Inform the staff: beds may raise an alarm that some vitals are missing, for the time since the backup. It ends automatically 10 minutes after the gap is detected. The journal may also report that a batch was lost or altered. The restore causes both.",
+        "Emergencies and announcements sent after the backup are unknown here and cannot be cancelled, but patients still see them. Resend those that still apply, and announce which have ended: gateway alert, gateway message",
+        "Set up a backup for the restored gateway: gateway backup DIR. The same recovery key unlocks it.",
+        "The configuration file is not in the backup. If the gateway had one, copy it here and start with --config FILE.",
+        "Repeat the admissions and discharges made after the backup before you admit new patients, or their ids will be reused for other people. Give each patient their original id: gateway patient add \"NAME\" --patient ID",
+        "Clients paired after the backup are refused and must pair again; gateway status lists them.",
+        "Staff accounts, PINs, tokens and access revoked after the backup work again; alarms, observations, limits and journal rows since then are lost. Check: gateway staff, gateway token list. An audit export may show what was lost: gateway audit list FILE",
         "Patients who were erased after the backup was made are back: erase them again.",
-        "With old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list",
+        "If you use legacy devices or MQTT monitors, check their assigned patients and revoked keys: gateway keys list",
     ];
     let revoked = (!restored.let_in.is_empty()).then_some(
-        "What was revoked after the backup was made may log in again. If one of these must not: gateway revoke PATIENT (the computer), gateway revoke WEARABLE",
+        "Clients revoked after the backup may log in again. To revoke one of those below: gateway revoke PATIENT (the computer), gateway revoke WEARABLE",
     );
     for (step, number) in steps.into_iter().chain(revoked).zip(1..) {
         said += &(behind(&format!(" {number}. "), step) + "\n");
@@ -206,7 +208,7 @@ fn let_in(client: &LetIn) -> String {
         (_, Some(name)) => format!("wearable {name}"),
         (_, None) => format!("wearable {}", client.id.chars().take(8).collect::<String>()),
     };
-    let seen = client.last_seen.as_deref().map(|time| format!(", last came or went {}", time::exactly(time)));
+    let seen = client.last_seen.as_deref().map(|time| format!(", last connected or disconnected {}", time::exactly(time)));
     let paired = time::exactly(&client.paired);
     format!("    {}'s {what}, paired {paired}{}\n", client.patient, seen.unwrap_or_default())
 }
@@ -216,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistyped_word_is_said_at_once_and_can_be_put_right() {
+    fn mistyped_recovery_word_can_be_corrected_immediately() {
         let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
         let typed = format!(
             "{}\nlegal winner thank year\n\nwave sausige worth useful\nwave sausage worth useful\nlegal winner thank yellow\n",

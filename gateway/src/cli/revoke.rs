@@ -1,4 +1,4 @@
-//! The verb that ends a computer's or a device's right to connect.
+//! `gateway revoke`: revokes a patient client or device, so that it can no longer connect.
 
 use clap::Args;
 use gateway_console::client::is_unknown;
@@ -13,25 +13,26 @@ use super::{
     whom,
 };
 
-/// What was typed.
+/// Arguments of `gateway revoke`.
 #[derive(Debug, Args)]
 pub struct Typed {
-    /// Which gateway.
+    /// Gateway selection, login and output options.
     #[command(flatten)]
     common: Common,
-    /// The patient whose computer it is, or the device: P001, W001.
+    /// The client to revoke: a patient id such as P001 for their patient app, or a device name such as W001.
     #[arg(value_name = "PATIENT|DEVICE", required_unless_present_any = ["patient", "wearable"])]
     whom: Option<String>,
-    /// The patient.
+    /// Revoke this patient's app.
     #[arg(long, conflicts_with_all = ["whom", "wearable"])]
     patient: Option<PatientId>,
-    /// The device, by name or the start of its UUID.
+    /// Revoke this device, by name or UUID prefix.
     #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "whom")]
     wearable: Option<String>,
-    /// It is lost or stolen. Anybody may wear it, so if it turns up, what it has not sent goes into no record.
+    /// The device is lost or stolen. If it is paired again, its unsent data is discarded, since another person may have
+    /// worn it.
     #[arg(long)]
     lost: bool,
-    /// Do not ask. A script is never asked: it revokes without this, too.
+    /// Skip the confirmation prompt. Scripts are never prompted.
     #[arg(long)]
     yes: bool,
 }
@@ -44,7 +45,7 @@ impl Typed {
             (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),
             (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
         };
-        // Afterwards it is nobody's.
+        // Look up the device's patient first, because revoking removes the assignment.
         let worn = common.call(op::Wearables {}).await.unwrap_or_default();
         let people = if !yes && can_ask() { Called::ask(&common).await } else { Called::default() };
         if kind == ClientKind::Wearable {
@@ -53,14 +54,14 @@ impl Typed {
         let question = match kind {
             ClientKind::Patient => {
                 let name = people.of(&name);
-                format!("Revoke the computer of {name}? No emergency reaches them any more. Their bed stays.")
+                format!("Revoke the computer of {name}? They will no longer receive emergencies, but remain admitted.")
             }
             ClientKind::Wearable => {
                 let lost = if lost { "" } else { " If it is lost, say no and add --lost." };
                 let of = named(&worn, &name).map(|one| format!(" of {}", people.of(&one.patient)));
                 let of = of.unwrap_or_default();
                 format!(
-                    "Revoke {name}{of}? Its patient is not watched through it any more, and no alarm says so.{lost}"
+                    "Revoke {name}{of}? It will no longer monitor its patient, and no alarm will report that.{lost}"
                 )
             }
         };
@@ -72,17 +73,17 @@ impl Typed {
         });
         let said = |id: &String, lost: bool| {
             if kind == ClientKind::Patient {
-                return format!("the computer of {id} is revoked; {id} stays a patient here");
+                return format!("the computer of {id} is revoked; {id} remains admitted");
             }
             let whose = worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient);
             let left = match worn.iter().find(|one| one.patient == whose && one.id != *id) {
                 Some(other) => format!("{whose} still wears {}", other.name_or_id()),
-                None => format!("{whose} is not watched through it any more, and no alarm says so"),
+                None => format!("it no longer monitors {whose}, and no alarm will report that"),
             };
             let unsent = if lost {
-                "if it turns up, it can be paired again as it is: what it has not sent goes into no record"
+                "if it is found, it can be paired again without a reset: its unsent data goes into no record"
             } else {
-                "what it has not sent goes into their record when it is paired again; if somebody else may have worn it, erase it first"
+                "its unsent data goes into the patient's record when it is paired again; if another person may have worn it, erase it first"
             };
             format!("device {} is revoked: {left}\n{unsent}", called(id))
         };
@@ -91,7 +92,7 @@ impl Typed {
             common.print(request, |id| said(id, lost)).await
         };
         let revoked = match revoke(lost).await {
-            // A stolen one must be out, also where the gateway that runs is older.
+            // An older gateway does not support `lost`. Retry without it, so that a stolen device is still revoked.
             Err(stop) if is_unknown(&stop, "lost") => revoke(false).await,
             revoked => revoked,
         };

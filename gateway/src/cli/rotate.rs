@@ -1,4 +1,4 @@
-//! The verbs that give the database of a stopped gateway a new key, under the same protection or another.
+//! Commands that rotate a stopped gateway's database key, and optionally change how it is protected.
 
 use std::{
     io::{self, IsTerminal},
@@ -26,84 +26,84 @@ use serde_json::json;
 
 use super::{line, login::unseen, now, unlock};
 
-/// A gateway that does not run.
+/// Arguments that select a stopped gateway.
 #[derive(Debug, Clone, Args)]
 pub struct Stopped {
-    /// The gateway's id; not needed where only one is kept.
+    /// The gateway's id; optional if only one exists.
     #[arg(long)]
     pub id: Option<DoctorId>,
-    /// The gateway's data folder.
+    /// The gateway's data directory.
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
-    /// A file with the passphrase, PIN or credential that opens the database now [default: it is asked for].
+    /// A file with the database's current passphrase, PIN or credential [default: prompt].
     #[arg(long, value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
-    /// Print JSON.
+    /// Print the result as JSON.
     #[arg(long)]
     pub json: bool,
 }
 
 impl Stopped {
-    /// The one that verbs would ask.
+    /// Selects the gateway from the common command options.
     pub(super) fn meant_by(common: &super::Common, secret_file: Option<PathBuf>) -> Result<Self, Stop> {
         let meant =
             Self { id: common.id.clone(), data_dir: common.data_dir.clone(), secret_file, json: common.json };
         Ok(Self { id: Some(meant.whose()?), ..meant })
     }
 
-    /// Without an id, the only one of this user.
+    /// The id from `--id`, or else that of the user's only gateway.
     fn whose(&self) -> Result<DoctorId, Stop> {
         let only = || crate::audit::source::only_gateway().filter(|_| self.data_dir.is_none())?.parse().ok();
         let id = self.id.clone().or_else(only);
-        id.ok_or_else(|| exit::usage("say which gateway it is, such as --id D001"))
+        id.ok_or_else(|| exit::usage("select a gateway, for example with --id D001"))
     }
 }
 
-/// The same, and its next secret.
+/// Arguments that select a stopped gateway and supply its new database secret.
 #[derive(Debug, Clone, Args)]
 pub struct Resealed {
     #[command(flatten)]
     gateway: Stopped,
-    /// A file with the passphrase, PIN or credential from now on [default: it is asked for].
+    /// A file with the new passphrase, PIN or credential [default: prompt].
     #[arg(long, value_name = "FILE")]
     new_secret_file: Option<PathBuf>,
 }
 
-/// What protects the database key from now on.
+/// Subcommands of `gateway database-key`, one for each way to protect the key.
 #[derive(Debug, Clone, Subcommand)]
 pub enum DatabaseKeyVerb {
-    /// A passphrase, which each start asks for.
+    /// Protect the database key with a passphrase, required at every start.
     Passphrase(Resealed),
-    /// A key that never leaves a PKCS#11 token; each start asks for its PIN.
+    /// Protect the database key with a PKCS#11 token, whose PIN is required at every start.
     Pkcs11 {
-        /// The library of the token's maker, such as /usr/lib/softhsm/libsofthsm2.so.
+        /// The token's PKCS#11 library, such as /usr/lib/softhsm/libsofthsm2.so.
         #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
         module: PathBuf,
-        /// The token's label.
+        /// The label of the PKCS#11 token.
         #[arg(long, value_name = "LABEL")]
         token: String,
-        /// The label of an AES key in it, which is made if there is none [default: vitalward-ID].
+        /// The label of an AES key that never leaves the token; created if missing [default: vitalward-ID].
         #[arg(long, value_name = "LABEL")]
         key: Option<String>,
-        /// Which gateway, and the PIN.
+        /// Selects the gateway and supplies the token's PIN.
         #[command(flatten)]
         resealed: Resealed,
     },
-    /// The systemd credential vitalward-database-key: 64 hexadecimal digits.
+    /// Protect the database key with the systemd credential vitalward-database-key (64 hexadecimal digits).
     Credential(Resealed),
-    /// Nothing: it lies in a file beside the database.
+    /// Store the database key unprotected, in a file beside the database.
     File(Stopped),
 }
 
 pub(super) async fn rotate_database_key(gateway: Stopped) -> Result<(), Stop> {
-    rotate(gateway, || Ok(None), "Done. Only copies of the data folder from before still need the old key.")
+    rotate(gateway, || Ok(None), "Done. Only earlier copies of the data directory still need the old key.")
         .await
 }
 
 pub(super) async fn protect_database_key(verb: DatabaseKeyVerb) -> Result<(), Stop> {
     let (guard, Resealed { gateway, new_secret_file }) = match verb {
         DatabaseKeyVerb::File(gateway) => {
-            let done = "Done. Whoever has the data folder can read the database. Take a credential vitalward-database-key away from its service.";
+            let done = "Done. Anyone with the data directory can read the database. If the service has the credential vitalward-database-key, remove it.";
             return rotate(gateway, || Ok(Some(Protection::File)), done).await;
         }
         DatabaseKeyVerb::Passphrase(resealed) => (Guard::Passphrase, resealed),
@@ -136,7 +136,7 @@ fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
     };
     guard.accepts(&password)?;
     if is_typed && *guard == Guard::Passphrase && unseen("Once more: ")?.trim() != password.expose() {
-        return Err(exit::failed("the two differ; nothing is changed, try again"));
+        return Err(exit::failed("the passphrases differ; nothing was changed, try again"));
     }
     Ok(password)
 }
@@ -159,18 +159,18 @@ async fn rotate(
 
     let rotated = tokio::task::spawn_blocking(move || -> Result<_, Stop> {
         let given = unlock::given(&folder, secret_file.as_deref())?;
-        // What an earlier one chose that was cut off, the journal does not have yet.
+        // An interrupted earlier run may have changed the protection without journalling it.
         let mut is_chosen = keyfile::is_untold(&data_dir);
         let key = keyfile::rotate(&data_dir, given.as_ref(), || {
             let chosen = choose()?;
             is_chosen |= chosen.is_some();
             if !json {
-                // Who cannot read this wants the key all the same.
-                line("Encrypting the database anew; nothing is lost if this is interrupted.").ok();
+                // Rotate the key even if this notice cannot be printed.
+                line("Encrypting the database with a new key; nothing is lost if this is interrupted.").ok();
             }
             Ok(chosen)
         })?;
-        // The journal of a second machine is the first's to write.
+        // Skip the journal entry on a replica: only the primary writes the journal.
         let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(exit::failed);
         let store = (!follows(&folder)).then(open).transpose()?;
         Ok((data_dir, store, key.protection, is_chosen))

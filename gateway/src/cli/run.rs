@@ -1,4 +1,4 @@
-//! Which gateway to run, and with what: as typed, or as last time. Whoever starts one by hand need not remember how.
+//! Resolves which gateway to start and its settings. Flags are saved, so a manual start can omit those used last time.
 
 use std::{
     ffi::OsString,
@@ -25,87 +25,88 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_reached};
 
-/// In the data folder: how the gateway was started last.
+/// The file in the data directory that stores the flags of the last start.
 const LAST_START: &str = "started.toml";
 
-/// How to run a gateway.
+/// Options for starting a gateway.
 #[derive(Debug, Clone, Default, Args)]
 pub struct RunArgs {
-    /// The gateway's id, such as D001; not needed where one gateway is kept.
+    /// The gateway's id, such as D001; optional if only one exists.
     #[arg(long)]
     pub id: Option<DoctorId>,
-    /// Make a new gateway even where others exist.
+    /// Create a new gateway even if others exist.
     #[arg(long)]
     pub create: bool,
-    /// Where to keep everything [default: ~/.local/share/vitalward/gateway-ID].
+    /// The data directory [default: ~/.local/share/vitalward/gateway-ID].
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// Settings of the gateway.
     #[command(flatten)]
     pub settings: SettingArgs,
-    /// Print one JSON object per event instead of showing the ward's screen.
+    /// Print one JSON object per event instead of opening the console.
     #[arg(long)]
     pub headless: bool,
-    /// Print sentences instead of showing the ward's screen, for screen readers and old terminals.
+    /// Print plain text instead of the full-screen console, for screen readers and basic terminals.
     #[arg(long, conflicts_with = "headless")]
     pub plain: bool,
-    /// Be the process behind a console that may be closed.
+    /// Internal: run as the background process that the console starts.
     #[arg(long, hide = true, requires = "headless")]
     pub background: bool,
-    /// Go on like this at the next start, though all of it is said.
+    /// Internal: save these flags for the next start, which a headless start normally does not.
     #[arg(long, hide = true, requires = "headless")]
     pub remember: bool,
 }
 
-/// What a gateway runs with.
+/// Flags that override the configuration file.
 #[derive(Debug, Clone, Default, Args)]
 pub struct SettingArgs {
-    /// Let computers and wearables on the network in, not only those of this machine; `--lan=no` ends that.
+    /// Accept patient apps and wearables from the network, not only from this machine; `--lan=no` turns this off.
     #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub lan: Option<bool>,
-    /// Address for patients; port 0 takes a free one [default: 127.0.0.1:7300].
+    /// The address to listen on for patient apps; port 0 picks a free port [default: 127.0.0.1:7300].
     #[arg(long, value_name = "ADDRESS", value_parser = |text: &str| parse_listen(text, PATIENTS_PORT))]
     pub listen: Option<SocketAddr>,
-    /// Address for wearables; port 0 takes a free one [default: 127.0.0.1:7301].
+    /// The address to listen on for wearables; port 0 picks a free port [default: 127.0.0.1:7301].
     #[arg(long, value_name = "ADDRESS", value_parser = |text: &str| parse_listen(text, WEARABLES_PORT))]
     pub wearable_listen: Option<SocketAddr>,
-    /// Address for browsers, or off [default: 127.0.0.1:8443, or a free port].
+    /// The address of the web interface, or off [default: 127.0.0.1:8443, or a free port].
     #[arg(long, value_name = "ADDRESS|off")]
     pub web: Option<WebListen>,
-    /// Under which name or address others reach this machine [default: that of its network].
+    /// The host name or address that clients use to reach this machine [default: its network address].
     #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_reached)]
     pub address: Option<String>,
-    /// Whether computers and wearables on the same network find it when it has moved [default: yes].
+    /// Advertise the gateway over mDNS, so that local clients find it after its address changes [default: yes].
     #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub mdns: Option<bool>,
-    /// For how long the code that a device shows is taken [default: 10m].
+    /// How long a device's provisioning code is valid [default: 10m].
     #[arg(long, value_name = "TIME", value_parser = provision::device::parse_lifetime)]
     pub code_lifetime: Option<Duration>,
-    /// production refuses what is unfit for patients; development takes plain payloads and simulates provisioning [default: neither].
+    /// The deployment profile: production rejects insecure settings; development accepts unencrypted payloads and
+    /// simulated provisioning [default: neither].
     #[arg(long, value_name = "production|development", hide_possible_values = true)]
     pub profile: Option<gateway_model::settings::Profile>,
-    /// Be an appliance, whose button opens a hotspot, where a phone tells it its network; `--appliance=no` ends that.
+    /// Run as an appliance, whose button opens a hotspot for Wi-Fi setup from a phone; `--appliance=no` turns this off.
     #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub appliance: Option<bool>,
-    /// The program that works an appliance's radio [default: a SIMULATED radio].
+    /// The program that controls an appliance's Wi-Fi radio [default: a SIMULATED radio].
     #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
     pub radio: Option<PathBuf>,
-    /// A file with the passphrase, PIN or credential of the database key [default: it is asked for].
+    /// A file with the passphrase, PIN or credential that unlocks the database key [default: prompt].
     #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
     pub secret_file: Option<PathBuf>,
-    /// How far the clock of a computer or wearable may be off [default: 30s].
+    /// The maximum difference between a client's clock and the gateway's [default: 30s].
     #[arg(long, value_parser = parse_duration)]
     pub clock_tolerance: Option<Duration>,
-    /// Refuse patients whose TLS has no post-quantum key exchange, and wearables without suite 4.
+    /// Reject patient apps without post-quantum TLS key exchange, and wearables without suite 4.
     #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub require_post_quantum: Option<bool>,
-    /// After how long only one sample a minute is kept of each wearable [default: 366d].
+    /// The age at which vitals are reduced to one sample per minute for each wearable [default: 366d].
     #[arg(long, value_parser = parse_duration)]
     pub thin_vitals_after: Option<Duration>,
-    /// After how long vitals are deleted [default: 2928d, eight years].
+    /// The retention period, after which vitals are deleted [default: 2928d, eight years].
     #[arg(long, value_parser = parse_duration)]
     pub keep_vitals: Option<Duration>,
-    /// Settings file (TOML); flags win over it.
+    /// The configuration file (TOML); flags override it.
     #[arg(long)]
     pub config: Option<PathBuf>,
 }
@@ -117,7 +118,7 @@ impl SettingArgs {
         let typed =
             |duration: Option<Duration>| duration.map(|duration| format!("{}ms", duration.as_millis()));
         Settings {
-            // It may be read again from another folder.
+            // Save an absolute path, because the next start may have another working directory.
             config: self.config.clone().map(|path| std::path::absolute(&path).unwrap_or(path)),
             flags: ConfigFile {
                 listen: self.listen.or_else(|| on_lan(PATIENTS_PORT)),
@@ -140,27 +141,27 @@ impl SettingArgs {
     }
 }
 
-/// What was typed for a start beside which gateway it is.
+/// The settings given on the command line, as saved for the next start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
-    /// The settings file.
+    /// Path of the configuration file.
     pub config: Option<PathBuf>,
-    /// What wins over it.
+    /// Flags that override the configuration file.
     #[serde(default)]
     pub flags: ConfigFile,
 }
 
 impl Settings {
-    /// Those of the last start from this folder, if there was one.
+    /// Loads the settings saved by the last start in this data directory, if any.
     ///
     /// # Errors
-    /// A [`Stop`] if they cannot be read: without them others could no longer reach the gateway.
+    /// A [`Stop`] if they are unreadable, because falling back to defaults could make the gateway unreachable.
     pub fn last(data_dir: &Path) -> Result<Option<Self>, Stop> {
         let file = data_dir.join(LAST_START);
         let wrong = |why: String| {
             let said =
-                format!("{}: {why}. Without this file it starts with the usual settings", file.display());
+                format!("{}: {why}. Fix this file, or delete it to start with the default settings", file.display());
             exit::configuration(said)
         };
         match fs::read_to_string(&file) {
@@ -170,7 +171,7 @@ impl Settings {
         }
     }
 
-    /// These, and `last` for what they do not say.
+    /// Fills in unset values from `last`.
     fn over(self, last: Self) -> Self {
         let (flags, last_flags) = (self.flags, last.flags);
         Self {
@@ -195,7 +196,7 @@ impl Settings {
         }
     }
 
-    /// As they are typed.
+    /// Converts the settings back to command-line flags.
     #[must_use]
     pub fn flags(&self) -> Vec<OsString> {
         let mut flags: Vec<OsString> = Vec::new();
@@ -203,7 +204,7 @@ impl Settings {
             let flag = format!("--{}", key.replace('_', "-"));
             let word = |wanted| if wanted { "yes" } else { "no" };
             match value {
-                // Flags that need no value.
+                // The value of these flags is optional, so it must be attached with `=`.
                 toml::Value::Boolean(wanted) if key == "require_post_quantum" || key == "appliance" => {
                     flags.push(format!("{flag}={}", word(wanted)).into());
                 }
@@ -221,10 +222,10 @@ impl Settings {
     }
 }
 
-/// Settings that are remembered in milliseconds.
+/// The settings that are saved as durations in milliseconds.
 const DURATIONS: [&str; 4] = ["code_lifetime", "clock_tolerance", "thin_vitals_after", "keep_vitals"];
 
-/// `2h` for `7200000ms`.
+/// Rewrites a duration in its largest exact unit: `7200000ms` becomes `2h`.
 fn in_largest_unit(duration: &str) -> Option<String> {
     let ms = parse_duration(duration).ok()?.as_millis();
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
@@ -232,34 +233,35 @@ fn in_largest_unit(duration: &str) -> Option<String> {
     Some(format!("{}{unit}", ms / length))
 }
 
-/// A gateway that is to run.
+/// The resolved id, data directory and settings of a gateway to start.
 #[derive(Debug, Clone)]
 pub struct Start {
-    /// Its doctor.
+    /// The gateway's id, such as D001.
     pub id: DoctorId,
-    /// Where it keeps everything.
+    /// The gateway's data directory.
     pub data_dir: PathBuf,
-    /// With what.
+    /// The flags and configuration file to start with.
     pub settings: Settings,
-    /// Whether that is another one than last time.
+    /// Whether the settings differ from those of the last start.
     pub is_changed: bool,
-    /// Whether the next start shall be like it.
+    /// Whether to save the settings for the next start.
     pub(super) keeps: bool,
 }
 
 impl RunArgs {
-    /// What was asked for. Scripts and services say all of it (`--headless --id`); for anybody else what is left out is as last time.
+    /// Resolves the gateway and its settings. Scripts and services (`--headless --id`) get only the flags that they
+    /// pass; otherwise omitted flags keep their last values.
     ///
     /// # Errors
-    /// A [`Stop`] for an unknown id, or for none where it is needed.
+    /// A [`Stop`] if the id is unknown, or is required but missing.
     pub fn start(&self) -> Result<Start, Stop> {
         let id = self.id.clone().map_or_else(|| self.only_one(), Ok)?;
         let data_dir = datadir::resolve("gateway", id.as_str(), self.data_dir.as_deref(), self.create)?;
-        // Verbs are told of it, and they may be typed anywhere.
+        // Use an absolute path, because it is reported to commands that run in other directories.
         let data_dir = std::path::absolute(&data_dir).unwrap_or(data_dir);
         let typed = self.settings.typed();
         if self.headless && self.id.is_some() {
-            // A script that runs once must not decide how it goes on.
+            // A one-off scripted start must not overwrite the saved settings.
             let keeps = self.remember || !data_dir.join(LAST_START).exists();
             return Ok(Start { id, data_dir, settings: typed, is_changed: false, keeps });
         }
@@ -268,7 +270,7 @@ impl RunArgs {
         Ok(Start { id, data_dir, is_changed: settings != last, settings, keeps: true })
     }
 
-    /// The gateway whose folder this is, or the only one below the home folder.
+    /// Infers the gateway's id from the data directory's name, or from the only existing gateway.
     fn only_one(&self) -> Result<DoctorId, Stop> {
         let named = |name: &str| name.strip_prefix("gateway-").and_then(|id| id.parse().ok());
         let found = match &self.data_dir {
@@ -279,17 +281,17 @@ impl RunArgs {
                 several => {
                     let ids = several.join(" or --id ");
                     return Err(exit::usage(format!(
-                        "several gateways are kept here; say which: --id {ids}"
+                        "several gateways exist here; select one: --id {ids}"
                     )));
                 }
             },
         };
-        found.ok_or_else(|| exit::usage("say whose gateway to run, for example: gateway --id D001"))
+        found.ok_or_else(|| exit::usage("specify which gateway to run, for example: gateway --id D001"))
     }
 }
 
 impl Start {
-    /// Keeps its settings for the next start, and where it listens if any port would do: clients look for it there.
+    /// Saves the settings for the next start. Port 0 is replaced with the actual port, because clients reconnect to it.
     pub fn keep(&self, data_dir: &DataDir, patients: SocketAddr, wearables: SocketAddr) {
         if !self.keeps {
             return;
@@ -301,7 +303,7 @@ impl Start {
         }
         let text = toml::to_string(&kept).unwrap_or_default();
         if let Err(error) = data_dir.write(LAST_START, text.as_bytes()) {
-            tracing::warn!(%error, "the next start will not know with what this one was made");
+            tracing::warn!(%error, "cannot save the flags for the next start");
         }
     }
 
@@ -309,15 +311,15 @@ impl Start {
         Target { id: None, data_dir: Some(self.data_dir.clone()) }
     }
 
-    /// What messages call it.
+    /// The word for this instance in messages: "gateway" or "replica".
     pub(super) fn role(&self) -> &'static str {
-        if follows(&self.data_dir) { "second machine" } else { "gateway" }
+        if follows(&self.data_dir) { "replica" } else { "gateway" }
     }
 
-    /// Everything that the gateway runs with.
+    /// Builds the full configuration from the defaults, the configuration file and the flags.
     ///
     /// # Errors
-    /// A [`Stop`] for a settings file that is wrong or missing.
+    /// A [`Stop`] if the configuration file is missing or invalid.
     pub fn config(&self) -> Result<Config, Stop> {
         let mut config = Config::new(self.id.clone(), self.data_dir.clone());
         crate::replication::inherit(&mut config)?;
@@ -327,14 +329,14 @@ impl Start {
                 true => error,
                 false => exit::reworded(
                     &error,
-                    format!("{error} (the settings file of the last start; --config names another)"),
+                    format!("{error} (the configuration file of the last start; use --config to choose another)"),
                 ),
             })?;
         }
         self.settings.flags.apply(&mut config)?;
         if config.require_post_quantum && config.legacy.listen.is_some() {
             let said =
-                "old devices cannot meet require_post_quantum; leave out either that or [legacy] listen";
+                "legacy devices cannot meet require_post_quantum; remove either that setting or [legacy] listen";
             return Err(exit::configuration(said));
         }
         if let Some(path) = &self.settings.config {
@@ -344,7 +346,7 @@ impl Start {
         Ok(config)
     }
 
-    /// The command line that starts exactly this, without a screen.
+    /// The arguments that start this gateway headless with the same settings.
     #[must_use]
     pub fn command_line(&self) -> Vec<OsString> {
         let said = ["--headless", "--remember", "--id", self.id.as_str(), "--data-dir"].map(OsString::from);
@@ -367,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_start_leaves_out_is_as_last_time_unless_a_script_says_all_of_it() {
+    fn omitted_flags_are_remembered_except_for_scripts() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("gateway-D001");
         let line =
@@ -397,14 +399,14 @@ mod tests {
         let script = start("gateway --id D001 --headless", &folder);
         assert_eq!(script.settings, Settings::default());
         keep(&script);
-        assert_eq!(start("gateway", &folder).settings, first.settings, "it ran once");
+        assert_eq!(start("gateway", &folder).settings, first.settings, "a scripted start leaves the saved settings unchanged");
         fs::write(folder.join(LAST_START), "lan = 1").unwrap();
         let args = RunArgs { data_dir: Some(folder.clone()), ..RunArgs::default() };
         assert!(args.start().unwrap_err().to_string().contains("started.toml"));
     }
 
     #[test]
-    fn a_port_that_was_free_by_chance_is_taken_again() {
+    fn ephemeral_port_is_reused_at_the_next_start() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("gateway-D001");
         let first = start("gateway --id D001 --listen 127.0.0.1:0", &folder);
@@ -415,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn remembered_flags_are_shown_as_people_type_them() {
+    fn saved_flags_are_shown_in_readable_units() {
         let parent = tempfile::tempdir().unwrap();
         let flags = "--clock-tolerance 1500ms --code-lifetime 2h --mdns no";
         let first = start(&format!("gateway --id D001 {flags}"), &parent.path().join("gateway-D001"));
@@ -423,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_started_in_the_background_is_what_was_typed() {
+    fn background_command_line_preserves_all_settings() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("gateway-D001");
         let line = "gateway --id D001 --lan --mdns no --clock-tolerance 5s --require-post-quantum --config x.toml --appliance --radio r --secret-file s";

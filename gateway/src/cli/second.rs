@@ -1,4 +1,4 @@
-//! The verbs of a second machine: setting it up on both machines, how it stands, and taking over.
+//! Replication commands: setting up a replica, showing its status, and failover.
 
 use std::{net::SocketAddr, path::Path, time::Duration};
 
@@ -32,41 +32,42 @@ use super::{
 
 const LOOK: Duration = Duration::from_millis(100);
 
-/// What is done about a second machine.
+/// Subcommands of `gateway second`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum SecondVerb {
-    /// On the second machine: wait for the gateway, and show a code for it.
+    /// Make this machine a replica, and show the code to enter on the primary.
     Follow {
-        /// Of which gateway.
+        /// Selects the gateway to replicate.
         #[command(flatten)]
         common: Common,
-        /// Where the gateway calls it [default: 0.0.0.0:7302].
+        /// The address on which the replica listens for the primary [default: 0.0.0.0:7302].
         #[arg(long, value_name = "ADDRESS", value_parser = |text: &str| parse_listen(text, gateway_replication::PORT))]
         on: Option<SocketAddr>,
-        /// Only make its folder; a script starts it with `gateway --headless`, and then asks for the code.
+        /// Only create the data directory. A script can then start `gateway --headless`, and repeat this command to get
+        /// the code.
         #[arg(long)]
         no_start: bool,
-        /// What it runs with when it has taken over [default: as the first].
+        /// The replica's settings after a failover [default: the primary's].
         #[command(flatten)]
         settings: Box<SettingArgs>,
     },
-    /// On the gateway: copy everything to the machine that shows this code, and keep it in step.
+    /// Add a replica and keep it in sync. Run this on the primary.
     Add {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its name or address, which must stay the same.
+        /// The replica's host name or address, which must not change.
         #[arg(value_name = "HOST[:PORT]")]
         address: String,
-        /// The code that it shows.
+        /// The code that `gateway second follow` shows on the replica.
         code: String,
     },
-    /// On the gateway: go on without a second machine.
+    /// Stop replicating. Run this on the primary.
     Remove {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
@@ -90,7 +91,7 @@ async fn how_it_stands(common: &Common, view: Option<SecondView>) -> Result<Exit
         None => {
             let id = common.call(op::Status {}).await?.doctor;
             line(&format!(
-                "This gateway has no second machine. To set one up, type on that machine: gateway second follow --id {id}"
+                "This gateway has no replica. To set one up, run on the other machine: gateway second follow --id {id}"
             ))?;
         }
     }
@@ -101,13 +102,13 @@ pub(super) fn show(as_json: bool, view: &SecondView) -> Result<Exit, Stop> {
     if as_json {
         json(view)?;
     } else {
-        let which = if view.is_this_machine { "This is the second machine" } else { "The second machine" };
+        let which = if view.is_this_machine { "This is the replica" } else { "The replica" };
         let mut said = format!("{which}, at {}: {}.", view.address, stands(view));
         if !view.lacks.is_empty() {
-            said += &(lacking(&view.lacks) + " Set that up on the second, too.");
+            said += &(lacking(&view.lacks) + " Set that up on the replica too.");
         }
         if view.is_this_machine && view.trouble.is_some() {
-            said += "\nIf the first is gone, type here: gateway take-over";
+            said += "\nIf the primary has failed, run here: gateway take-over";
         }
         line(&time::localised(&said, now()))?;
     }
@@ -119,10 +120,10 @@ fn stands(view: &SecondView) -> String {
 }
 
 fn lacking(lacks: &[String]) -> String {
-    format!("\nUnlike the first it LACKS {}.", lacks.join(", "))
+    format!("\nUnlike the primary it LACKS {}.", lacks.join(", "))
 }
 
-/// How it stands, if it is a second machine that answers.
+/// Returns the replication status if the connected process is a replica.
 pub(super) async fn here(client: &mut Client) -> Option<SecondView> {
     let view: Option<SecondView> = client.ask(&Request::Second {}).await.ok()?;
     view.filter(|view| view.is_this_machine)
@@ -135,18 +136,18 @@ async fn follow(
     settings: SettingArgs,
 ) -> Result<(), Stop> {
     let args = RunArgs { settings, create: true, ..common.run_args() };
-    let whose = || exit::usage("say whose gateway to follow, for example: gateway second follow --id D001");
+    let whose = || exit::usage("specify which gateway to replicate, for example: gateway second follow --id D001");
     let start = args.start().map_err(|stop| {
         if args.id.is_none() && Stop::exit_of(&stop) == Exit::Usage { whose() } else { stop }
     })?;
     let config = start.config()?;
     let is_running = datadir::is_in_use(&start.data_dir);
     if is_running && !follows(&start.data_dir) {
-        let said = "a gateway runs here; type this on the OTHER machine. If this one is an old copy, first: gateway stop";
+        let said = "a gateway runs here; run this command on the OTHER machine. If this is a superseded primary, stop it first: gateway stop";
         return Err(exit::unavailable(said));
     }
     if is_running && (on.is_some() || start.is_changed) {
-        return Err(exit::unavailable("it follows already; for other settings, first: gateway stop"));
+        return Err(exit::unavailable("the replica is already running; to change its settings, stop it first: gateway stop"));
     }
     if !is_running {
         let data_dir = DataDir::open(&start.data_dir)?;
@@ -156,12 +157,12 @@ async fn follow(
         start.keep(&data_dir, config.listen, config.wearable_listen);
         drop(data_dir);
         if no_start {
-            let text = format!("{} is the folder of a second machine.", start.data_dir.display());
+            let text = format!("{} is now the data directory of a replica.", start.data_dir.display());
             return common.output(&json!({ "data_dir": start.data_dir }), &text);
         }
         begin(&start, None, common.json).await?;
     }
-    let gone = |error| exit::unavailable(format!("it does not answer ({error}); type this again"));
+    let gone = |error| exit::unavailable(format!("the replica does not respond ({error}); run this command again"));
     let mut caller = Caller::connect("gateway", &start.data_dir).await.map_err(gone)?;
     let view: SecondView = caller.request(&Request::Second {}).await?;
     let code: String = caller.request(&json!({ "verb": "second_code" })).await?;
@@ -170,16 +171,16 @@ async fn follow(
     let id = start.id;
     let why = match view.state {
         SecondState::Waiting | SecondState::Removed => {
-            format!("This machine waits for the gateway of {id}. Within ten minutes, type there:")
+            format!("This machine is waiting for the gateway of {id}. Within ten minutes, run on the primary:")
         }
         _ => format!(
-            "This is the second machine of {id} already: {}.\nOnly if its address has changed, type on the first within ten minutes:",
+            "This is already the replica of {id}: {}.\nOnly if its address has changed, run on the primary within ten minutes:",
             stands(&view)
         ),
     };
     let text = format!(
         "{why}\n\n    gateway second add {address} {code}\n\n\
-         It goes on without this window. To have it start with this machine: gateway install"
+         The replica keeps running if you close this window. To start it at boot: gateway install"
     );
     common.output(&json!({ "address": address, "code": code }), &text)
 }
@@ -191,7 +192,7 @@ async fn add(common: &Common, address: String, code: String) -> Result<Exit, Sto
         view.as_ref().filter(|view| view.state == SecondState::Behind && view.trouble.is_none())
     {
         let done = copying.copying.and_then(|so_far| (so_far.done * 100).checked_div(so_far.all));
-        progress(&format!("copying, also after Ctrl-C: {} %", done.unwrap_or(0)));
+        progress(&format!("copying (continues after Ctrl-C): {} %", done.unwrap_or(0)));
         sleep(LOOK).await;
         view = gateway.ask(&Request::Second {}).await?;
     }
@@ -202,19 +203,19 @@ async fn add(common: &Common, address: String, code: String) -> Result<Exit, Sto
 async fn remove(common: &Common, yes: bool) -> Result<(), Stop> {
     let mut gateway = common.connect().await?;
     let view: Option<SecondView> = gateway.ask(&Request::Second {}).await?;
-    agreed(yes || view.is_none(), "Go on without the second machine? It gets nothing new.")?;
+    agreed(yes || view.is_none(), "Remove the replica? It will receive no further changes.")?;
     let was_told: bool = gateway.ask(&Request::RemoveSecond {}).await?;
-    let untold = if was_told { "" } else { ", but could not be told" };
+    let untold = if was_told { "" } else { ", but could not be notified" };
     let text = match view {
-        None => "The machine that was the gateway before this one is answered no more.",
+        None => "This gateway no longer responds to the former primary.",
         Some(_) => &format!(
-            "The second machine is removed{untold}. It STILL HAS all records: there, type gateway stop and delete its data folder."
+            "The replica is removed{untold}. It STILL HAS all records: on that machine, run gateway stop and delete its data directory."
         ),
     };
     common.output(&json!({ "was_told": was_told }), text)
 }
 
-/// On a second machine, whether its program runs or not; and on a gateway that was replaced.
+/// Makes this machine the primary. Works on a running or stopped replica, and on a superseded primary.
 pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
     let mut client = match common.connect().await {
         Ok(client) => client,
@@ -228,17 +229,17 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
     let Some(mut view) = here(&mut client).await else {
         if let Some(since) = client.ask::<Status>(&Request::Status {}).await?.replaced_since {
             let question = format!(
-                "Another machine has been the gateway since {}. It would serve nobody any more, and what it took is MISSING here. Take its place?",
+                "Another machine has been the primary since {}. It will stop serving clients, and the data that it received is MISSING here. Take its place?",
                 time::exactly(&since)
             );
             agreed(yes, &question)?;
         }
         let said = |_: &String| {
-            "this is the gateway again: patients and wearables follow it as they come back, and the other copy says that it is old".into()
+            "this is the primary again: patients and wearables switch to it as they reconnect, and the other copy is superseded".into()
         };
         return common.print(op::TakeOver {}, said).await;
     };
-    // It takes some seconds to know that the first is silent; and one that is there may have more for it.
+    // Wait a few seconds: detecting a failed primary takes time, and a live one may still have changes to send.
     for _ in 0..50 {
         let is_open = view.state == SecondState::Behind || view.state == SecondState::InStep && !yes;
         if !is_open || view.trouble.is_some() {
@@ -249,8 +250,8 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
     }
     let is_meant = view.state == SecondState::Waiting || view.trouble.is_some();
     let question = match view.state {
-        SecondState::Removed => format!("This second machine is {}. Take over all the same?", view.said()),
-        _ => "The first machine STILL ANSWERS. Take its place? It then serves nobody any more.".into(),
+        SecondState::Removed => format!("This replica is {}. Take over anyway?", view.said()),
+        _ => "The primary STILL ANSWERS. Take its place? It will stop serving clients.".into(),
     };
     agreed(yes || is_meant, &question)?;
     let took: Failover = client.ask(&Request::TakeOver {}).await?;
@@ -266,10 +267,10 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
     line(&time::localised(&took_over(&took, &status), now()))
 }
 
-/// Waits until the gateway that a second machine becomes answers.
+/// Waits until the promoted replica responds as a gateway.
 async fn running(folder: &Path) -> Result<Status, Stop> {
     let answered = async {
-        // Its folder is free for a moment in between.
+        // The data directory is briefly unlocked during the failover, so give up only if it stays unlocked.
         let mut unused = 0;
         while unused < 20 {
             if let Ok(mut client) = Client::connect(folder).await
@@ -283,30 +284,30 @@ async fn running(folder: &Path) -> Result<Status, Stop> {
         None
     };
     timeout(PATIENCE, answered).await.ok().flatten().ok_or_else(|| {
-        let said = "this machine has taken over, but its gateway does NOT RUN; to start it, or to hear why it cannot: gateway";
+        let said = "this machine has taken over, but its gateway is NOT RUNNING; to start it, or to see why it fails: gateway";
         exit::unavailable(said)
     })
 }
 
 fn took_over(took: &Failover, status: &Status) -> String {
-    let until = took.whole_until.as_deref().map_or_else(|| "a time that is not known".into(), time::exactly);
+    let until = took.whole_until.as_deref().map_or_else(|| "an unknown time".into(), time::exactly);
     let later = if took.was_in_step {
-        "The two were in step then. If the first went on alone after that, what it took is MISSING here."
+        "The replica was in sync then. If the former primary continued alone, its later data is MISSING here."
     } else {
-        "This machine was BEHIND then: what the first took after that is MISSING here."
+        "The replica was LAGGING then: the former primary's later data is MISSING here."
     };
     let mut lacks = if took.lacks.is_empty() { String::new() } else { lacking(&took.lacks) };
     if took.lost_files > 0 {
         let files = gateway_model::text::several(took.lost_files, "file");
         lacks +=
-            &format!("\nMISSING here: {files} of older vitals. The backup's folder `samples` may have them.");
+            &format!("\nMISSING here: {files} of older vitals. The backup's `samples` directory may have them.");
     }
     let at = status.patients_address.as_ref().unwrap_or(&status.patients_listen);
     format!(
         "This machine is the gateway of {} now, at {at}.\n\
          It has everything up to {until}.\n{later}{lacks}\n\n\
-         Computers and wearables on this network mostly find it by themselves, within half a minute.\n\
-         For all others, lead the clinic's name, address or forwarded ports to this machine.\n\n    \
+         Most computers and wearables on this network find it automatically within 30 seconds.\n\
+         For the others, point the clinic's host name, address or forwarded ports at this machine.\n\n    \
          gateway               shows the ward\n    \
          gateway backup DIR    this machine has no backup yet",
         status.doctor

@@ -1,4 +1,4 @@
-//! The verbs that make a gateway a service of this machine, and take that back.
+//! `gateway install`, `uninstall` and `stop`: manage the gateway's systemd service and process.
 
 use std::ffi::OsString;
 
@@ -18,7 +18,8 @@ use super::{
     unlock,
 };
 
-/// What goes to the log is what only the gateway's machine concerns: what happened is in the journal of the gateway.
+/// Extra lines for the systemd unit. Standard output is discarded, so ward events stay in the gateway's journal and out
+/// of the system log.
 const MORE: &str = "StandardOutput=null\nLimitNOFILE=20000\n";
 
 #[derive(Debug, Serialize)]
@@ -28,7 +29,7 @@ struct Installed {
     data_dir: String,
 }
 
-/// The service of a gateway, if it is one.
+/// The gateway's systemd service, if one is installed.
 pub(super) fn service_of(start: &Start) -> Option<Service> {
     Service::installed(&name(start)).filter(|service| service.is_of(&start.data_dir))
 }
@@ -40,7 +41,7 @@ fn name(start: &Start) -> String {
 pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) -> Result<(), Stop> {
     let start = RunArgs { settings, ..common.run_args() }.start()?;
     let config = start.config()?;
-    // One that is a service already may have been given a credential.
+    // Skip the check for an existing service, which may already get its secret as a systemd credential.
     if service_of(&start).is_none() || config.secret_file.is_some() {
         unlock::check_for_service(&config)?;
     }
@@ -50,7 +51,7 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
     let service = Service::new(name(&start), user, &said)?;
     let description = format!("Vitalward, the gateway of {}", start.id);
     service.install(&Unit { description: &description, command: &command, more: MORE })?;
-    // One that was started by hand makes room for it, now that nothing is left to ask or to refuse.
+    // Stop a manually started gateway only now, after all checks and prompts have passed.
     if let Ok(client) = start.target().connect().await {
         end(client).await?;
     }
@@ -58,7 +59,7 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
     wait_for(&start, &service).await?;
     let (doctor, role, log) = (start.id.to_string(), start.role(), service.log());
     let text = format!(
-        "The {role} of {doctor} runs, and starts with this machine. To see it: gateway. To end it: gateway stop. Its log: {log}"
+        "The {role} of {doctor} runs, and starts with this machine. To see it: gateway. To stop it: gateway stop. Its log: {log}"
     );
     let data_dir = start.data_dir.display().to_string();
     common.output(&Installed { service: service.name, doctor, data_dir }, &text)
@@ -67,28 +68,28 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
 pub(super) fn uninstall(common: &Common, yes: bool) -> Result<(), Stop> {
     let start = common.run_args().start()?;
     let service = service_of(&start)
-        .ok_or_else(|| exit::failed(format!("the gateway of {} is no service here", start.id)))?;
+        .ok_or_else(|| exit::failed(format!("the gateway of {} is not installed as a service", start.id)))?;
     let question =
-        "The gateway ends now, and does not start with this machine any more. All data is kept. Go on?";
+        "The gateway stops now, and will no longer start with this machine. All data is kept. Continue?";
     agreed(yes, question)?;
     service.uninstall()?;
-    let text = format!("The gateway of {} is no service any more. To start it by hand: gateway", start.id);
+    let text = format!("The gateway of {} is no longer a service. To start it manually: gateway", start.id);
     common.output(&json!({ "service": service.name }), &text)
 }
 
-/// Ends a gateway. A service starts again with the machine, or with `gateway`.
+/// Stops a gateway. An installed service starts again at boot, or when `gateway` is run.
 pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
     let mut client = common.connect().await?;
     if let Some(second) = super::second::here(&mut client).await {
-        agreed(yes, "Stop the second machine? The first goes on alone, and says so.")?;
+        agreed(yes, "Stop the replica? The primary continues alone and shows a warning.")?;
         end(client).await?;
-        let text = "The second machine is stopped. To start it again: gateway";
+        let text = "The replica is stopped. To start it again: gateway";
         return common.output(&json!({ "stopped_second": second.address }), text);
     }
     let status: Status = client.ask(&Request::Status {}).await?;
     let doctor = &status.doctor;
     let question = format!(
-        "Stop the gateway of {doctor}? Nobody watches over its patients then, and no emergency is sent."
+        "Stop the gateway of {doctor}? Its patients will not be monitored, and no emergency can be sent."
     );
     agreed(yes, &question)?;
     end(client).await?;

@@ -1,4 +1,4 @@
-//! Verbs about who works here: members of the staff, who is on duty, and tokens of other programs.
+//! Commands for staff accounts, duty and access tokens.
 
 use std::time::Duration;
 
@@ -23,95 +23,95 @@ use super::{
     print::{or_dash, or_empty},
 };
 
-/// What can be done about the staff.
+/// Subcommands of `gateway staff`.
 #[derive(Debug, Subcommand)]
 pub enum StaffVerb {
-    /// Somebody works here from now on.
+    /// Add a staff member.
     Add {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// What people call them.
+        /// The staff member's name.
         name: String,
-        /// nurse, doctor, technician or administrator.
+        /// The staff member's role: nurse, doctor, technician or administrator.
         #[arg(long)]
         role: Role,
-        /// With - the PIN is read from standard input; else it is asked for, or made up where nobody can be asked.
+        /// Use - to read the new PIN from standard input [default: prompt, or generate one if there is no terminal].
         #[arg(long, value_name = "-", value_parser = ["-"])]
         pin: Option<String>,
-        /// It is the person who had this name before.
+        /// Confirm that this is the same person as a removed staff member of this name.
         #[arg(long)]
         again: bool,
     },
-    /// List who works here, and who is on duty.
+    /// List staff members and who is on duty.
     List {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Give somebody a new PIN.
+    /// Set a new PIN for a staff member.
     Pin {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Whose.
+        /// The staff member's name.
         name: String,
-        /// As in `staff add`.
+        /// Use - to read the new PIN from standard input [default: prompt, or generate one if there is no terminal].
         #[arg(long, value_name = "-", value_parser = ["-"])]
         pin: Option<String>,
     },
-    /// Somebody does not work here any more.
+    /// Remove a staff member.
     Remove {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The staff member's name.
         name: String,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
 }
 
-/// Whether somebody comes or goes.
+/// The duty state to set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Switch {
-    /// They are on duty from now on.
+    /// Go on duty now.
     On,
-    /// They are not any more.
+    /// Go off duty now.
     Off,
 }
 
-/// What can be done about tokens.
+/// Subcommands of `gateway token`.
 #[derive(Debug, Subcommand)]
 pub enum TokenVerb {
-    /// Make a token and print it, once.
+    /// Create an access token. It is shown only once.
     Create {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// What it may do: what a nurse, doctor, technician or administrator may; scorer: POST /predict alone.
+        /// The token's role: nurse, doctor, technician, administrator, or scorer (POST /predict only).
         #[arg(long, value_parser = Role::of_token)]
         role: Role,
-        /// For how long it works, at most 366d.
+        /// How long the token is valid; at most 366d.
         #[arg(long, value_parser = parse_duration)]
         expires: Duration,
-        /// What it is for.
+        /// A label that describes the token's purpose.
         #[arg(long)]
         label: Option<String>,
     },
-    /// List the tokens that were not taken back.
+    /// List the tokens that have not been revoked.
     List {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Take a token back.
+    /// Revoke an access token.
     Revoke {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its number in the list.
+        /// The token's number, as shown by `gateway token list`.
         number: u64,
     },
 }
@@ -119,7 +119,7 @@ pub enum TokenVerb {
 pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
     match verb {
         StaffVerb::Add { common, name, role, pin, again } => {
-            // Their PIN comes before the new one.
+            // Read the caller's PIN first: it precedes the new PIN on standard input.
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
             let request = op::AddStaff { name, role: role.to_string(), pin, again };
@@ -127,12 +127,12 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
             let reopened = if before.iter().any(|member| member.role.is_clinical()) {
                 ""
             } else {
-                "\nfrom now on the staff take the alarms; one that somebody else had taken is open again"
+                "\nfrom now on clinical staff accept the alarms; any alarm accepted by others is open again"
             };
             let said = |member: &MemberView| {
                 let mut text = format!("{} works here as {role}{}", member.name, made_up(member));
                 if role.is_clinical() {
-                    text += &format!("{reopened}\non duty for the ward: gateway duty {:?} on", member.name);
+                    text += &format!("{reopened}\nto put them on duty for the ward: gateway duty {:?} on", member.name);
                 }
                 text
             };
@@ -142,18 +142,18 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
         StaffVerb::Pin { common, name, pin } => {
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
-            let said = |member: &MemberView| format!("{} has another PIN{}", member.name, made_up(member));
+            let said = |member: &MemberView| format!("{} has a new PIN{}", member.name, made_up(member));
             common.print(op::ChangePin { name, pin }, said).await
         }
         StaffVerb::Remove { common, name, yes } => {
-            agreed(yes, &format!("{name} does not work here any more? Their PIN opens nothing then."))?;
-            let said = |name: &String| format!("{name} does not work here any more; the name stays theirs");
+            agreed(yes, &format!("Remove {name} from the staff? Their PIN will stop working."))?;
+            let said = |name: &String| format!("{name} was removed from the staff; the name stays reserved");
             common.print(op::RemoveStaff { name }, said).await
         }
     }
 }
 
-/// A PIN that somebody typed twice, or that stands on standard input; `None`: the gateway makes one up.
+/// Reads a new PIN from standard input, or prompts for it twice. `None` lets the gateway generate one.
 fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
     if from_stdin {
         return secret(&format!("the new PIN of {name}")).map(|pin| Some(pin.to_string()));
@@ -161,7 +161,7 @@ fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
     if !can_ask() {
         return Ok(None);
     }
-    let mut question = format!("New PIN of {name}, 4 to 12 digits (Enter alone makes one up): ");
+    let mut question = format!("New PIN of {name}, 4 to 12 digits (press Enter to generate one): ");
     loop {
         let typed = unseen(&question)?;
         if typed.trim().is_empty() {
@@ -170,7 +170,7 @@ fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
         let wrong = match typed.parse::<Pin>() {
             Err(unfit) => unfit.to_string(),
             Ok(_) if *unseen("Once more: ")? == *typed => return Ok(Some(typed.to_string())),
-            Ok(_) => "these were two different ones".into(),
+            Ok(_) => "the PINs do not match".into(),
         };
         notice(wrong);
         question = format!("New PIN of {name}: ");
@@ -179,13 +179,13 @@ fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
 
 fn made_up(member: &MemberView) -> String {
     or_empty(member.pin.as_ref(), |pin| {
-        format!("\nPIN {pin}   nobody can see it again: tell it to them alone")
+        format!("\nPIN {pin}   shown only once: give it to them privately")
     })
 }
 
 fn list(staff: &[MemberView]) -> String {
     if staff.is_empty() {
-        return "nobody is entered yet, and whoever can open this gateway's screen may do everything. To begin: gateway staff add \"NAME\" --role nurse"
+        return "no staff yet, so anyone who can open this gateway's console may do everything. To begin: gateway staff add \"NAME\" --role nurse"
             .into();
     }
     let rows = staff.iter().map(|member| {
@@ -209,7 +209,7 @@ pub(super) async fn duty(
         let whose = duty.patient.as_deref().unwrap_or("the ward");
         if duty.on_duty.is_empty() {
             format!(
-                "NOBODY is on duty for {whose} now. For a ward without anybody, a doctor or an administrator names the next"
+                "NO ONE is on duty for {whose} now. When the ward has no one on duty, a doctor or an administrator must assign the next person"
             )
         } else {
             format!("on duty for {whose}: {}", duty.on_duty.join(", "))
@@ -222,14 +222,14 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
     match verb {
         TokenVerb::Create { common, role, expires, label } => {
             let valid_ms = u64::try_from(expires.as_millis())
-                .map_err(|_| exit::usage("a token works for at most 366d"))?;
+                .map_err(|_| exit::usage("a token can be valid for at most 366d"))?;
             let place = match role {
                 Role::Scorer => "at POST /predict as Authorization: Bearer TOKEN",
-                _ => "in the environment of a verb as VITALWARD_TOKEN",
+                _ => "for commands, in the environment variable VITALWARD_TOKEN",
             };
             let said = |created: &TokenView| {
                 format!(
-                    "{}\nnobody can see it again. It works until {}, {place}. To take it back: gateway token revoke {}",
+                    "{}\nThis token is shown only once. It works until {}, {place}. To revoke it: gateway token revoke {}",
                     created.token.as_deref().unwrap_or_default(),
                     time::exactly(&created.expires),
                     created.number
@@ -240,7 +240,7 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
         }
         TokenVerb::List { common } => common.print(op::Tokens {}, |tokens| tokens_said(tokens)).await,
         TokenVerb::Revoke { common, number } => {
-            let said = |number: &u64| format!("token {number} is worth nothing any more");
+            let said = |number: &u64| format!("token {number} is revoked");
             common.print(op::RevokeToken { number }, said).await
         }
     }
@@ -248,10 +248,10 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
 
 fn tokens_said(tokens: &[TokenView]) -> String {
     if tokens.is_empty() {
-        return "no other program has a token; to make one: gateway token create --role nurse --expires 30d"
+        return "no access tokens exist; to create one: gateway token create --role nurse --expires 30d"
             .into();
     }
-    // Both are written in the same way, so that the later one is the greater.
+    // Timestamps in the same RFC 3339 format can be compared as strings.
     let now = rfc3339(now());
     let rows = tokens.iter().map(|token| {
         let expired = if token.expires <= now { "EXPIRED " } else { "" };

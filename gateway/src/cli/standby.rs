@@ -1,4 +1,4 @@
-//! `gateway patient standby`, and what it confirms first.
+//! `gateway patient standby`, and its confirmation prompts.
 
 use std::time::Duration;
 
@@ -17,12 +17,13 @@ use super::{
     patient::who,
 };
 
-/// A time of day that is farther away needs a confirmation.
+/// Standby until a time of day further ahead than this needs confirmation.
 const LONG: Duration = Duration::from_secs(6 * 3_600);
-/// A time of day that is farther away was probably meant as the one that has passed.
+/// A time of day further ahead than this probably refers to one that has just passed.
 const PASSED: Duration = Duration::from_secs(12 * 3_600);
 
-/// The request to send. For a script that names a time of day that has passed, it only reads the patient.
+/// Builds the standby request. If a script gives a time of day that has just passed, warns and returns a read-only
+/// request instead.
 pub(super) async fn request(
     common: &Common,
     patient: String,

@@ -1,4 +1,4 @@
-//! The store's housekeeping on a command line.
+//! Storage maintenance commands: `gateway compact` and `gateway hold`.
 
 use gateway_model::{
     request::Request,
@@ -11,7 +11,7 @@ use protocol::id::PatientId;
 
 use super::{Common, progress};
 
-/// Asks for one part after another until all is done.
+/// Requests compaction steps until the gateway reports that it is done.
 pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
     let mut gateway = common.connect().await?;
     loop {
@@ -21,13 +21,13 @@ pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
             let (samples, size) = (several(so_far.samples, "sample"), bytes(so_far.store_bytes));
             return common.output(&so_far, &format!("{samples} on the disk, in {size}"));
         }
-        progress(&format!("packing; of the earlier version {} left", several(so_far.to_take_over, "sample")));
+        progress(&format!("compacting; {} left to migrate from the previous version", several(so_far.to_take_over, "sample")));
     }
 }
 
 pub(super) async fn hold(common: &Common, patient: Option<PatientId>, release: bool) -> Result<(), Stop> {
     let released = super::print::or_empty(patient.as_ref().filter(|_| release), |patient| {
-        format!("vitals of {patient} go when their time comes, as those of others\n")
+        format!("the normal retention period applies again to the vitals of {patient}\n")
     });
     let request = match patient {
         Some(patient) => Request::Hold { patient: patient.to_string(), held: !release },
@@ -35,7 +35,7 @@ pub(super) async fn hold(common: &Common, patient: Option<PatientId>, release: b
     };
     let said = |holds: &Vec<HoldView>| {
         let line = |hold: &HoldView| {
-            format!("all vitals of {} are kept since {}\n", hold.patient, time::exactly(&hold.since))
+            format!("all vitals of {} are kept; on hold since {}\n", hold.patient, time::exactly(&hold.since))
         };
         let text = released + &holds.iter().map(line).collect::<String>();
         if text.is_empty() { "no patient is on hold".into() } else { text }

@@ -1,4 +1,4 @@
-//! Gets the secret that opens the database key from whoever starts a gateway, or changes that key.
+//! Obtains the secret that unlocks the database key, when starting a gateway or rotating that key.
 
 use std::{
     io::{self, IsTerminal},
@@ -12,13 +12,13 @@ use host::exit::Stop;
 use super::{login::unseen, notice};
 use crate::config::Config;
 
-/// How often a person may type it.
+/// Number of attempts allowed at the secret prompt.
 const TRIES: usize = 3;
 
-/// For a gateway in this process. One in the background is handed it on its standard input.
+/// Obtains the database secret for a gateway in this process. A background gateway reads it from standard input.
 ///
 /// # Errors
-/// A [`Stop`]: the file cannot be read, or what was typed does not open the key.
+/// A [`Stop`] if the secret file is unreadable or the entered secret is wrong.
 pub fn secret_of_start(config: &Config, is_background: bool) -> Result<Option<Password>, Stop> {
     if is_background {
         return Ok(Password::read(io::stdin()).ok());
@@ -26,10 +26,10 @@ pub fn secret_of_start(config: &Config, is_background: bool) -> Result<Option<Pa
     given(&config.data_dir, config.secret_file.as_deref())
 }
 
-/// That of the file which was named; else, if the folder needs one, what is typed at the terminal until it opens. `None` leaves it to
-/// [`keyfile::unlock`] to find a credential, or to say what is missing.
+/// Reads the database secret from `file`, or prompts for it if one is required. With `None`, [`keyfile::unlock`] looks
+/// for a systemd credential or reports what is missing.
 pub(super) fn given(folder: &Path, file: Option<&Path>) -> Result<Option<Password>, Stop> {
-    // A file that was named at an earlier start may be gone with the need for it.
+    // Ignore a remembered secret file if the key no longer needs a secret: the file may have been deleted.
     if let Some(file) = file.filter(|_| keyfile::takes_secret(folder)) {
         return Password::of_file(file).map(Some);
     }
@@ -41,13 +41,13 @@ pub(super) fn given(folder: &Path, file: Option<&Path>) -> Result<Option<Passwor
         let password = Password::typed(&unseen(&question)?);
         left -= 1;
         match keyfile::check(folder, &password) {
-            Err(stop) if stop.code() == Some(WRONG_SECRET) && left > 0 => notice("That is not it."),
+            Err(stop) if stop.code() == Some(WRONG_SECRET) && left > 0 => notice("Wrong passphrase or PIN; try again."),
             checked => return checked.map(|()| Some(password)),
         }
     }
 }
 
-/// The same where a gateway that runs is about to make room for the one that needs it: it must be known to open.
+/// Obtains the database secret and verifies it, so that a running gateway is not stopped for a restart that would fail.
 pub(super) fn proven(config: &Config) -> Result<Option<Password>, Stop> {
     let folder = &config.data_dir;
     let given = given(folder, config.secret_file.as_deref())?;
@@ -59,7 +59,7 @@ pub(super) fn proven(config: &Config) -> Result<Option<Password>, Stop> {
     Ok(given)
 }
 
-/// Refuses to make a service that could never open its database.
+/// Refuses to install a service that could not unlock its database.
 pub(super) fn check_for_service(config: &Config) -> Result<(), Stop> {
     if config.secret_file.is_some() {
         return proven(config).map(drop);

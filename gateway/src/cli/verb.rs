@@ -1,4 +1,4 @@
-//! The verbs as they are typed.
+//! The clap definitions of all commands.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -29,592 +29,601 @@ use super::{
     whom::{Which, Whose},
 };
 
-/// What can be asked of a running gateway, and of this program.
+/// The subcommands of `gateway`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show the ward's screen in this terminal.
+    /// Open the ward console in this terminal.
     Console {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Print sentences, for screen readers and old terminals.
+        /// Print plain text instead of the full-screen console, for screen readers and basic terminals.
         #[arg(long)]
         plain: bool,
     },
-    /// Show the ward in a browser, or print a link that signs you in there once.
+    /// Open the web interface with a one-time sign-in link.
     Web {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Let phones and other computers on the clinic's network in, too, and say how; `--network=no` ends that.
+        /// Allow browsers on the clinic's network, and print setup instructions; `--network=no` turns this off.
         #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
         network: Option<bool>,
     },
-    /// Write what the next shift has to know of each patient, as a page to print.
+    /// Write a printable shift handover report.
     Handover {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Since when: 8h (ago), 14:00.
+        /// The start of the reporting period: 8h (ago), 14:00.
         #[arg(long, value_name = "T", default_value = "8h", value_parser = parse_moment)]
         since: Moment,
-        /// Where to: a file, or - for standard output.
+        /// The HTML file to write, or - for standard output.
         #[arg(long = "out", alias = "html", value_name = "FILE")]
         html: PathBuf,
-        /// In German.
+        /// Write the report in German.
         #[arg(long)]
         german: bool,
     },
-    /// Show addresses, storage, who is there.
+    /// Show addresses, connections, storage and warnings.
     Status {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Admit patients, move them, discharge them.
+    /// Admit, edit, move and discharge patients.
     #[command(subcommand)]
     Patient(PatientVerb),
-    /// Say what the clinic is called, and its telephone number: patients see it on their screens.
+    /// Show or set the clinic's name and telephone number. Patients see them in their app.
     Clinic {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its name.
+        /// The clinic's name.
         #[arg(long)]
         name: Option<String>,
-        /// Its telephone number.
+        /// The clinic's telephone number.
         #[arg(long)]
         phone: Option<String>,
     },
-    /// Say who works here, and give them a PIN. Alone it lists them.
+    /// Manage staff members and their PINs. Lists them by default.
     #[command(args_conflicts_with_subcommands = true)]
     Staff {
-        /// What to do.
+        /// The subcommand; `list` by default.
         #[command(subcommand)]
         verb: Option<StaffVerb>,
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Say when somebody comes on duty and goes, week by week. Alone it lists the rotas.
+    /// Set a staff member's weekly duty rota. Lists the rotas by default.
     Rota(HoursArgs),
-    /// Say when somebody's phone stays quiet while they are off duty. Alone it lists those hours.
+    /// Set quiet hours for an off-duty staff member's phone. Lists them by default.
     Quiet(HoursArgs),
-    /// Bring alarms to phones: by Telegram, ntfy or mail. Alone it lists the channels.
+    /// Manage alarm notifications by Telegram, ntfy or email. Lists the channels by default.
     Channel(ChannelArgs),
-    /// Say who is on duty, for the ward or for a single patient.
+    /// Put a staff member on or off duty. Applies to the ward or to one patient.
     Duty {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Who.
+        /// The staff member's name.
         name: String,
-        /// On, or off: without a patient, for nobody any more.
+        /// The duty state. Without --patient, off ends all of their duties.
         switch: Switch,
-        /// For this patient alone.
+        /// Change duty for this patient only.
         #[arg(long, value_name = "PATIENT")]
         patient: Option<String>,
     },
-    /// Let other programs ask, each with a token of its own.
+    /// Manage access tokens for other programs.
     #[command(subcommand)]
     Token(TokenVerb),
-    /// Show the numbers of all who have a computer or a device, and what needs somebody.
+    /// Show patients' current vitals and alarms. Covers those with a paired app or device.
     Patients {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// More columns: since when, every value with its quality.
+        /// Add the connection time, and every value with its quality.
         #[arg(long)]
         wide: bool,
     },
-    /// List the patients' devices: which are connected, their batteries, their last data.
+    /// List devices with connection, battery and last data.
     #[command(alias = "devices")]
     Wearables {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// More columns: intervals, link, samples waiting, firmware.
+        /// Add columns for intervals, link quality, buffered samples and firmware.
         #[arg(long)]
         wide: bool,
     },
-    /// List the alarms about patients that there are, and who has taken them.
+    /// List active alarms and who has accepted them.
     Alarms {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Also those that are over: so many, newest first.
+        /// List the last N alarms, including resolved ones, newest first.
         #[arg(long, value_name = "N")]
         past: Option<u32>,
-        /// Those of one patient, also those that are over.
+        /// List only this patient's alarms, including resolved ones.
         #[arg(long)]
         patient: Option<String>,
-        /// Instead how many called somebody in each shift of the last 7 days, and how soon somebody took them.
+        /// Show alarm counts and response times per shift for the last 7 days.
         #[arg(long, conflicts_with_all = ["past", "patient"])]
         by_shift: bool,
     },
-    /// Take an alarm, pass it on, or see what became of it.
+    /// Accept or escalate an alarm, or show its history.
     #[command(subcommand)]
     Alarm(AlarmVerb),
-    /// No alarm sounds for a while; a new urgent one does.
+    /// Silence alarms temporarily. A new urgent alarm still sounds.
     Silence {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// For how long, at most 2m; 0s: there is sound again.
+        /// How long to silence alarms, at most 2m; 0s ends the silence.
         #[arg(long = "for", value_name = "TIME", default_value = "2m", value_parser = parse_duration)]
         time: Duration,
     },
-    /// Show or change the values beyond which there is an alarm about a patient.
+    /// Show or change a patient's alarm limits.
     #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
     #[command(arg = super::added::yes("Set risky limits without asking"))]
     Limits {
-        /// What to do instead.
+        /// An optional subcommand, run instead of showing or changing limits.
         #[command(subcommand)]
         verb: Option<LimitsVerb>,
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Whose.
+        /// The patient id, such as P001.
         #[arg(required = true)]
         patient: Option<String>,
-        /// From now on.
+        /// The new alarm limits.
         #[command(flatten)]
         limits: TypedLimits,
     },
-    /// Write down what you observed of a patient and no device measures; the early warning score needs it.
+    /// Record observations of a patient. NEWS2 needs them for the values that no device measures.
     Observe {
-        /// Which gateway, and who observed it.
+        /// Selects the gateway, and the staff member who made the observations.
         #[command(flatten)]
         common: Common,
-        /// Whom.
+        /// The patient id, such as P001.
         patient: String,
-        /// What.
+        /// The observed values.
         #[command(flatten)]
         typed: Typed,
-        /// Withdraw an observation that was a mistake; `gateway news2 PATIENT` has its number.
+        /// Withdraw a mistaken observation; `gateway news2 PATIENT` shows its number.
         #[arg(long, value_name = "NUMBER", conflicts_with = "Typed")]
         withdraw: Option<u64>,
     },
-    /// Show the early warning score (NEWS2) and what it calls for: of all, of a patient, or of each row of a table.
+    /// Show early warning scores (NEWS2) and the response due. Scores all patients, one patient, or each row of a CSV
+    /// file.
     #[command(name = "news2")]
     News2 {
-        /// Which gateway; a table needs none.
+        /// Gateway selection and output options. Scoring a CSV file needs no gateway.
         #[command(flatten)]
         common: Common,
-        /// A patient, or a table (CSV) with the columns rr, spo2, scale, on_o2, sbp, pulse, acvpu, temp_c.
+        /// A patient id, or a CSV file with the columns rr, spo2, scale, on_o2, sbp, pulse, acvpu, temp_c.
         #[arg(value_name = "PATIENT|FILE.csv")]
         what: Option<String>,
-        /// Judge the patient's oxygen by this scale from now on: 2 for who should have 88 to 92 %. It is a clinician's order.
+        /// Set the patient's oxygen saturation scale, as a clinician's order. Scale 2 is for a target of 88 to 92 %.
         #[arg(long, value_name = "1|2", value_parser = clap::value_parser!(u8).range(1..=2))]
         scale: Option<u8>,
     },
-    /// List emergencies and announcements, and who has read them; or prove that to others.
+    /// List emergencies and announcements with their receipts. Also exports and verifies proofs of delivery.
     #[command(args_conflicts_with_subcommands = true)]
     Alerts {
-        /// What else to do.
+        /// An optional subcommand, run instead of listing alerts.
         #[command(subcommand)]
         verb: Option<AlertsVerb>,
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// How many, newest first.
+        /// Number of alerts to list, newest first.
         #[arg(long, default_value_t = 20)]
         last: u32,
     },
-    /// Try whether an emergency would reach all patients; they see nothing of it. Exit code 3: some were not reached.
+    /// Send a test broadcast, which patients do not see. Exits with status 3 if some were not reached.
     Drill {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Longest wait for answers.
+        /// How long to wait for receipts.
         #[arg(long, default_value = "10s", value_parser = parse_duration)]
         wait: Duration,
     },
-    /// List what was refused, and which check failed.
+    /// List refused connections and the check that failed.
     Refusals {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// How many, newest first.
+        /// Number of refusals to list, newest first.
         #[arg(long, default_value_t = 50)]
         last: usize,
     },
-    /// End the sessions of all patients: no emergency reaches them until they return. Wearables go on.
+    /// Disconnect all patient apps. They receive no emergencies until they reconnect; wearables stay connected.
     DisconnectAll {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// Connect a computer or a wearable by the QR code that it shows, one or fifty; it gets a certificate.
+    /// Provision patient apps and wearables by QR code. Works singly or in batches, and issues each a certificate.
     #[command(subcommand)]
     Provision(ProvisionVerb),
-    /// List, rotate or revoke devices' certificates.
+    /// List, rotate or revoke device certificates.
     #[command(subcommand)]
     Cert(CertVerb),
-    /// List and change the gateway's keys; make and keep those of a hospital's devices.
+    /// Manage the keys of the gateway and of MQTT monitors.
     #[command(subcommand)]
     Keys(KeysVerb),
-    /// Set up mosquitto for a hospital's devices.
+    /// Set up a Mosquitto broker for MQTT monitors.
     #[command(subcommand)]
     Broker(BrokerVerb),
-    /// Old devices (Pico boxes): list them, import their keys, give them to patients.
+    /// List, import and assign legacy Pico devices.
     #[command(subcommand)]
     Legacy(LegacyVerb),
-    /// Connect a computer or a wearable by a code that is typed. The code is good for 10 minutes and 3 tries.
+    /// Pair a patient app or wearable with a typed code. The code is valid for 10 minutes and 3 attempts.
     Pair {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Pair a wearable for the patient, instead of the patient's computer.
+        /// Pair a wearable for the patient, instead of the patient app.
         #[arg(long)]
         wearable: bool,
-        /// Whose.
+        /// The patient to pair the client for.
         #[command(flatten)]
         whose: Whose,
-        /// Take the place of the patient's present computer. A wearable is replaced with `gateway revoke` and a new pairing.
+        /// Replace the patient's currently paired app. To replace a wearable, use `gateway revoke` and pair the new
+        /// one.
         #[arg(long, conflicts_with = "wearable")]
         replace: bool,
-        /// The code that the device shows.
+        /// The pairing code that the device displays.
         #[arg(long, requires = "wearable")]
         code: Option<PairingCode>,
-        /// Give the wearable this network; its passphrase is read from standard input.
+        /// The Wi-Fi network for the wearable; its passphrase is read from standard input.
         #[arg(long, value_name = "SSID", requires = "wearable")]
         network: Option<String>,
-        /// That network is open: it has no passphrase.
+        /// The Wi-Fi network is open, with no passphrase.
         #[arg(long, requires = "network")]
         open_network: bool,
-        /// Print so many codes, for load tests.
+        /// Number of pairing codes to create, for load tests.
         #[arg(long, requires = "wearable", conflicts_with = "code", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1000))]
         count: u16,
     },
-    /// Pair a patient's computer at home, by a code that works for a day. With where the gateway is, to be told or printed.
+    /// Invite a patient to pair their app from home. The invitation has the gateway's address and a code that is valid
+    /// for a day.
     Invite {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// The patient, for example P001.
+        /// The patient id, such as P001.
         patient: PatientId,
-        /// Take the place of the patient's present computer.
+        /// Replace the patient's currently paired app.
         #[arg(long)]
         replace: bool,
-        /// Write a sheet to print (HTML).
+        /// Write a printable invitation to this HTML file.
         #[arg(long = "out", alias = "print", value_name = "FILE")]
         print: Option<PathBuf>,
-        /// For how long the code works, at most 7d.
+        /// How long the code is valid; at most 7d.
         #[arg(long, default_value = "1d", value_parser = parse_duration)]
         valid: Duration,
     },
     /// Set how often a wearable measures and sends: 1s (live), or 30s to 5m.
     ///
-    /// How each is set now: gateway wearables --wide
+    /// To see the current intervals: gateway wearables --wide
     Settings {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// The wearable, by its name; several with commas between them.
+        /// The wearable's name, or several names separated by commas.
         #[arg(value_name = "WEARABLE", required_unless_present_any = ["wearable", "all"])]
         which: Option<String>,
-        /// The same, with a flag; the start of its UUID will do.
+        /// Select the wearable by name or UUID prefix, instead of the positional argument.
         #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "which")]
         wearable: Option<String>,
-        /// All wearables that are paired now; old devices and a hospital's take no settings.
+        /// Apply to all paired wearables. Legacy devices and MQTT monitors cannot be configured.
         #[arg(long, conflicts_with_all = ["which", "wearable"])]
         all: bool,
-        /// Between two samples [default: as it is, at most --upload].
+        /// The interval between samples [default: unchanged, but at most --upload].
         #[arg(long, value_parser = parse_duration)]
         sample: Option<Duration>,
-        /// Between two uploads; not shorter [default: as it is, at least --sample].
+        /// The interval between uploads [default: unchanged, but at least --sample].
         #[arg(long, value_parser = parse_duration)]
         upload: Option<Duration>,
-        /// Do not ask before --all, or a list of names, slows some.
+        /// Do not ask for confirmation when --all or a list of names lengthens intervals.
         #[arg(long)]
         yes: bool,
     },
-    /// Set the clock of wearables that have no time. They remember a later one than this gateway's, from a clock that was wrong.
+    /// Reset wearable clocks to the gateway's time. Needed when a wrong clock left a wearable's stored time ahead of
+    /// the gateway's.
     SetClock {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// The wearable, by its name; without it, all that are connected and have no time.
+        /// The wearable's name [default: all connected wearables without a valid time].
         #[arg(value_name = "WEARABLE")]
         which: Option<String>,
-        /// The wearable, by name or the start of its UUID.
+        /// Select the wearable by name or UUID prefix, instead of the positional argument.
         #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "which")]
         wearable: Option<String>,
     },
-    /// Show a signal of a wearable as it comes; it is not stored. Exit code 3: parts are missing.
+    /// Stream a wearable's live waveform, without storing it. Exits with status 3 if samples are missing.
     Waveform {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Which wearable.
+        /// The wearable to stream from.
         #[command(flatten)]
         which: Which,
-        /// ecg, ppg-infrared, ppg-red, acceleration-x, acceleration-y, acceleration-z, pulse [default: ecg; of an old device: pulse].
+        /// The signal: ecg, ppg-infrared, ppg-red, acceleration-x, acceleration-y, acceleration-z or pulse [default:
+        /// ecg; pulse for a legacy device].
         #[arg(long, value_parser = parse_signal)]
         signal: Option<Signal>,
-        /// For how long.
+        /// How long to stream, in seconds.
         #[arg(long, default_value = "10", value_parser = parse_seconds)]
         seconds: u16,
-        /// Print a table, a sample per line.
+        /// Print CSV, one sample per line.
         #[arg(long, conflicts_with = "json")]
         csv: bool,
     },
     /// Publish firmware for wearables.
     #[command(subcommand)]
     Firmware(FirmwareVerb),
-    /// Send an emergency, which takes the patients' whole screens, and wait for receipts. Exit code 3: some are missing.
+    /// Broadcast a full-screen emergency to patients. Waits for receipts, and exits with status 3 if some are missing.
     ///
-    /// Patients without a computer are named, and somebody must tell them. They count for the exit code only with --to: an alert to all can end with 0 and not have reached
-    /// them. With --json they are in the field `no_computer`.
+    /// Patients without a paired app are listed, and staff must contact them directly. They affect the exit status only
+    /// with --to: an alert to all can exit with 0 without reaching them. With --json they are in the field
+    /// `no_computer`.
     Alert {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// What patients will read.
+        /// The text shown to patients.
         #[arg(required_unless_present = "cancel")]
         text: Option<String>,
-        /// Everybody (all), or patients separated by commas.
+        /// The recipients: all, or patient ids separated by commas.
         #[arg(long, default_value = "all")]
         to: String,
-        /// Call off an earlier emergency or announcement, with a text if one is given. The start of its id will do where only one has it.
+        /// Cancel an earlier emergency or announcement, by id or unique id prefix. The text is then optional.
         #[arg(long, value_name = "ID", conflicts_with = "to")]
         cancel: Option<String>,
-        /// Longest wait for receipts.
+        /// How long to wait for receipts.
         #[arg(long, default_value = "10s", value_parser = parse_duration)]
         wait: Duration,
-        /// How long absent patients still get it.
+        /// How long offline patients can still receive the alert.
         #[arg(long, default_value = LIFE_TYPED, value_parser = parse_duration)]
         expires: Duration,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// Write to one patient, confidentially, or announce something to several. It is no emergency: it waits until somebody looks.
+    /// Send a confidential message or an announcement. Unlike an emergency, it does not interrupt the patient.
     ///
-    /// To one patient (gateway message P001 "TEXT", or --to P001) it goes into their conversation, and they can answer; exit code 0 when it is stored, also if they are away. To all
-    /// or several it is an announcement, which ALL STAFF CAN READ; exit codes as for an emergency.
+    /// A message to one patient (gateway message P001 "TEXT", or --to P001) goes into their conversation, and they can
+    /// reply. The exit status is 0 once it is stored, even if they are offline. A message to all or several patients is
+    /// an announcement, which ALL STAFF CAN READ; its exit status is as for an emergency.
     Message(MessageArgs),
-    /// Show who waits for an answer, or read a patient's conversation. The patient sees that it was read, and the journal by whom.
+    /// List conversations, or read a patient's messages. The patient sees that they were read, and the journal records
+    /// by whom.
     Messages(MessagesArgs),
-    /// Say who sees which patient, or take access in an emergency. Alone it lists them.
+    /// Manage care teams, or take emergency access. Lists who has access by default.
     #[command(args_conflicts_with_subcommands = true)]
     Access {
-        /// What to do.
+        /// The subcommand; `list` by default.
         #[command(subcommand)]
         verb: Option<AccessVerb>,
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Show a patient's vitals, newest first: the last that came, or those taken in a time.
+    /// Show a patient's stored vitals, newest first. Lists the last samples received, or those taken in a time range.
     Vitals {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Whose.
+        /// The patient whose vitals to show.
         #[command(flatten)]
         whose: Whose,
-        /// How many samples at most [default: 10, or all of the time asked for].
+        /// Maximum number of samples [default: 10, or all in the time range].
         #[arg(long)]
         last: Option<u32>,
-        /// Only those taken since then: 8h (ago), 14:00, 2026-12-20, "2026-12-20 14:00".
+        /// Show samples taken from this time on: 8h (ago), 14:00, 2026-12-20, "2026-12-20 14:00".
         #[arg(long, value_name = "T", value_parser = parse_moment)]
         since: Option<Moment>,
-        /// Only those taken before then; a day alone is included.
+        /// Show samples taken before this time; a date without a time includes that whole day.
         #[arg(long, value_name = "T", value_parser = parse_moment)]
         until: Option<Moment>,
-        /// Every quantity, each with its quality.
+        /// Show every measured quantity with its quality.
         #[arg(long, conflicts_with_all = ["csv", "json"])]
         all: bool,
-        /// For a spreadsheet: every quantity in a column.
+        /// Print CSV, with one column per quantity.
         #[arg(long, conflicts_with = "json")]
         csv: bool,
     },
-    /// Write a patient's whole record into a file: to print, for a spreadsheet, or for programs. Exit code 3: some of it is damaged.
+    /// Export a patient's record as HTML, CSV, JSON or FHIR. Exits with status 3 if part of it is damaged.
     Export(ExportArgs),
-    /// Erase the record of a patient who has left, for good. Exit code 3: the backup or the disk still has some of it.
+    /// Permanently erase a discharged patient's record. Exits with status 3 if data remains on the disk, in the backup
+    /// or on the replica.
     Erase(EraseArgs),
-    /// Pack all samples now, instead of an hour after they came. Nothing needs it.
+    /// Compact stored samples now. This is optional: it happens automatically an hour after they arrive.
     Compact {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Keep all vitals of a patient, whatever their age; without a patient, list those.
+    /// Exempt a patient's vitals from the retention period. Without a patient, lists the holds.
     Hold {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Whose.
+        /// The patient id, such as P001.
         patient: Option<PatientId>,
-        /// Let their time come again.
+        /// Release the hold, so that the retention period applies again.
         #[arg(long, requires = "patient")]
         release: bool,
     },
-    /// Show what happened, who did it, and when.
+    /// Show the journal: what happened, who did it, and when.
     Journal {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// How many, newest first.
+        /// Number of journal rows to list, newest first.
         #[arg(long, default_value_t = 50)]
         last: u32,
-        /// Instead, check that nothing in it was changed or taken out.
+        /// Verify that no journal row was changed or removed, instead of listing.
         #[arg(long, conflicts_with = "last")]
         verify: bool,
     },
-    /// Show who read what, export the journal, and prove that nobody edited it.
+    /// Search, export and verify the journal. It also shows who read which data.
     #[command(subcommand)]
     Audit(super::audit::AuditVerb),
-    /// Print everything new as JSON lines, for another system: first what came while it was away.
+    /// Stream events or samples as JSON lines. Resumes where this reader last stopped.
     Follow {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// The other system's name; the gateway remembers how far it is.
+        /// A name for the consuming system; the gateway stores its position under this name.
         #[arg(long, value_name = "NAME")]
         reader: String,
-        /// What to follow.
+        /// The stream to follow.
         #[arg(long, value_enum, default_value_t = Stream::Journal)]
         stream: Stream,
-        /// Begin after this number, not where the reader was.
+        /// Start after this row number instead of at the reader's stored position.
         #[arg(long, value_name = "N")]
         after: Option<u64>,
-        /// End when there is nothing new.
+        /// Exit when there are no new rows, instead of waiting.
         #[arg(long)]
         once: bool,
     },
-    /// End a computer's or a device's right to connect, however it was connected.
+    /// Revoke a paired or provisioned patient app or device.
     Revoke(super::revoke::Typed),
-    /// Say how the second machine stands, or set one up. Exit code 3: it is not in step.
+    /// Show replication status, or set up a replica. Exits with status 3 if the replica is out of sync.
     #[command(args_conflicts_with_subcommands = true)]
     Second {
-        /// What to do.
+        /// An optional subcommand, run instead of showing the replication status.
         #[command(subcommand)]
         verb: Option<super::SecondVerb>,
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Make this machine the gateway: the second one, or of two copies the one that says that it is old.
+    /// Fail over: make this machine the primary. Run it on the replica or on a superseded primary.
     TakeOver {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Do not ask, though the other machine may be at work.
+        /// Do not ask for confirmation, even if the other machine may still be running.
         #[arg(long)]
         yes: bool,
     },
-    /// Say where the backup is and how old, or have everything copied to a folder on another disk from now on, by itself.
+    /// Show the backup's status, or set up automatic backups.
     Backup {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// A folder on another disk, such as a stick.
+        /// Back up to this directory from now on. Use another disk, such as a USB drive.
         #[arg(value_name = "DIR")]
         folder: Option<PathBuf>,
-        /// Copy now, and wait for it.
+        /// Back up now, and wait until it finishes.
         #[arg(long)]
         now: bool,
     },
-    /// Make a gateway out of its backup, on this machine. It needs no running gateway.
+    /// Restore a gateway from its backup. Needs no running gateway.
     Restore {
-        /// The folder that the backup is in.
+        /// The directory that contains the backup.
         #[arg(value_name = "DIR")]
         folder: PathBuf,
-        /// Where the gateway shall keep everything [default: as when it is started].
+        /// The data directory to restore into [default: the gateway's default data directory].
         #[arg(long, value_name = "NEW")]
         data_dir: Option<PathBuf>,
-        /// With - the recovery key is read from standard input; otherwise it is asked for.
+        /// Use - to read the recovery key from standard input [default: prompt].
         #[arg(long, value_name = "-", value_parser = ["-"])]
         recovery_key: Option<String>,
-        /// Only look: open the backup for the other verbs, also beside a running gateway.
+        /// Open the backup read-only for other commands, without restoring it. Safe beside a running gateway.
         #[arg(long = "try", conflicts_with = "data_dir")]
         only_look: bool,
-        /// Print JSON.
+        /// Print the result as JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Show the recovery key, once: the words that open a backup when this machine is lost.
+    /// Show the recovery key, which unlocks the backup. It is shown only once.
     RecoveryKey {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Make another one; the next backup opens with that alone.
+        /// Generate a new recovery key; only the new key unlocks later backups.
         #[arg(long)]
         new: bool,
     },
-    /// End the gateway: nobody is watched over until it is started again.
+    /// Stop the gateway. No patients are monitored until it is started again.
     Stop {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// Make the gateway a service: it starts with this machine and is started again whenever it fails.
+    /// Install the gateway as a service. It then starts at boot and restarts after a failure.
     Install {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// As a service of this user, which needs no password; else of the machine.
+        /// Install a user service, which needs no password, instead of a system service.
         #[arg(long)]
         user: bool,
-        /// What it runs with; without any, as last time.
+        /// The service's settings; those of the last start by default.
         #[command(flatten)]
         settings: SettingArgs,
     },
-    /// Open the hotspot of an appliance, to tell it its network.
+    /// Open or close an appliance's Wi-Fi setup hotspot.
     Hotspot {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// What to do.
+        /// The hotspot action.
         #[arg(default_value = "status")]
         what: HotspotVerb,
-        /// Open it even though that may cut off patients who are connected.
+        /// Open the hotspot even if that may disconnect patients.
         #[arg(long)]
         yes: bool,
     },
-    /// Write the label of an appliance, with its hotspot's passphrase.
+    /// Write an appliance's label, with its hotspot passphrase.
     Label {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Where to (62 x 29 mm); it must not exist.
+        /// The SVG file to create (62 x 29 mm); it must not exist yet.
         #[arg(long, value_name = "FILE.svg", required_unless_present = "file")]
         out: Option<PathBuf>,
-        /// The same without a flag.
+        /// The label file, as a positional alternative to --out.
         #[arg(hide = true, conflicts_with = "out")]
         file: Option<PathBuf>,
     },
-    /// Take the service away again; all data is kept.
+    /// Remove the gateway's service; all data is kept.
     Uninstall {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// Encrypt the database of a stopped gateway anew, under a fresh key. The same as: gateway keys rotate database.
+    /// Re-encrypt a stopped gateway's database with a new key. The same as gateway keys rotate database.
     RotateDatabaseKey(Stopped),
-    /// Choose what protects the database key of a stopped gateway. It gets a fresh key with that.
+    /// Choose how a stopped gateway's database key is protected. Also rotates the key.
     #[command(subcommand)]
     DatabaseKey(DatabaseKeyVerb),
-    /// Play one good gateway and many bad ones to a wearable, and tell how it took them. It needs no running gateway.
+    /// Test a wearable against correct and faulty gateways. They are simulated, so no running gateway is needed.
     CheckDevice(check_device::CheckArgs),
-    /// Check all cryptography of this program against known answers, and time it. It needs no running gateway.
+    /// Check and time the cryptography with known-answer tests. Needs no running gateway.
     Selftest {
-        /// Print JSON.
+        /// Print the result as JSON.
         #[arg(long)]
         json: bool,
-        /// More columns: the sizes of each primitive, in bytes.
+        /// Add a column with each primitive's sizes in bytes.
         #[arg(long)]
         wide: bool,
     },

@@ -1,5 +1,5 @@
-//! `gateway vitals`: asks for a patient's samples part by part and prints each as it comes, so that a million of them take no
-//! more memory than a screenful, here and in the gateway.
+//! `gateway vitals`: fetches and prints a patient's samples page by page, so memory use is constant in both the CLI and
+//! the gateway.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
@@ -18,15 +18,15 @@ use super::{
     wearables::cadence_of,
 };
 
-/// Parts between two words about how far it is.
+/// Number of pages between progress updates.
 const PARTS_PER_REPORT: u32 = 20;
 
-/// A sample that came so long after its upload was due may have come after newer ones.
+/// A sample that arrives this long after its upload was due is late, and may have arrived after newer ones.
 const LATE_MS: u64 = 30_000;
 const LATE_ONES: &str =
-    "These came last, some of them late: others may be newer. All of a time: gateway vitals";
+    "These arrived last, some of them late, so others may be newer. To list by time: gateway vitals";
 
-/// How samples are printed.
+/// The output format of `gateway vitals`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Short,
@@ -35,7 +35,7 @@ pub(super) enum Form {
     Json,
 }
 
-/// Which samples.
+/// The patient, range and format of the samples to print.
 pub(super) struct Asked {
     pub(super) patient: PatientId,
     pub(super) last: Option<u32>,
@@ -50,7 +50,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     let (since_ms, mut until_ms) = time_range(asked.since, asked.until)?;
     let mut gateway = common.connect().await?;
     let mut out = BufWriter::new(io::stdout());
-    // On a terminal the samples themselves show how far it is.
+    // Show progress only if the output is redirected; on a terminal the samples themselves show it.
     let is_unseen = !io::stdout().is_terminal();
     let (mut printed, mut before, mut number_width, mut says_skin) = (0, None, None, None);
     let is_judged = !has_time && matches!(asked.form, Form::Short | Form::All);
@@ -69,7 +69,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
             Form::Json => write_json(&mut out, &samples, is_first),
             Form::Csv => out.write_all(csv(&samples, is_first).as_bytes()),
             _ if wanted > 0 && is_first && samples.is_empty() => {
-                writeln!(out, "{}", if has_time { "no vitals of that time" } else { "no vitals yet" })
+                writeln!(out, "{}", if has_time { "no vitals in that time range" } else { "no vitals yet" })
             }
             Form::Short => out.write_all(plain::shown(&print::vitals(&samples, &mut says_skin)).as_bytes()),
             Form::All => {
@@ -81,7 +81,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
         until_ms = samples.last().filter(|_| has_time).and_then(SampleView::taken_ms).or(until_ms);
         let is_last = printed >= last || samples.len() < wanted as usize;
         if before.is_none() && !is_last {
-            let said = "the running gateway is older than this program and gives no more at once; restart it, then ask again";
+            let said = "the running gateway is older than this program and cannot return more samples; restart it, then try again";
             return Err(exit::failed(said));
         }
         has_late |= is_judged && samples.iter().any(|sample| came_late(sample, upload_ms(&sample.device)));
@@ -93,7 +93,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
             _ => Ok(()),
         });
         match ended.and_then(|()| if is_last { out.flush() } else { Ok(()) }) {
-            // `written` accepts a closed pipe: a reader that had enough is no error.
+            // `written` ignores a closed pipe, as when the output goes to `head`.
             Err(error) => return written(Err(error)),
             Ok(()) if is_last => break,
             Ok(()) => {}
@@ -110,7 +110,7 @@ fn came_late(sample: &SampleView, upload_ms: u32) -> bool {
     times.is_some_and(|(received, taken)| received.0.saturating_sub(taken) > u64::from(upload_ms) + LATE_MS)
 }
 
-/// Samples of one JSON array, whose end the caller writes.
+/// Writes one page of a JSON array of samples. The caller writes the closing bracket.
 fn write_json(out: &mut impl Write, samples: &[SampleView], is_first: bool) -> io::Result<()> {
     if is_first {
         write!(out, "[")?;
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sample_is_late_if_it_came_long_after_its_upload_was_due() {
+    fn sample_is_late_relative_to_its_upload_interval() {
         let sample = old_sample(false);
         let received = rfc3339(UnixMillis(sample.taken_ms().unwrap() + 60_000));
         assert!(!came_late(&sample, 0));

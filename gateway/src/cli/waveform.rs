@@ -1,4 +1,4 @@
-//! The verb `waveform`: a signal of a wearable as it comes, and what is missing of it.
+//! `gateway waveform`: streams a wearable's signal live, and reports missing samples.
 
 use std::{fmt::Write as _, io, time::Duration};
 
@@ -19,31 +19,31 @@ use serde_json::{Value, json};
 
 use super::{Common, line, notice, print::or_empty, wearables::named};
 
-/// How long after a signal's last second its last samples are waited for.
+/// Extra time to wait for the last samples after the requested duration.
 const LATE: Duration = Duration::from_secs(5);
 
-/// A signal by its name.
+/// Parses a signal name.
 pub(super) fn parse_signal(text: &str) -> Result<Signal, String> {
     let named = Signal::ALL.iter().find(|signal| signal.to_string() == text);
     let names = || Signal::ALL.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     named.copied().ok_or_else(|| format!("a signal is one of {}", names()))
 }
 
-/// What came of a signal that was asked for.
+/// Tracks which samples of a waveform have arrived.
 #[derive(Debug, Default)]
 struct Received {
     boot: Option<String>,
-    /// Number of the sample that comes next.
+    /// Number of the next expected sample.
     next: Option<u64>,
-    /// Samples that came or are missing.
+    /// Number of samples covered so far, including gaps.
     samples: u64,
-    /// Samples that were asked for, once the rate is known.
+    /// Number of samples requested, known once a batch gives the sample rate.
     wanted: u64,
     missing: Vec<String>,
 }
 
 impl Received {
-    /// Takes a batch in; false: it brings nothing new.
+    /// Records a batch. Returns `false` if it has no new samples.
     fn take(&mut self, boot: &str, first: u64, count: u64, rate_hz: f64, seconds: u16) -> bool {
         if self.boot.as_deref().is_some_and(|known| known != boot) {
             self.missing.push("the device restarted".into());
@@ -67,11 +67,11 @@ impl Received {
         end > next
     }
 
-    /// What is missing, the end included.
+    /// Describes all gaps, including a missing end.
     fn missing(&self) -> Vec<String> {
         let mut missing = self.missing.clone();
         match self.next {
-            None => missing.push("everything: nothing came".into()),
+            None => missing.push("everything: no samples arrived".into()),
             Some(next) if self.samples < self.wanted => {
                 missing.push(format!("the end, from sample {next} on"));
             }
@@ -81,14 +81,14 @@ impl Received {
     }
 }
 
-/// The ECG, or the only signal that an old device has.
+/// The default signal: the ECG, or the pulse for a legacy device, which has no other.
 async fn usual_signal(common: &Common, typed: &str) -> Result<Signal, Stop> {
     let all = common.call(op::Wearables {}).await?;
     let found = named(&all, typed);
     Ok(if found.is_some_and(|found| found.origin.is_some()) { Signal::PULSE } else { Signal::ECG })
 }
 
-/// Shows a signal. Whoever interrupts it stops it on the device, too.
+/// Streams a waveform. Interrupting the command also stops the stream on the device.
 pub(super) async fn waveform(
     common: &Common,
     wearable: String,
@@ -111,7 +111,7 @@ pub(super) async fn waveform(
         let stop = asks(0);
         tokio::select! {
             stopped = common.ask::<WaveformAsked>(&stop) => drop(stopped?),
-            // Whoever does not want to wait for that either.
+            // A second interrupt exits without waiting for the stop request.
             () = signals.next() => {}
         }
     }
@@ -132,23 +132,24 @@ async fn show(
     csv: bool,
     received: &mut Received,
 ) -> Result<(), Stop> {
-    let went_away = |error: io::Error| exit::unavailable(format!("the gateway went away: {error}"));
+    let went_away = |error: io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
     let mut client = common.connect().await?;
     if common.who.is_some() {
-        // A stream's refusal is read only later: a wrong PIN would cost a second try.
+        // Verify the PIN first. A subscription reports its error late, so a wrong PIN would otherwise use up two
+        // attempts.
         client.ask::<Value>(&Request::Status {}).await?;
     }
     let mut watch = client.watch(false).await.map_err(went_away)?;
     let asked: WaveformAsked = common.ask(request).await?;
     let end = tokio::time::Instant::now() + Duration::from_secs(seconds.into()) + LATE;
     while let Ok(event) = tokio::time::timeout_at(end, watch.next()).await {
-        let event = event.ok_or_else(|| exit::unavailable("the gateway went away"))?;
+        let event = event.ok_or_else(|| exit::unavailable("lost the connection to the gateway"))?;
         match &event {
             WardEvent::Waveform { device, signal, boot, first, rate_hz, origin, samples, .. }
                 if *device == asked.device && *signal == asked.signal =>
             {
                 if samples.is_empty() {
-                    let why = if origin.is_some() { ": an old one has only --signal pulse" } else { " now" };
+                    let why = if origin.is_some() { ": a legacy device has only --signal pulse" } else { " now" };
                     return Err(exit::failed(format!("the device has no {signal}{why}")));
                 }
                 let is_first = received.boot.is_none();
@@ -175,7 +176,7 @@ async fn show(
     Ok(())
 }
 
-/// A batch for people or for a table; SIMULATED and an origin stand on every line for people and in the head of a table.
+/// Formats a waveform batch as text or CSV. SIMULATED and the origin appear on every text line, or in the CSV header.
 fn batch(event: &WardEvent, is_first: bool, csv: bool) -> String {
     let WardEvent::Waveform { signal, first, time, rate_hz, scale, unit, simulated, origin, samples, .. } =
         event
@@ -202,15 +203,15 @@ fn batch(event: &WardEvent, is_first: bool, csv: bool) -> String {
     format!("{time}{simulated} {signal} {first} to {last}: {low} to {high} {unit}{origin}")
 }
 
-/// Nine decimals are more than any scale has.
+/// Formats a value without trailing zeros. Nine decimals are enough for every signal's scale.
 fn trimmed(value: f64) -> String {
     let text = format!("{value:.9}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-/// The number of seconds that may be asked for.
+/// Parses and validates `--seconds`.
 pub(super) fn parse_seconds(text: &str) -> Result<u16, String> {
-    // Other flags are typed `10s`.
+    // Also accept `10s`, for consistency with other duration flags.
     let seconds = text.strip_suffix('s').unwrap_or(text).parse().ok();
     seconds
         .filter(|seconds| (1..=MAX_SECONDS).contains(seconds))
@@ -230,23 +231,23 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_told() {
+    fn gaps_and_device_restarts_are_reported() {
         assert_eq!(after(&[("a", 7, 100), ("a", 107, 200)]), [""; 0]);
         assert_eq!(after(&[("a", 0, 100), ("a", 150, 150)]), ["samples 100 to 149"]);
         assert_eq!(after(&[("a", 0, 100)]), ["the end, from sample 100 on"]);
-        assert_eq!(after(&[]), ["everything: nothing came"]);
+        assert_eq!(after(&[]), ["everything: no samples arrived"]);
         assert_eq!(after(&[("a", 0, 100), ("b", 0, 200)]), ["the device restarted"]);
     }
 
     #[test]
-    fn samples_that_come_twice_count_once() {
+    fn duplicate_samples_count_once() {
         let again = [("a", 0, 100), ("a", 0, 100), ("a", 50, 100)];
         assert_eq!(after(&again), ["the end, from sample 150 on"]);
         assert_eq!(after(&[&again[..], &[("a", 150, 150)]].concat()), [""; 0]);
     }
 
     #[test]
-    fn a_table_says_what_was_simulated() {
+    fn csv_and_text_mark_simulated_waveforms() {
         let event = WardEvent::Waveform {
             device: String::new(),
             signal: "ecg".into(),

@@ -1,4 +1,4 @@
-//! Verbs about wearables: their list, settings, firmware.
+//! Commands that list and configure wearables, and publish their firmware.
 
 use std::{
     collections::BTreeSet,
@@ -32,43 +32,45 @@ use super::{
     print::{firmware, interval, or_empty},
 };
 
-/// Longest file of the maker's public key, and of a signed image, in bytes.
+/// Maximum size of a manufacturer's public key file, in bytes.
 const MAX_KEY_FILE: usize = 256;
 const MAX_IMAGE: usize = image::HEADER + image::MAX_BODY as usize;
-const RESTARTS: &str = "Each wearable that takes this image restarts, and measures nothing meanwhile: its bed may get a \"no data\" \
-                        alarm, which ends when it measures again. Tell the ward";
-const NO_WAY_BACK: &str = "A device that runs a version keeps it until it gets a HIGHER one: to go back, have the maker sign the earlier \
+const RESTARTS: &str = "Each wearable that installs this image restarts, and measures nothing meanwhile: its bed may get a \"no data\" \
+                        alarm, which ends when it measures again. Inform the ward staff";
+const NO_WAY_BACK: &str = "A device only installs a HIGHER version than the one it runs: to roll back, have the manufacturer sign the earlier \
                            firmware under a higher version, and publish that";
 
-/// What can be done with firmware.
+/// Subcommands of `gateway firmware`.
 #[derive(Debug, Subcommand)]
 pub enum FirmwareVerb {
-    /// Keep a signed image and offer it to the wearables that it fits. They restart for it, which can raise a "no data" alarm.
+    /// Offer a signed firmware image to compatible wearables. They restart to install it, which can raise a "no data"
+    /// alarm.
     Publish {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// The image, as made by: maker firmware sign.
+        /// The firmware image, as created by `maker firmware sign`.
         file: PathBuf,
-        /// The maker's public key (64 hexadecimal digits): refuse what it did not sign.
+        /// A file with the manufacturer's public key (64 hexadecimal digits); rejects images that it did not sign.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
-        /// Offer it to these wearables alone, until the gateway is restarted. Publish it again without this for all.
+        /// Offer the image only to these wearables, until the gateway restarts. Publish it again without this flag to
+        /// offer it to all.
         #[arg(long, value_name = "DEVICE,...", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
         only: Vec<String>,
     },
-    /// List the images that are offered.
+    /// List the published firmware images.
     List {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
     },
-    /// Offer an image no more; wearables that run it keep it.
+    /// Stop offering a firmware image; wearables that installed it keep it.
     Withdraw {
-        /// Which gateway.
+        /// Gateway selection, login and output options.
         #[command(flatten)]
         common: Common,
-        /// Its number under IMAGE in the list; not its version.
+        /// The image's number in the IMAGE column of `gateway firmware list`, not its version.
         image: u32,
     },
 }
@@ -78,7 +80,7 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
     if common.json {
         return super::json(&all);
     }
-    // Whose they are and when they last sent something, the beds know.
+    // The patient list supplies each device's patient name and latest reading.
     let beds = common.call(op::Patients {}).await?;
     for told in all.iter_mut().filter(|one| one.update_withdrawn).filter_map(|one| one.status.as_mut()) {
         told.update = None;
@@ -88,7 +90,7 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
     line(&(said.trim_end().to_owned() + &without))
 }
 
-/// The intervals that somebody typed.
+/// The intervals given by `--sample` and `--upload`.
 #[derive(Debug, Clone, Copy)]
 struct Wanted {
     sample: Option<Interval>,
@@ -103,26 +105,27 @@ impl Wanted {
         Ok(Self { sample, upload })
     }
 
-    /// What is left out stays, and gives way only as far as no upload may be without a new sample.
+    /// Applies the requested intervals. An omitted one changes only if needed to keep the sample interval no longer
+    /// than the upload interval.
     fn over(self, before: Cadence) -> Cadence {
         let [sample, upload] = [self.sample, self.upload].map(|typed| typed.map(Interval::millis));
         let sample_ms = sample.unwrap_or_else(|| before.sample_ms.min(upload.unwrap_or(u32::MAX)));
         Cadence { sample_ms, upload_ms: upload.unwrap_or_else(|| before.upload_ms.max(sample_ms)) }
     }
 
-    /// What to ask before all these are set; nothing if none is slowed.
+    /// Returns a confirmation prompt if the change delays any of these wearables' data.
     fn question(self, all: &[Cadence]) -> Option<String> {
         let is_slowed = |before: &&Cadence| self.over(**before).age_by_design() > before.age_by_design();
         let slowed = all.iter().filter(is_slowed).count();
         let all = several(all.len(), "wearable");
-        (slowed > 0).then(|| format!("This slows {slowed} of {all}: {SLOWER}. Go on?"))
+        (slowed > 0).then(|| format!("This slows {slowed} of {all}: {SLOWER}. Continue?"))
     }
 }
 
 const SLOWER: &str =
     "current firmware still sends abnormal values at once; with older firmware, alarms come later";
 
-/// What a wearable is set to. Of one that an earlier version paired, only its own word is known.
+/// A wearable's configured intervals. If an earlier version paired it, falls back to those that the device reports.
 pub(super) fn cadence_of(wearable: &WearableView) -> Cadence {
     let told = wearable.status.as_ref().map(|told| (told.sample_ms, told.upload_ms));
     let can_be_set = |both: &(u32, u32)| [both.0, both.1].iter().all(|ms| Interval::try_from(*ms).is_ok());
@@ -130,7 +133,7 @@ pub(super) fn cadence_of(wearable: &WearableView) -> Cadence {
     known.map_or(Cadence::UNTOLD, |(sample_ms, upload_ms)| Cadence { sample_ms, upload_ms })
 }
 
-/// The wearable of a name or the start of a UUID.
+/// Finds a wearable by name or UUID prefix.
 pub(super) fn named<'a>(all: &'a [WearableView], typed: &str) -> Option<&'a WearableView> {
     let called = |is: fn(&str, &str) -> bool| {
         all.iter().find(|one| one.name.as_deref().is_some_and(|name| is(name, typed)))
@@ -139,7 +142,7 @@ pub(super) fn named<'a>(all: &'a [WearableView], typed: &str) -> Option<&'a Wear
     called.or_else(|| all.iter().find(|one| one.id.starts_with(&typed.to_ascii_lowercase())))
 }
 
-/// Sets one wearable, or several with commas between them; `None`: all that take settings.
+/// Sets the intervals of one wearable or a comma-separated list. `None` selects all configurable wearables.
 pub(super) async fn settings(
     common: &Common,
     wearable: Option<String>,
@@ -149,7 +152,7 @@ pub(super) async fn settings(
 ) -> Result<(), Stop> {
     if sample.or(upload).is_none() {
         let said =
-            "say what to change: --sample, --upload or both. How each is set now: gateway wearables --wide";
+            "specify what to change: --sample, --upload or both. To see the current intervals: gateway wearables --wide";
         return Err(exit::usage(said));
     }
     let wanted = Wanted::new(sample, upload).map_err(exit::usage)?;
@@ -165,7 +168,7 @@ pub(super) async fn settings(
     {
         let unknown = |name| {
             exit::failed(format!(
-                "no wearable called {name} is paired and takes settings; nothing was changed"
+                "no wearable called {name} is paired and configurable; nothing was changed"
             ))
         };
         let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
@@ -173,11 +176,11 @@ pub(super) async fn settings(
             |name| named(&all, name).filter(|one| !one.only_sends()).cloned().ok_or_else(|| unknown(name));
         all = names.map(find).collect::<Result<_, _>>()?;
     } else if let Some(wearable) = wearable {
-        // The gateway says what is wrong with a name.
+        // An unknown name is passed on, so that the gateway reports the error.
         let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
         let slower = or_empty(wanted.question(&[before]), |_| format!("\n{SLOWER}"));
         let waits = upload.is_none() && wanted.over(before).upload_ms > wanted.over(before).sample_ms;
-        let waits = if waits { "\nto have its values sooner, give --upload, too" } else { "" };
+        let waits = if waits { "\nto receive its values sooner, also set --upload" } else { "" };
         let said = |set: &SettingsView| if set.kept_live { said(set) } else { said(set) + &slower + waits };
         return common.print(request(wearable, before), said).await;
     }
@@ -196,7 +199,7 @@ pub(super) async fn settings(
     }
     match (common.json, done.is_empty()) {
         (true, _) => super::json(&done),
-        (false, true) => line("no wearable that takes settings is paired; see: gateway wearables"),
+        (false, true) => line("no configurable wearable is paired; see: gateway wearables"),
         (false, false) => Ok(()),
     }
 }
@@ -205,9 +208,9 @@ pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Resu
     let called = device_names(common).await;
     let said = |set: &Vec<ClockSet>| {
         let said = |set: &ClockSet| {
-            format!("wearable {} is told that it is {}", called(&set.wearable), time::exactly(&set.time))
+            format!("wearable {} was sent the time {}", called(&set.wearable), time::exactly(&set.time))
         };
-        let none = "no wearable that is connected and can be told is without a time; see: gateway wearables";
+        let none = "no connected wearable that supports this needs its clock set; see: gateway wearables";
         if set.is_empty() { none.into() } else { set.iter().map(said).collect::<Vec<_>>().join("\n") }
     };
     common.print(op::SetClock { name: wearable }, said).await
@@ -218,11 +221,11 @@ fn said_of_settings(set: &SettingsView, name: &str) -> String {
     let when = if set.kept_live {
         "it stays live while its patient's alarms, limits or NEWS2 require it"
     } else if set.told {
-        "it is being told"
+        "the change is being sent to it"
     } else {
-        "it is told after its next login"
+        "the change applies after its next login"
     };
-    format!("wearable {name} shall measure every {sample} and send every {upload}; {when}")
+    format!("wearable {name} will measure every {sample} and send every {upload}; {when}")
 }
 
 pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
@@ -230,7 +233,8 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
         FirmwareVerb::Publish { common, file: image, key, only } => {
             let image = read(&image, MAX_IMAGE)?;
             let key = key.as_deref().map(read_public_key).transpose()?;
-            // Asked first: an error would not tell whether the image is published.
+            // Fetch these lists first: an error after publishing would leave it unclear whether the image was
+            // published.
             let mut wearables = common.call(op::Wearables {}).await?;
             let tried = common.call(op::Firmware {}).await?;
             let is_for_all = only.is_empty();
@@ -239,7 +243,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                     only.iter().filter_map(|name| Some(named(&wearables, name)?.id.clone())).collect();
                 wearables.retain(|wearable| ids.contains(&wearable.id));
             }
-            // The gateway says what is wrong with an image, or a name.
+            // An invalid image or name is passed on, so that the gateway reports the error.
             let offered = image::split(&image)
                 .map(|(header, _)| Offered::of(header.hardware(), header.version(), &wearables))
                 .unwrap_or_default();
@@ -259,27 +263,27 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
             if let Some(newer) = published.behind {
                 return line(&format!(
-                    "HELD BACK: image {newer} has a higher version, and is offered in its place. If that is bad, keep it from further devices: gateway firmware withdraw {newer}. {NO_WAY_BACK}"
+                    "HELD BACK: image {newer} has a higher version, and is offered instead. If that image is faulty, stop its rollout: gateway firmware withdraw {newer}. {NO_WAY_BACK}"
                 ));
             }
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
             if offered.higher > 0 {
                 let wearables = several(offered.higher, "wearable");
-                line(&format!("NOT TAKEN by {wearables} with a higher version. {NO_WAY_BACK}"))?;
+                line(&format!("NOT INSTALLED by {wearables} with a higher version. {NO_WAY_BACK}"))?;
             }
             let mut same = tried.iter().filter(|one| (&one.hardware, one.version) == (hardware, *version));
             if let Some(tried) = same.find(|one| one.image != *image) {
-                line(&format!("it takes the place of image {}, which was for a few", tried.image))?;
+                line(&format!("it replaces image {}, which was limited to selected wearables", tried.image))?;
             }
             if offered.fits + offered.unknown > 0 {
                 line(RESTARTS)?;
             }
             if offered.fits > 0 {
-                line("how far each is: gateway wearables --wide")?;
+                line("to follow the update's progress: gateway wearables --wide")?;
             }
             if !is_for_all {
                 line(
-                    "no other is offered it, and only until the gateway is restarted. For all: the same command without --only",
+                    "only these wearables are offered the image, and only until the gateway is restarted. To offer it to all: the same command without --only",
                 )?;
             }
             Ok(())
@@ -304,19 +308,19 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let next =
                 all.iter().filter(|other| other.behind == Some(image)).max_by_key(|other| other.version);
             let next = next.map(|ImageView { image, version, .. }| {
-                format!("\nimage {image} (version {version}) waited behind it: only devices below version {version} take that now, and restart")
+                format!("\nimage {image} (version {version}) is offered instead: only devices below version {version} install it, and restart")
             });
             let wearables = common.call(op::Wearables {}).await?;
             let kept = known.and_then(|known| kept_by(known, &wearables));
             let kept = kept.map(|kept| format!("{kept}\n{NO_WAY_BACK}"));
             let [what, next, kept] = [what, next, kept].map(Option::unwrap_or_default);
-            let said = |image: &u32| format!("image {image}{what} is offered no more{next}{kept}");
+            let said = |image: &u32| format!("image {image}{what} is withdrawn{next}{kept}");
             common.print(op::WithdrawFirmware { image }, said).await
         }
     }
 }
 
-/// A line about those that have told that they run an image.
+/// An output line that names the wearables reported to run this image, if any.
 fn kept_by(image: &ImageView, wearables: &[WearableView]) -> Option<String> {
     let runs = |is: &StatusView| is.hardware == image.hardware && is.firmware_version == image.version;
     let running = wearables.iter().filter(|one| one.status.as_ref().is_some_and(runs));
@@ -328,49 +332,49 @@ fn read(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
     file::read(path, limit).map_err(|error| exit::in_file(Exit::Usage, path, error))
 }
 
-/// The text of a maker's public key.
+/// Reads a manufacturer's public key file, rejecting a private key.
 pub(super) fn read_public_key(path: &Path) -> Result<String, Stop> {
     let (bytes, path) = (read(path, MAX_KEY_FILE)?, path.display());
-    let text = file::text(&bytes).map_err(|why| exit::usage(format!("{path} is no maker's key: {why}")))?;
+    let text = file::text(&bytes).map_err(|why| exit::usage(format!("{path} is not a manufacturer's key: {why}")))?;
     if text.starts_with("secret ") {
         return Err(exit::usage(format!(
-            "{path} is the private key; here belongs its public half, {path}.pub"
+            "{path} is the private key; use the public key, {path}.pub"
         )));
     }
     Ok(text.trim().to_owned())
 }
 
-/// What a program is told of an image.
+/// The `--json` output of `gateway firmware publish`.
 #[derive(Serialize)]
 struct Published<'a> {
     #[serde(flatten)]
     image: &'a ImageView,
-    /// Wearables that it fits.
+    /// Number of wearables that are offered the image.
     offered: usize,
-    /// Of them, not connected now.
+    /// Number of wearables that are offered the image but are offline.
     not_connected: usize,
 }
 
-/// Whom an image fits, as far as the wearables have told what they are.
+/// Counts of wearables by eligibility for a firmware image, based on their last status reports.
 #[derive(Debug, Default, PartialEq)]
 struct Offered {
     fits: usize,
-    /// Of them, not connected now.
+    /// Eligible wearables that are offline.
     absent: usize,
-    /// They run it, or a newer one.
+    /// Wearables that already run this version or a newer one.
     up_to_date: usize,
-    /// Of those, a newer one.
+    /// Wearables that run a newer version.
     higher: usize,
-    /// Not heard since the gateway's start.
+    /// Wearables that have not reported their status since the gateway started.
     unknown: usize,
-    /// Other hardware.
+    /// Hardware types that do not match the image.
     others: BTreeSet<String>,
 }
 
 impl Offered {
     fn of(hardware: &str, version: u32, wearables: &[WearableView]) -> Self {
         let mut offered = Self::default();
-        // Old devices take no firmware.
+        // Send-only devices (legacy devices and MQTT monitors) receive no firmware.
         for wearable in wearables.iter().filter(|wearable| !wearable.only_sends()) {
             match &wearable.status {
                 None => offered.unknown += 1,
@@ -393,22 +397,22 @@ impl Offered {
     fn sentence(&self, hardware: &str, which: &str) -> String {
         let Self { fits, absent, up_to_date, unknown, others, .. } = self;
         let mut said = match (fits, up_to_date) {
-            (0, 0) if others.is_empty() => format!("no wearable {which} has told what it is"),
+            (0, 0) if others.is_empty() => format!("no wearable {which} has reported its hardware yet"),
             (0, 0) => {
                 let others = others.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-                format!("no wearable {which} is {hardware}; there are: {others}")
+                format!("no wearable {which} has the hardware {hardware}; found: {others}")
             }
-            (0, _) => "all wearables that it is for run this version or a newer one".to_owned(),
+            (0, _) => "all compatible wearables run this version or a newer one".to_owned(),
             (fits, _) => format!("offered to {fits} wearable{}", if *fits == 1 { "" } else { "s" }),
         };
         if *absent > 0 {
-            said += &format!(", {absent} of them not connected now: offered when they are");
+            said += &format!(", {absent} of them not connected now: offered when they reconnect");
         }
         if *fits > 0 && *up_to_date > 0 {
             said += &format!("; {up_to_date} run this version or a higher one, and keep it");
         }
         if *unknown > 0 {
-            said += &format!("; {unknown} not heard since the gateway's start, and offered then if it fits");
+            said += &format!("; {unknown} not seen since the gateway started: offered on connection if compatible");
         }
         said
     }
@@ -429,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_that_is_left_out_stays_unless_it_has_to_give_way() {
+    fn omitted_interval_changes_only_to_stay_valid() {
         assert_eq!(wanted(Some(1), None).over(every(30, 60)), every(1, 60));
         assert_eq!(wanted(None, Some(300)).over(every(30, 60)), every(30, 300));
         assert_eq!(wanted(Some(120), None).over(every(30, 60)), every(120, 120));
@@ -437,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_sets_all_is_asked_only_if_some_are_slowed() {
+    fn bulk_change_prompts_only_if_it_slows_a_wearable() {
         let all = [every(1, 1), every(1, 60), every(1, 300)];
         assert!(wanted(None, Some(60)).question(&all).unwrap().starts_with("This slows 1 of 3 wearables"));
         assert_eq!(wanted(None, Some(60)).question(&all[1..]), None);
@@ -445,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn who_publishes_an_image_hears_whom_it_reaches() {
+    fn publishing_reports_which_wearables_get_the_image() {
         let wearable = |hardware: Option<&str>, version: u32, connected: bool| -> WearableView {
             let status = hardware.map(|hardware| {
                 json!({
@@ -461,14 +465,14 @@ mod tests {
         let said = |wearables: &[WearableView]| Offered::of("x", 7, wearables).sentence("x", "here");
         let others =
             [wearable(Some("z"), 1, true), wearable(Some("y"), 1, false), wearable(Some("y"), 1, true)];
-        assert_eq!(said(&others), "no wearable here is x; there are: y, z");
+        assert_eq!(said(&others), "no wearable here has the hardware x; found: y, z");
         let [here, away, newer] =
             [(6, true), (6, false), (7, true)].map(|(v, there)| wearable(Some("x"), v, there));
         assert_eq!(said(std::slice::from_ref(&here)), "offered to 1 wearable");
         let told = said(&[here, away, newer.clone(), wearable(None, 0, false)]);
         assert!(
             told.starts_with("offered to 2 wearables, 1 of them not connected now")
-                && told.contains("; 1 run this version or a higher one, and keep it; 1 not heard")
+                && told.contains("; 1 run this version or a higher one, and keep it; 1 not seen")
         );
         assert_eq!(Offered::of("x", 7, &[newer.clone(), wearable(Some("x"), 8, true)]).higher, 1);
         assert!(said(&[newer]).contains("run this version"));

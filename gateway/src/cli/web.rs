@@ -1,4 +1,4 @@
-//! The verbs that bring the ward into a browser, and onto paper.
+//! `gateway web` and `gateway handover`.
 
 use std::{
     env,
@@ -25,27 +25,27 @@ pub(super) async fn web(common: &Common, network: Option<bool>) -> Result<(), St
     let link = pages.link.as_deref().unwrap_or(&pages.url);
     let opened = if open(link) { "Your browser opens. If it does not:\n" } else { "" };
     line(&format!(
-        "{opened}In a browser of this machine, once and within 10 minutes:\n\n    {link}\n\n\
-         It warns of the certificate once; it is this gateway's own. Others sign in there with their name and PIN (gateway staff add).\n\
+        "{opened}Open this link in a browser on this machine. It works once, within 10 minutes:\n\n    {link}\n\n\
+         The browser warns once about the gateway's own certificate. Staff sign in with their name and PIN (gateway staff add).\n\
          For phones and other computers: gateway web --network"
     ))
 }
 
 fn on_network(pages: &PagesView) -> String {
     let Some(address) = &pages.network else {
-        return "This machine has no address in a network, so nobody else can reach it.".into();
+        return "This machine has no network address, so other machines cannot reach it.".into();
     };
     format!(
         "On the clinic's network:\n\n    {address}\n\n{}\n\
-         Sign in with name and PIN (gateway staff add). A browser there warns first, since it does not know this gateway.\n\
-         So that it does: open {address}/trust and do what stands there. The certificate's fingerprint must be\n\n    {}\n\n\
-         Only this machine again: gateway web --network=no",
+         Sign in with name and PIN (gateway staff add). Browsers warn until they trust this gateway's certificate.\n\
+         To trust it, open {address}/trust and follow the instructions. The certificate's fingerprint must be\n\n    {}\n\n\
+         To allow only this machine again: gateway web --network=no",
         provision::qr::printed(address).unwrap_or_default(),
         pages.authority
     )
 }
 
-/// Writes what the next shift has to know into a file.
+/// Writes the shift handover report to a file or standard output.
 pub(super) async fn handover(common: &Common, since_ms: u64, file: &Path, german: bool) -> Result<(), Stop> {
     let page = common.call(op::Handover { since_ms, german }).await?;
     if file == Path::new("-") {
@@ -58,7 +58,7 @@ pub(super) async fn handover(common: &Common, since_ms: u64, file: &Path, german
     line(&format!("{}: open it in a browser, and print it", file.display()))
 }
 
-/// Whether a browser was asked to open it: only where there is a desktop.
+/// Opens the link in a browser if there is a desktop session. Returns whether the opener was started.
 fn open(link: &str) -> bool {
     let has_desktop = ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| env::var_os(name).is_some());
     let mut opener = Command::new("xdg-open");

@@ -1,5 +1,5 @@
-//! Whom a verb is about, typed without a flag: an id or a name, whole and in any case. The beginning of one is enough only where nothing
-//! is changed.
+//! Arguments that select a patient or device. Positional ids and names are case-insensitive, and may be a prefix only
+//! in read-only commands.
 
 use clap::Args;
 use gateway_model::{exit, request::operations as op, view::WearableView};
@@ -8,42 +8,42 @@ use protocol::{credential::ClientKind, id::PatientId};
 
 use super::Common;
 
-/// A patient.
+/// Selects a patient, by position or with `--patient`.
 #[derive(Debug, Args)]
 pub struct Whose {
-    /// The patient, for example P001.
+    /// The patient id, such as P001.
     #[arg(value_name = "PATIENT", required_unless_present = "patient")]
     whose: Option<PatientId>,
-    /// The same, with a flag.
+    /// The patient id, as an alternative to the positional argument.
     #[arg(long, value_name = "PATIENT", conflicts_with = "whose")]
     patient: Option<PatientId>,
 }
 
 impl Whose {
     pub(super) fn id(self) -> Result<PatientId, Stop> {
-        self.whose.or(self.patient).ok_or_else(|| exit::usage("say whose, for example P001"))
+        self.whose.or(self.patient).ok_or_else(|| exit::usage("specify a patient, for example P001"))
     }
 }
 
-/// A wearable.
+/// Selects a wearable, by position or with `--wearable`.
 #[derive(Debug, Args)]
 pub struct Which {
-    /// The wearable, by its name.
+    /// The wearable's name.
     #[arg(value_name = "WEARABLE", required_unless_present = "wearable")]
     which: Option<String>,
-    /// The same, with a flag; the start of its UUID will do.
+    /// Select the wearable by name or UUID prefix, instead of the positional argument.
     #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "which")]
     wearable: Option<String>,
 }
 
 impl Which {
-    /// For what changes nothing.
+    /// Returns the name without checking for an exact match. For read-only commands.
     pub(super) fn found(self) -> String {
         self.which.or(self.wearable).unwrap_or_default()
     }
 }
 
-/// The wearable that was typed with its flag, which takes the beginning of a UUID, or without, which does not; or several.
+/// Resolves the selected wearables. `--wearable` accepts a UUID prefix; each positional name must match in full.
 pub(super) async fn meant(
     common: &Common,
     which: Option<String>,
@@ -61,15 +61,15 @@ pub(super) async fn meant(
     Err(exit::failed(format!("no wearable called {unknown} is paired; {next}")))
 }
 
-/// For whoever typed a patient where a device is meant.
+/// Returns a hint that names a patient's devices, for a user who gave a patient id instead of a device name.
 pub(super) fn worn_by(wearables: &[WearableView], typed: &str) -> Option<String> {
     let worn = wearables.iter().filter(|wearable| wearable.patient.eq_ignore_ascii_case(typed));
     let names: Vec<&str> = worn.map(WearableView::name_or_id).collect();
     (!names.is_empty())
-        .then(|| format!("if a device is meant, it goes by its name: {typed} wears {}", names.join(", ")))
+        .then(|| format!("to select a device, use its name: {typed} wears {}", names.join(", ")))
 }
 
-/// What is to be revoked: a patient's computer or a device.
+/// Determines whether a name given to `gateway revoke` is a patient or a device.
 pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind, String), Stop> {
     let wearables = common.call(op::Wearables {}).await?;
     let patients = common.call(op::People { all: false }).await?;
@@ -84,7 +84,7 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
             Err(exit::usage(said))
         }
         (false, false) => Err(exit::failed(format!(
-            "there is no patient or device {typed}; one that is revoked is gone already (if a lost one turns up, erase it before it is paired again). `gateway patient list` and `gateway wearables` list the others"
+            "there is no patient or device {typed}; it may be revoked already (if a lost device turns up, erase it before it is paired again). See `gateway patient list` and `gateway wearables`"
         ))),
     }
 }

@@ -1,4 +1,4 @@
-//! Conversations: who waits, and the messages of one.
+//! Formats the list of conversations, and a single conversation.
 
 use gateway_console::{said, table::table};
 use gateway_model::{
@@ -12,7 +12,7 @@ use super::{behind, name_and_id, or_dash};
 
 const INDENT: &str = "   ";
 
-/// Who has written, without a word of it.
+/// Formats the list of conversations, without any message text.
 pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -> String {
     let Some(first) = all.first() else {
         return "no messages yet; to write one: gateway message \"TEXT\" --to P001".into();
@@ -34,7 +34,7 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
     format!("{table}\nTo read: gateway messages {}", first.patient)
 }
 
-/// Its messages, the oldest first, and what to type next. `before`: what was asked for.
+/// Formats a conversation, oldest message first, followed by suggested commands. `before` is the value of `--before`.
 pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, now: UnixMillis) -> String {
     let (id, width) = (&one.patient, plain::width().unwrap_or(usize::MAX));
     let mut lines = wrap(&format!("{}: {}", name_and_id(&one.name, id), said::computer(one.computer)), width);
@@ -48,7 +48,7 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
         lines.extend(said::body(message, width - INDENT.len()).iter().map(|row| format!("{INDENT}{row}")));
     }
     if one.messages.is_empty() {
-        lines.push(before.map_or_else(|| "no messages yet".into(), |first| format!("none before {first}")));
+        lines.push(before.map_or_else(|| "no messages yet".into(), |first| format!("no messages before {first}")));
     }
     lines.push(String::new());
     let with_file =
@@ -60,7 +60,7 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
         lines.extend([
             format!("{id} waits for an answer since {}.", time::moment_of(since, now)),
             format!("To answer: gateway message \"TEXT\" --to {id}"),
-            format!("If it needs none: gateway messages {id} --done"),
+            format!("If no answer is needed: gateway messages {id} --done"),
         ]);
     }
     lines.join("\n")
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_says_who_waits_and_a_conversation_what_to_type_next() {
+    fn conversations_show_open_questions_and_next_commands() {
         let one = fixtures::conversation("P001", vec![written(21, None, "It hurts")]);
         let list = conversations(std::slice::from_ref(&one), UnixMillis(0));
         assert!(list.contains("WAITS SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");

@@ -1,4 +1,4 @@
-//! The patients, as the ward's screen shows them.
+//! Formats the patient list consistently with the console.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::cli::now;
 
-/// What a line about a patient has room for.
+/// The quantities included in a patient's line of the wide list.
 const SIGNS: [KnownQuantity; 9] = [
     KnownQuantity::HEART_RATE,
     KnownQuantity::PULSE_RATE,
@@ -31,7 +31,7 @@ const SIGNS: [KnownQuantity; 9] = [
     KnownQuantity::ANOMALY_SCORE,
 ];
 
-/// The beds: their numbers, and below them in words what needs somebody.
+/// Formats a table of the patients' vitals, followed by their alarms and notes.
 pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> String {
     if patients.is_empty() {
         return "no patient has a computer or a device yet; pair one with: gateway pair PATIENT".into();
@@ -57,7 +57,7 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
         let rows = rows.zip(patients.iter().map(bed)).map(|(row, bed)| {
             widened(row, bed.pressure_cell(), bed.anomaly().unwrap_or_else(|| "--".into()))
         });
-        // A hospital's ids differ at their ends, so none is cut.
+        // Never truncate here: patient ids from MQTT monitors differ only at the end.
         wide_table(widened(head, "BP", "ANOM"), rows)
     } else {
         table(head, rows)
@@ -78,7 +78,7 @@ fn widened<T>(row: [T; 9], pressure: T, anomaly: T) -> [T; 11] {
     [id, name, room, heart, oxygen, respiration, temperature, pressure, age, anomaly, computer]
 }
 
-/// What needs somebody, and what the marks in the table mean.
+/// The text below the table: alarms, notes and a legend for its symbols.
 fn below(patients: &[PatientView]) -> String {
     let now = now();
 
@@ -140,7 +140,7 @@ fn computer(patient: &PatientView) -> &'static str {
     }
 }
 
-/// With all that there is about their computers, and the quality of each value.
+/// Formats the wide patient list, with connection details and the quality of each value.
 fn wide(patients: &[PatientView]) -> String {
     let rows = patients.iter().map(|patient| {
         let since = patient.since.as_deref().map_or_else(|| "never".into(), time::exactly);
@@ -156,7 +156,7 @@ fn wide(patients: &[PatientView]) -> String {
     wide_table(["PATIENT", "NAME", "COMPUTER", "SINCE", "VITALS"], rows)
 }
 
-/// The newest vital signs of a patient in one line; nothing that is stale looks current.
+/// Formats a patient's latest vitals in one line, omitting stale values.
 fn newest_vitals(patient: &PatientView) -> String {
     let is_sign =
         |reading: &&Reading| reading.current && SIGNS.iter().any(|known| known.name == reading.quantity.name);

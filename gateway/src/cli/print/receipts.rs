@@ -9,7 +9,7 @@ use gateway_model::{
 use super::or_empty;
 use crate::cli::{ask::Called, now};
 
-/// So many of those who have read it are named: they must not push out those who have not.
+/// Maximum number of patients named as having read an alert, so that those who have not stay on screen.
 const NAMED: usize = 30;
 
 pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &Called) -> String {
@@ -19,7 +19,7 @@ pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &Called) -> String 
     alerts.iter().map(|report| receipts(report, called)).collect::<Vec<_>>().join("\n")
 }
 
-/// What was sent to patients, and who has read it.
+/// Formats an alert with its delivery and read receipts.
 pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String {
     let AlertReport { recipients, decrypted, acknowledged, kind, .. } = report;
     let kind = match (&report.cancels, kind) {
@@ -29,18 +29,18 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
     };
     let mut text = heading(&report.created, kind, &report.alert, &report.text);
     if let Some(cancelled) = &report.cancels {
-        text += &format!("  calls off {cancelled}\n");
+        text += &format!("  cancels {cancelled}\n");
     }
     if let Some(by) = &report.cancelled_by {
-        text += &format!("  called off by {by}\n");
+        text += &format!("  cancelled by {by}\n");
     }
     if !report.recorded {
-        text += "  NOT RECORDED YET: the gateway's disk does not take it; it was sent all the same\n";
+        text += "  NOT RECORDED YET: the alert was sent, but the gateway cannot write it to disk\n";
     }
     if *recipients == 0 {
-        text += "  nobody has a computer here; NOBODY RECEIVED IT\n";
+        text += "  no recipient has a paired computer; NO ONE RECEIVED IT\n";
     } else {
-        // As its proof counts them: who has no computer has not read it.
+        // Count patients without a computer as not having read the alert, as the proof of delivery does.
         let all = report.addressed.unwrap_or(recipients + report.no_computer.len());
         let latency = latency(report.p50_ms, report.last_ms);
         text += &format!("  {acknowledged} of {all} have read it; it has reached {decrypted}{latency}\n");
@@ -51,14 +51,14 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
         text += &format!("  read by: {}{more}\n", named.join(", "));
     }
     let now = now();
-    // An older gateway knows only whose computer has not got it.
+    // An older gateway reports only undelivered alerts, not unread ones.
     let unread = if report.unread.is_empty() { &report.missing } else { &report.unread };
-    // Nobody must be told of what was called off.
+    // A cancelled alert needs no follow-up, so omit the patients who have not read it.
     for Missing { patient, reason, .. } in unread.iter().filter(|_| report.cancelled_by.is_none()) {
         text += &format!("  not read: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     for patient in &report.no_computer {
-        text += &format!("  NO COMPUTER: {}; tell them yourself\n", called.of(patient));
+        text += &format!("  NO COMPUTER: {}; contact them directly\n", called.of(patient));
     }
     if let Some(ahead) = report.gateway_clock_ahead_ms {
         text += &format!("  NOTE: {}\n", own_clock(ahead));

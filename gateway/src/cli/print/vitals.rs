@@ -1,4 +1,4 @@
-//! A patient's samples: as a table of the four numbers that everybody knows, with every quantity, or for a spreadsheet.
+//! Formats a patient's samples: as a table of the four main vital signs, or with every quantity.
 
 use gateway_model::{
     bed::{
@@ -14,10 +14,10 @@ use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
 
 use super::or_empty;
 
-/// Columns before the notes.
+/// Width of the time and value columns that precede the notes.
 const NUMBERS: usize = 19 + 4 * 6 + 2;
 
-/// Whether a column of temperatures has the skin's alone. Then it is headed SKIN, as on the ward's screen.
+/// Whether all the temperatures are skin temperatures. The column is then headed SKIN, as on the console.
 pub(super) fn is_all_skin(temperatures: impl Iterator<Item = Number>) -> bool {
     let mut known = temperatures.filter(|number| number.is_skin || number.value.is_some()).peekable();
     known.peek().is_some() && known.all(|number| number.is_skin)
@@ -27,15 +27,15 @@ pub(super) fn label(sign: Sign, is_skin: bool) -> &'static str {
     if is_skin && sign == Sign::Temperature { "SKIN" } else { sign.label() }
 }
 
-/// The four numbers of a part of a patient's samples, with what there is to say of them. The first part has the head; whether that
-/// `says_skin` is kept from part to part.
+/// Formats one page of samples as the four main vital signs with notes. The first page includes the header; `says_skin`
+/// remembers for later pages whether the temperature column is headed SKIN.
 pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool>) -> String {
     let temperature = |sample: &SampleView| {
         Number::of(Sign::Temperature, |name| sample.quantities.iter().find(|quantity| quantity.name == name))
     };
     let is_first = says_skin.is_none();
     let says_skin = *says_skin.get_or_insert_with(|| is_all_skin(samples.iter().map(temperature)));
-    // Where the terminal ends the notes are cut.
+    // Truncate the notes to the terminal's width.
     let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(NUMBERS));
     let row = |time: &str, numbers: [String; 4], notes: &str| {
         let numbers: String = numbers.iter().map(|number| format!("{number:>6}")).collect();
@@ -72,7 +72,8 @@ fn time(sample: &SampleView) -> String {
     sample.taken().map_or_else(|| "time uncertain".into(), time::exactly)
 }
 
-/// Every quantity of a part of a patient's samples, as rows below one head, which the first part brings; `number_width` is kept from part to part.
+/// Formats one page of samples with every quantity. The first page includes the header, and sets `number_width` for
+/// later pages.
 pub(in crate::cli) fn every_quantity(samples: &[SampleView], number_width: &mut Option<usize>) -> String {
     let mut text = String::new();
     let width = *number_width.get_or_insert_with(|| {

@@ -1,4 +1,4 @@
-//! The wearables: whose they are, whether their samples come, and what of each takes a sentence.
+//! Formats the device list: each device's patient, connection state and warnings.
 
 use alarms::Condition;
 use gateway_console::table::{table, wide_table};
@@ -17,7 +17,7 @@ use protocol::{
 use super::{behind, or_dash};
 use crate::cli::ask::Called;
 
-/// The wearables by patient. `patients`: what is known of their beds.
+/// Formats the devices, sorted by patient. `patients` supplies the names and latest readings.
 pub(in crate::cli) fn wearables(
     wearables: &[WearableView],
     patients: &[PatientView],
@@ -30,7 +30,7 @@ pub(in crate::cli) fn wearables(
     let mut sorted: Vec<&WearableView> = wearables.iter().collect();
     sorted.sort_by_cached_key(|&worn| (pieces(&worn.patient), &worn.name, &worn.id));
     let table = if is_wide { wide(&sorted, now) } else { short(&sorted, patients) };
-    // What holds for fifty is said once.
+    // Group identical notes, so that each is printed once with all its devices.
     let mut shared: Vec<(String, Vec<String>)> = Vec::new();
     for wearable in &sorted {
         let beside = wearable
@@ -47,11 +47,11 @@ pub(in crate::cli) fn wearables(
     let notes = shared.iter().map(|(note, names)| format!("{}: {note}", names.join(", ")));
     let any = |is: fn(&WearableView) -> bool| wearables.iter().any(is);
     let overdue =
-        "OVERDUE: connected, but its samples do not come; see whether the device measures, and restart it";
-    let open = "NO: whoever records this link can read it with a later quantum computer; suite 4 prevents it";
+        "OVERDUE: connected, but no samples arrive; check that the device is measuring, and restart it";
+    let open = "NO: a recording of this link could be decrypted by a future quantum computer; suite 4 prevents it";
     let old =
-        "insecure link: an old device, whose values can be altered on their way; see: gateway legacy list";
-    let columns = "INTERVALS: measures/sends. WAIT/LOST: samples on it. TOLD: how long ago it said all this. up: charging";
+        "insecure link: a legacy device, whose values can be altered in transit; see: gateway legacy list";
+    let columns = "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. TOLD: age of this status report. up: charging";
     let legend = [
         (any(|wearable| wearable.connected && wearable.overdue), overdue),
         (is_wide && any(|wearable| wearable.post_quantum == Some(false)), open),
@@ -63,7 +63,7 @@ pub(in crate::cli) fn wearables(
     if below.is_empty() { table } else { format!("{table}\n{}", below.join("\n")) }
 }
 
-/// Who is silent, and who is to be charged. That nobody is, is said only below a list too long to be taken in at once.
+/// Summary lines for silent devices and low batteries. A count of zero is printed only below a long list.
 fn summary(wearables: &[&WearableView]) -> Vec<String> {
     const AT_A_GLANCE: usize = 10;
     let those = |what: &str, is: fn(&WearableView) -> bool| {
@@ -90,18 +90,19 @@ fn state(wearable: &WearableView) -> &'static str {
     }
 }
 
-/// In the place of what it has not told: one that only sends never will.
+/// The placeholder for a missing status: `?` if not yet reported, `-` for a send-only device, which never reports one.
 fn untold(wearable: &WearableView) -> String {
     if wearable.only_sends() { "-" } else { "?" }.into()
 }
 
-/// What a nurse asks for.
+/// The default device table, with the columns that nurses need.
 fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
     let called = Called::of_beds(patients);
     let rows = wearables.iter().map(|wearable| {
         let of_it = patients.iter().flat_map(|patient| &patient.readings);
         let last = of_it.filter(|reading| reading.device == wearable.id).map(|reading| reading.age_ms).min();
-        // The bed shows none of its values if another device measures the same.
+        // Fall back to the device's own data age, because the bed may show another device's readings of the same
+        // quantities.
         let last = last.or(wearable.data_age_ms);
         [
             name(wearable),
@@ -112,7 +113,7 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
         ]
     });
     let head = ["DEVICE", "PATIENT", "STATE", "BATTERY", "LAST DATA"];
-    // A hospital's ids differ at their ends, so none is cut.
+    // Never truncate here: the ids of MQTT monitors differ only at the end.
     if wearables.iter().any(|wearable| wearable.brokered) {
         wide_table(head, rows)
     } else {
@@ -120,12 +121,12 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
     }
 }
 
-/// What people call it, or the beginning of its UUID.
+/// The device's name, or else the start of its UUID.
 fn name(wearable: &WearableView) -> String {
     wearable.name.clone().unwrap_or_else(|| wearable.id.chars().take(8).collect())
 }
 
-/// All that there is room for in about 120 columns; `--json` has the rest.
+/// The `--wide` device table, about 120 columns wide. `--json` has the remaining fields.
 fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
     let rows = wearables.iter().map(|wearable| {
         let told = wearable.status.as_ref();
@@ -169,13 +170,13 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
     wide_table(head, rows)
 }
 
-/// What of a wearable takes a sentence.
+/// Warnings about a device that do not fit in a table cell.
 fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let copied = wearable.copied.then(|| {
         if wearable.origin.is_some() {
-            return "TWO DEVICES have its key: give each its own, then: gateway legacy import FILE".into();
+            return "TWO DEVICES use its key: give each its own, then: gateway legacy import FILE".into();
         }
-        "TWO DEVICES have its keys, a copy of its memory: pair the worn one again, without a reset".to_owned()
+        "TWO DEVICES use its keys, so its memory was cloned: pair the worn one again, without a reset".to_owned()
     });
     let cure = if wearable.takes_clock {
         "gateway set-clock".to_owned()
@@ -183,7 +184,7 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         format!("gateway pair --wearable {}", wearable.patient)
     };
     let timeless = wearable.has_no_time.then(|| {
-        format!("HAS NO TIME: it remembers a later one than this gateway's. If this one is right: {cure}")
+        format!("HAS NO TIME: its stored time is ahead of the gateway's. If the gateway's clock is right: {cure}")
     });
     let first = copied.into_iter().chain(timeless);
     let Some(told) = &wearable.status else { return first.collect() };
@@ -194,7 +195,7 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
                 "firmware {version}: the image {why}. No lower version is offered until it is withdrawn"
             );
         }
-        // It may have been charged since it said so.
+        // The device may have been charged since it refused the update.
         let is_low =
             told.charging != Some(true) && told.battery.is_none_or(|percent| percent <= BATTERY_LOW.0);
         let todo = if is_low { "; charge the device" } else { "" };
@@ -202,13 +203,13 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         format!("firmware {version}: the battery was too low; it is tried again within {delay}{todo}")
     });
     let set = wearable.set.filter(|set| *set != (told.sample_ms, told.upload_ms));
-    // Only the wide table has the mark that this explains.
+    // Only the wide table has the `*` that this note explains.
     let mark = if is_wide { "* " } else { "" };
     let set = set.map(|(sample, upload)| {
         let why = if wearable.kept_live {
             "kept live, because of the patient's alarms, limits or NEWS2"
         } else {
-            "it did not tell yet that it does so"
+            "the device has not confirmed this yet"
         };
         format!("{mark}set to {}; {why}", intervals(sample, upload))
     });
@@ -219,12 +220,12 @@ fn intervals(sample_ms: u32, upload_ms: u32) -> String {
     format!("{}/{}", interval(sample_ms), interval(upload_ms))
 }
 
-/// Not rounded, as an age is: 150 s are no 2 min.
+/// Formats an interval in exact seconds. Unlike an age it is not rounded, so 150 s does not become 2 min.
 pub(in crate::cli) fn interval(ms: u32) -> String {
     format!("{} s", f64::from(ms) / 1_000.0)
 }
 
-/// What it does; marked if that is not what it was set to.
+/// The intervals that the device reports, marked `*` if they differ from the configured ones.
 fn does(told: &StatusView, set: Option<(u32, u32)>) -> String {
     let mark = if set.is_none_or(|set| set == (told.sample_ms, told.upload_ms)) { "" } else { "*" };
     intervals(told.sample_ms, told.upload_ms) + mark
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_about_a_wearable_fits_a_terminal() {
+    fn device_table_fits_a_terminal() {
         let status = StatusView {
             sample_ms: 1_000,
             upload_ms: 60_000,
@@ -334,13 +335,13 @@ mod tests {
             "DEVICE  UUID      PATIENT  STATE    SINCE     INTERVALS  BATTERY   dBm/DROPS  WAIT/LOST  FW  UPDATE      TOLD  SUITE PQ",
             &row,
             "",
-            "W001: TWO DEVICES have its keys, a copy of its memory: pair the worn one again, without a reset",
-            "W001: HAS NO TIME: it remembers a later one than this gateway's. If this one is right: gateway set-clock",
+            "W001: TWO DEVICES use its keys, so its memory was cloned: pair the worn one again, without a reset",
+            "W001: HAS NO TIME: its stored time is ahead of the gateway's. If the gateway's clock is right: gateway set-clock",
             "W001: firmware 2: the battery was too low; it is tried again within 10 min",
-            "W001: * set to 1 s/1 s; it did not tell yet that it does so",
-            "OVERDUE: connected, but its samples do not come; see whether the device measures, and restart it",
-            "NO: whoever records this link can read it with a later quantum computer; suite 4 prevents it",
-            "INTERVALS: measures/sends. WAIT/LOST: samples on it. TOLD: how long ago it said all this. up: charging",
+            "W001: * set to 1 s/1 s; the device has not confirmed this yet",
+            "OVERDUE: connected, but no samples arrive; check that the device is measuring, and restart it",
+            "NO: a recording of this link could be decrypted by a future quantum computer; suite 4 prevents it",
+            "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. TOLD: age of this status report. up: charging",
             "1 of 1 silent: W001",
         ];
         assert_eq!(said(&wearable, true), wide);
@@ -373,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_that_sends_beside_another_has_last_data() {
+    fn second_device_on_a_patient_shows_its_data_age() {
         let second = WearableView { data_age_ms: Some(3_000), ..gateway_model::fixtures::old_device() };
         let bed = PatientView { readings: vec![reading("another", 1_000)], ..bed("P001") };
         assert!(short(&[&second], &[bed]).contains("3.0 s ago"));
