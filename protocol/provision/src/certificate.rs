@@ -1,5 +1,5 @@
-//! A gateway's own authority and the certificates of its devices: X.509 with Ed25519 keys. A certificate names a client (CN) and
-//! its login key (OU), so it is good for one pairing and no later one. Which are revoked is the gateway's business.
+//! The gateway's certificate authority (CA) and its device certificates: X.509 with Ed25519 keys. A certificate names a
+//! client (CN) and its login key (OU), so it is valid for one pairing only. The gateway tracks revocation separately.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -25,39 +25,40 @@ use serde::{Deserialize, Serialize};
 use crate::failure::Failure;
 
 const DAY: u64 = 86_400;
-/// For how long a certificate is good.
+/// Validity period of a device certificate.
 pub const LIFETIME: Duration = Duration::from_secs(365 * DAY);
-/// So long before its end a device in session gets the next one.
+/// How long before expiry a connected device's certificate is renewed.
 pub const RENEWAL: Duration = Duration::from_secs(60 * DAY);
-/// So long before its end people are warned.
+/// How long before a certificate expires a warning is shown.
 pub const WARNING: Duration = Duration::from_secs(30 * DAY);
-/// So long after its end a device that was off is still let in, and gets the next one at once.
+/// How long after its certificate expires a device may still connect. The certificate is then renewed immediately.
 pub const GRACE: Duration = Duration::from_secs(90 * DAY);
-/// No clock that is right says an earlier time: 1 January 2026. All certificates begin then, so a clock that is behind keeps nobody out.
+/// The earliest plausible time, 1 January 2026. All certificates are valid from this date, so a slow clock cannot lock
+/// a device out.
 const EARLIEST: UnixMillis = UnixMillis(1_767_225_600_000);
-/// The last moment of an authority, and so of what it signs: 1 January 2200.
+/// Expiry of the CA certificate, and the latest expiry of any certificate it issues: 1 January 2200.
 const LATEST: UnixMillis = UnixMillis(7_258_118_400_000);
 
-/// How a certificate stands.
+/// Validity status of a device certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// There is none.
+    /// The device has no certificate.
     None,
-    /// Good.
+    /// The certificate is valid.
     Valid,
-    /// Good for less than [`WARNING`].
+    /// The certificate expires within [`WARNING`].
     Expiring,
-    /// Over for less than [`GRACE`].
+    /// The certificate expired less than [`GRACE`] ago and can still be renewed.
     Grace,
-    /// Over for longer: the device has to be provisioned again.
+    /// The certificate's grace period has ended, so the device must be provisioned again.
     Expired,
-    /// Taken back.
+    /// The certificate has been revoked.
     Revoked,
 }
 
 impl Status {
-    /// Of a certificate that is not revoked.
+    /// Returns the status at `now` of a certificate that has not been revoked.
     #[must_use]
     pub fn at(expires: UnixMillis, now: UnixMillis) -> Self {
         match () {
@@ -82,26 +83,26 @@ impl fmt::Display for Status {
     }
 }
 
-/// What a device's certificate says. Only issuing and verifying give one.
+/// A parsed device certificate, obtainable only by issuing or verifying one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Certificate {
-    /// Itself.
+    /// The DER-encoded certificate.
     pub der: Vec<u8>,
-    /// Its number.
+    /// The certificate's serial number.
     pub serial: [u8; 16],
-    /// Whose it is.
+    /// The client that the certificate was issued to.
     pub client: ClientId,
-    /// With which key that client logs in.
+    /// The ID of the client's login key.
     pub login: KeyId,
-    /// The key that it certifies.
+    /// The certified public key.
     pub key: VerifyingKey,
-    /// Its last moment.
+    /// When the certificate expires.
     pub expires: UnixMillis,
 }
 
 impl Certificate {
-    /// The one that a TLS handshake has verified, if its client showed one.
+    /// Returns the client certificate verified by the TLS handshake, if the client presented one.
     #[must_use]
     pub fn of_client(connection: &rustls::ServerConnection) -> Option<Self> {
         Self::read(connection.peer_certificates()?.first()?)
@@ -122,7 +123,7 @@ impl Certificate {
     }
 }
 
-/// The public half of an [`Authority`].
+/// The root certificate of an [`Authority`], used to verify device certificates.
 #[derive(Debug, Clone)]
 pub struct Root {
     der: Vec<u8>,
@@ -130,10 +131,10 @@ pub struct Root {
 }
 
 impl Root {
-    /// Trusts this certificate.
+    /// Creates a trust root from a DER-encoded CA certificate.
     ///
     /// # Errors
-    /// [`Failure::Certificate`] if it is none.
+    /// [`Failure::Certificate`] if the certificate is malformed.
     pub fn new(der: Vec<u8>) -> Result<Self, Failure> {
         let mut roots = RootCertStore::empty();
         roots.add(der.as_slice().into()).map_err(bad)?;
@@ -143,16 +144,16 @@ impl Root {
         Ok(Self { der, verifier })
     }
 
-    /// Its certificate.
+    /// Returns the DER-encoded CA certificate.
     #[must_use]
     pub fn der(&self) -> &[u8] {
         &self.der
     }
 
-    /// Checks that this root signed a certificate for a client, and that it was still good `at` that time.
+    /// Verifies that a client certificate was signed by this root and is valid at the time `at`.
     ///
     /// # Errors
-    /// What TLS says of it.
+    /// Returns the TLS verification error.
     pub fn verify(&self, der: &[u8], at: UnixMillis) -> Result<Certificate, rustls::Error> {
         let at = UnixTime::since_unix_epoch(Duration::from_millis(at.max(EARLIEST).0));
         self.verifier.verify_client_cert(&der.into(), &[], at)?;
@@ -160,7 +161,7 @@ impl Root {
     }
 }
 
-/// Signs certificates.
+/// The certificate authority that issues device certificates.
 #[derive(Debug)]
 pub struct Authority {
     root: Root,
@@ -168,10 +169,10 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// The authority of a gateway; the same one, byte for byte, whenever it is made of this key.
+    /// Creates a gateway's CA. The same gateway ID and key always produce an identical CA certificate.
     ///
     /// # Errors
-    /// [`Failure::Certificate`], which no key makes it give.
+    /// [`Failure::Certificate`] if encoding fails, which is not expected for any key.
     pub fn new(gateway: GatewayId, key: &SigningKey) -> Result<Self, Failure> {
         let mut params = params(&format!("Vitalward devices {gateway}"), LATEST);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -181,16 +182,17 @@ impl Authority {
         Ok(Self { root, issuer: Issuer::new(params, key) })
     }
 
-    /// Its public half.
+    /// Returns the CA's root certificate.
     #[must_use]
     pub const fn root(&self) -> &Root {
         &self.root
     }
 
-    /// Certifies a key that a client has proved to hold, for [`LIFETIME`].
+    /// Issues a certificate, valid for [`LIFETIME`], for a key that the client has proved it holds.
     ///
     /// # Errors
-    /// [`Failure::Certificate`] if the clock cannot be right: the certificate would be over as soon as that is mended.
+    /// [`Failure::Certificate`] if `now` is implausibly early, because the certificate would expire once the clock is
+    /// corrected.
     pub fn issue(
         &self,
         client: &ClientId,
@@ -209,7 +211,7 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         let mut serial = [0; 16];
         rng.fill_bytes(&mut serial);
-        // Positive and of full length, so that DER writes these very bytes.
+        // Make the serial number positive with a non-zero first byte, so that DER encodes it unchanged.
         serial[0] = serial[0] & 0x7f | 0x40;
         params.serial_number = Some(serial.to_vec().into());
         let made = params.signed_by(&Ed25519(key.to_bytes()), &self.issuer).map_err(bad)?;
@@ -217,15 +219,16 @@ impl Authority {
     }
 }
 
-/// Asks for a certificate of a key: PKCS #10.
+/// Creates a PKCS #10 certificate signing request for a key.
 ///
 /// # Errors
-/// As [`Authority::new`].
+/// See [`Authority::new`].
 pub fn signing_request(key: &SigningKey) -> Result<Vec<u8>, Failure> {
     Ok(params("Vitalward device", LATEST).serialize_request(&key_pair(key)?).map_err(bad)?.der().to_vec())
 }
 
-/// The key that has signed such a request. Nothing else of it is used: the gateway says whose it is, and for what.
+/// Verifies a certificate signing request and returns its public key. Other fields are ignored, because the gateway
+/// sets the subject and key usage.
 ///
 /// # Errors
 /// [`Failure::Certificate`].
@@ -237,10 +240,10 @@ pub fn requested_key(request: &[u8]) -> Result<VerifyingKey, Failure> {
     VerifyingKey::from_bytes(key.der_bytes()).map_err(bad)
 }
 
-/// A private key as TLS takes it.
+/// Encodes a private key as PKCS #8 for use with TLS.
 #[must_use]
 pub fn pkcs8(key: &SigningKey) -> PrivatePkcs8KeyDer<'static> {
-    /// What stands before the seed (RFC 8410, section 7).
+    /// The PKCS #8 prefix of an Ed25519 seed (RFC 8410, section 7).
     const HEAD: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
     [HEAD, key.to_secret().expose()].concat().into()
 }

@@ -1,5 +1,5 @@
-//! What a gateway pushes to a device, and what the device checks before it keeps it. There is no private key in it: the device made
-//! its own. A wearable's network travels beside it, in the grant, so that a configuration holds nothing secret.
+//! The configuration that a gateway pushes to a device, and the device's validation of it. It contains no secrets: the
+//! device generates its own private key, and a wearable's Wi-Fi credentials are sent in the pairing grant.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use crypto::identity::{Signature, SigningKey, VerifyingKey};
@@ -17,7 +17,7 @@ use crate::{
 
 const PURPOSE: &str = "provision configuration";
 
-/// The server URL of a port at `HOST:PORT`.
+/// Builds the server URL for `HOST:PORT`, with the scheme that this kind of client uses.
 #[must_use]
 pub fn server_url(kind: ClientKind, address: &str) -> String {
     match kind {
@@ -26,39 +26,39 @@ pub fn server_url(kind: ClientKind, address: &str) -> String {
     }
 }
 
-/// What a device needs to know.
+/// The settings and certificates that a device needs to connect to its gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Configuration {
-    /// Where it logs in: [`server_url`].
+    /// The gateway URL that the device connects to; see [`server_url`].
     pub server_url: String,
-    /// The gateway's authority, DER.
+    /// The gateway's CA certificate, DER-encoded.
     pub ca_certificate: Vec<u8>,
-    /// Its own certificate, DER.
+    /// The device's certificate, DER-encoded.
     pub client_certificate: Vec<u8>,
-    /// Who it is.
+    /// The device's client ID.
     pub device_id: ClientId,
-    /// Its patient's room and bed at that time, or else their id.
+    /// The patient's room and bed at provisioning time, or the patient ID if there is none.
     pub bed_id: String,
-    /// Later than that of any configuration which the device took before.
+    /// Creation time, which must be later than that of the device's previous configuration.
     pub timestamp: UnixMillis,
 }
 
 impl Configuration {
-    /// `HOST:PORT` of the server URL.
+    /// Returns the `HOST:PORT` part of the server URL.
     #[must_use]
     pub fn address(&self) -> &str {
         self.server_url.split_once("://").map_or("", |(_, address)| address)
     }
 
-    /// Signed by the key that signs a gateway's alerts, which the grant pins.
+    /// Signs the configuration with the gateway's alert-signing key, which the device pins during pairing.
     #[must_use]
     pub fn sign(self, gateway: &SigningKey) -> SignedConfiguration {
         let signature = gateway.sign(PURPOSE, &[&encode(&self)]).to_bytes().to_vec();
         SignedConfiguration { content: self, signature }
     }
 
-    /// The device's certificate, whatever its age.
+    /// Verifies and returns the device's certificate, ignoring its expiry.
     ///
     /// # Errors
     /// [`Failure::Certificate`].
@@ -68,10 +68,11 @@ impl Configuration {
         verified.ok().filter(|certificate| certificate.client == self.device_id).ok_or(Failure::Certificate)
     }
 
-    /// The same with the certificate that an order brings, if that is from the authority, for the same pairing, and of this key.
+    /// Returns a copy of this configuration with the renewed certificate from `order`.
     ///
     /// # Errors
-    /// [`Failure::Certificate`].
+    /// [`Failure::Certificate`] unless the certificate is signed by the CA, belongs to the same pairing and certifies
+    /// `key`.
     pub fn renewed(&self, order: Order, key: &VerifyingKey) -> Result<(Self, Certificate), Failure> {
         let next = match order {
             Order::Certificate(client_certificate) => Self { client_certificate, ..self.clone() },
@@ -86,7 +87,7 @@ impl Configuration {
     }
 }
 
-/// A configuration on its way, of which a device believes nothing yet.
+/// A signed configuration that the device has not yet verified.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedConfiguration {
     content: Configuration,
@@ -94,7 +95,8 @@ pub struct SignedConfiguration {
 }
 
 impl SignedConfiguration {
-    /// Checks authority, signature, id and time, and that the certificate is a good one of the device's `key`.
+    /// Verifies the signature, server URL, device ID and timestamp, and that the certificate is valid for the device's
+    /// `key`.
     pub(crate) fn verify(
         self,
         granted: &Granted,
@@ -113,20 +115,20 @@ impl SignedConfiguration {
             return Err(Failure::Configuration);
         }
         let certificate = content.certificate()?;
-        // Either clock may be wrong: it is over only if both say so.
+        // The device's or the gateway's clock may be wrong, so the certificate counts as expired only if both agree.
         let is_good = certificate.expires >= now.min(content.timestamp);
         let is_own =
             certificate.key == *key && certificate.login == granted.identity.login.verifying_key().key_id();
         if is_good && is_own { Ok(content) } else { Err(Failure::Certificate) }
     }
 
-    /// Names it in the journal.
+    /// Returns the hash that identifies this configuration in the journal.
     #[must_use]
     pub fn hash(&self) -> String {
         hex::encode(crypto::sha256(PURPOSE, &[&encode(self)]))
     }
 
-    /// As a technician's program is told it.
+    /// Returns the configuration as JSON for provisioning tools.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let Self { content, signature } = self;

@@ -1,35 +1,36 @@
-//! The label of a gateway or a wearable, to print: 62 x 29 mm as SVG. Knows no files.
+//! Renders the printable label of a gateway or wearable as a 62 x 29 mm SVG. Does no I/O.
 //!
-//! The left QR code names the unit and opens nothing: `VITALWARD:1:SERIAL:ID`, where ID is its UUID as 32 hex digits in capitals; a
-//! simulated one's ends with `:SIMULATED`. With the right one a phone joins its hotspot.
+//! The left QR code identifies the unit and grants no access: `VITALWARD:1:SERIAL:ID`, where ID is the UUID as 32
+//! upper-case hex digits. Simulated units append `:SIMULATED`. The right QR code connects a phone to the unit's setup
+//! hotspot.
 
 use maud::{Markup, html};
 use protocol::pairing::network::NetworkCredentials;
 
 use crate::qr::Qr;
 
-/// Millimetres of a QR code with its border.
+/// Side length of a QR code including its border, in millimetres.
 const SYMBOL: f64 = 20.0;
 
-/// What a label says.
+/// The content of a device label.
 #[derive(Debug)]
 pub struct Label<'a> {
-    /// `gateway` or `wearable`.
+    /// The kind of unit: `gateway` or `wearable`.
     pub kind: &'a str,
-    /// A wearable's serial number, or a gateway's doctor.
+    /// A wearable's serial number, or a gateway's doctor ID.
     pub serial: &'a str,
-    /// Its UUID, with hyphens.
+    /// The unit's UUID, with hyphens.
     pub id: &'a str,
-    /// What it is built of; may be empty.
+    /// The hardware model, which may be empty.
     pub hardware: &'a str,
-    /// Whether it is marked as simulated.
+    /// Whether to mark the label SIMULATED.
     pub simulated: bool,
-    /// As [`crate::hotspot::Folder::make_label`] makes it.
+    /// The hotspot credentials from [`crate::hotspot::Folder::make_label`].
     pub hotspot: &'a NetworkCredentials,
 }
 
 impl Label<'_> {
-    /// The picture. `None` if the id is no UUID, or the serial number fits into no QR code.
+    /// Renders the label as SVG. Returns `None` if the ID is too short or the serial number is too long for a QR code.
     #[must_use]
     pub fn svg(&self) -> Option<String> {
         let (name, passphrase) = (self.hotspot.ssid(), self.hotspot.expose());
@@ -71,7 +72,8 @@ fn code(text: &str, x: f64) -> Option<Markup> {
     })
 }
 
-/// The size, at most `most`, at which a text fits into so many millimetres: a monospaced letter is 0.6 times as wide.
+/// Returns the font size, up to `most`, at which `text` fits in `room` millimetres. A monospaced character is about 0.6
+/// times as wide as its font size.
 fn size(text: &str, room: f64, most: f64) -> String {
     let letters = f64::from(u32::try_from(text.len()).unwrap_or(u32::MAX)).max(1.0);
     format!("{:.2}", most.min(room / (0.61 * letters)))

@@ -1,12 +1,13 @@
-//! Provisioning: a device shows a QR code and a pairing code, a technician scans or types one, the gateway calls the device, and
-//! through the ordinary pairing the device gets a signed configuration. This is what gateway, patient and wearable share of it; who
-//! may be provisioned is the gateway's business, and where a configuration is kept is the device's.
+//! Device provisioning, shared by the gateway, patient client and wearable. A device shows a QR code and a pairing
+//! code, and a technician scans or types one. The gateway then connects to the device, pairs with it and sends a signed
+//! configuration. Authorisation is left to the gateway, and storage to the device.
 //!
-//! - values: [`state`], [`failure`], [`token`] (what the QR code says), [`certificate`], [`configuration`], [`message`], [`manifest`]
-//! - the two ends of a call: [`device`] and [`station`]
-//! - for people: [`view`], [`qr`]
-//! - before all that, a box gets onto a network: [`hotspot`], [`label`]
-//! - keys at rest: [`seal`]
+//! - Data types: [`state`], [`failure`], [`token`] (QR code content), [`certificate`], [`configuration`], [`message`],
+//!   [`manifest`]
+//! - The device and gateway sides of the exchange: [`device`] and [`station`]
+//! - Display: [`view`], [`qr`]
+//! - Wi-Fi setup before provisioning: [`hotspot`], [`label`]
+//! - Encryption of stored keys: [`seal`]
 #![warn(missing_docs)]
 
 pub mod certificate;
@@ -27,7 +28,7 @@ mod wire;
 
 use protocol::time::UnixMillis;
 
-/// Tries of a step before a person is asked; also the guesses that a code allows.
+/// Maximum automatic attempts per provisioning step, and maximum guesses per pairing code.
 pub const ATTEMPTS: u8 = 3;
 
 fn rfc3339(time: UnixMillis) -> String {

@@ -1,6 +1,6 @@
-//! A manifest says, signed by the maker, that this serial number is this device. It is JSON with an Ed25519 signature over
-//! the project's framing, and not COSE: the key and the verification are those of the firmware images, one more format
-//! would bring two parsers, and nobody but these programs reads it.
+//! Device manifests: the manufacturer's signed statement that binds a serial number to a device. The format is JSON
+//! with an Ed25519 signature over the project's framing, using the same key and verification as firmware images. COSE
+//! would need two more parsers, and only Vitalward reads manifests.
 
 use std::str::FromStr;
 
@@ -11,18 +11,18 @@ use protocol::{
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
-/// Longest file, in bytes.
+/// Maximum size of a manifest file in bytes.
 pub const LONGEST: usize = 4_096;
 const FORMAT: u8 = 1;
 const PURPOSE: &str = "manifest";
-const NO_MANIFEST: &str = "is no manifest; make one with wearable factory";
+const NO_MANIFEST: &str = "is not a manifest; create one with wearable factory";
 
 /// A factory's serial number: `SN-` and 1 to 24 of `A-Z 0-9 -`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Serial(String);
 
 impl Serial {
-    /// As it is printed.
+    /// Returns the serial number as printed on the label.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -38,7 +38,7 @@ impl FromStr for Serial {
         digits
             .filter(|rest| rest.chars().all(allowed))
             .map(|_| Self(text.to_owned()))
-            .ok_or_else(|| format!("{text:?} is not SN- and 1 to 24 of A-Z 0-9 - (for example SN-000123)"))
+            .ok_or_else(|| format!("{text:?} must be SN- followed by 1 to 24 of A-Z 0-9 - (for example SN-000123)"))
     }
 }
 
@@ -48,22 +48,22 @@ impl<'de> Deserialize<'de> for Serial {
     }
 }
 
-/// What a maker says of a device. Only signing and [`Manifest::verify`] give one.
+/// The manufacturer's description of a device. Read one from a file with [`Manifest::verify`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Manifest {
-    /// What is printed on it.
+    /// The serial number printed on the device.
     pub serial: Serial,
-    /// Its id, for life.
+    /// The device's permanent ID.
     pub device: DeviceId,
-    /// What it is.
+    /// The hardware model.
     pub hardware: HardwareId,
-    /// When it was made.
+    /// The time of manufacture.
     pub made: UnixMillis,
-    /// Whether it is a program.
+    /// Whether the device is simulated.
     pub simulated: bool,
 }
 
-/// A manifest as a file, of which nothing is believed yet.
+/// The content of a manifest file before verification.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Signed {
@@ -78,10 +78,10 @@ struct Signed {
 }
 
 impl Manifest {
-    /// As a signed JSON object.
+    /// Signs the manifest and serialises it as JSON.
     ///
     /// # Errors
-    /// None that can happen.
+    /// Fails only if serialisation fails, which is not expected.
     pub fn sign(&self, maker: &SigningKey) -> serde_json::Result<Vec<u8>> {
         let signature = self.with_parts(|parts| maker.sign(PURPOSE, parts));
         let mut file = serde_json::to_vec_pretty(&Signed {
@@ -98,28 +98,29 @@ impl Manifest {
         Ok(file)
     }
 
-    /// The key by which a file says that it is signed. Anybody can make a key: it shows no more than that the file is whole.
+    /// Returns the signing key named in a manifest file. The key is untrusted: verifying against it proves integrity,
+    /// but not origin.
     ///
     /// # Errors
-    /// As [`Self::verify`].
+    /// See [`Self::verify`].
     pub fn claimed_maker(bytes: &[u8]) -> Result<VerifyingKey, &'static str> {
         let signed: Signed = serde_json::from_slice(bytes).map_err(|_| NO_MANIFEST)?;
         hex::decode(signed.maker).ok().and_then(|key| VerifyingKey::from_bytes(&key).ok()).ok_or(NO_MANIFEST)
     }
 
-    /// Reads a manifest that this maker signed.
+    /// Parses a manifest and verifies the manufacturer's signature.
     ///
     /// # Errors
-    /// What is wrong with it, as the end of a sentence.
+    /// Returns a message worded to follow the file's name.
     pub fn verify(bytes: &[u8], maker: &VerifyingKey) -> Result<Self, &'static str> {
         let signed: Signed = serde_json::from_slice(bytes).map_err(|_| NO_MANIFEST)?;
         if signed.format != FORMAT {
-            return Err("is a manifest of another format; use the wearable program that made it");
+            return Err("has an unsupported manifest format; use the version of the wearable program that created it");
         }
         if signed.maker != hex::encode(maker.to_bytes()) {
-            return Err("is signed by another maker's key");
+            return Err("is signed by another manufacturer's key");
         }
-        let altered = "was altered after it was signed; fetch the maker's file again";
+        let altered = "was altered after it was signed; get the file from the manufacturer again";
         let manifest = Self {
             serial: signed.serial,
             device: signed.device.parse().map_err(|_| altered)?,

@@ -1,15 +1,16 @@
-//! The bodies of PROVISION frames: in a call, and later in sessions. Byte by byte in `docs/protocol.md`.
+//! The bodies of PROVISION frames, used during provisioning and in later sessions. `docs/protocol.md` specifies the
+//! encoding.
 //!
 //! ```text
 //! gateway                                   device
 //!   Call                          ->
 //!                                 <-  PAIR_START (or a Failure)
 //!   PAIR_REPLY                    ->
-//!                                 <-  PAIR_ENROL; sealed from here on: Request
+//!                                 <-  PAIR_ENROL; encrypted from here on: Request
 //!   Configure (or Refused)        ->
-//!                                 <-  Report: it is good (or a Failure)
-//!   Apply                         ->      keeps it, logs in at the server URL
-//!                                 <-  Report, only if that fails
+//!                                 <-  Report: configuration valid (or a Failure)
+//!   Apply                         ->      stores it, logs in at the server URL
+//!                                 <-  Report, only on failure
 //! ```
 
 use protocol::{
@@ -20,36 +21,36 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{configuration::SignedConfiguration, failure::Failure};
 
-/// What the device's key signs of a pairing.
+/// Domain separator for the device's signature over the pairing transcript.
 pub(crate) const PROOF: &str = "provision request";
 
-/// The bytes of a message.
+/// Serialises a provisioning message.
 #[must_use]
 pub fn encode(message: &impl Serialize) -> Vec<u8> {
-    // Fails only for types that serde cannot size; none of these is.
+    // Serialisation fails only for sequences of unknown length, which no message contains.
     postcard::to_allocvec(message).unwrap_or_default()
 }
 
-/// The message that takes up all of these bytes.
+/// Deserialises a message. Returns `None` if it is malformed or followed by extra bytes.
 #[must_use]
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
     rest.is_empty().then_some(message)
 }
 
-/// What a device says of itself, in its QR code and in its request.
+/// The identity that a device claims in its QR code and provisioning request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// A wearable's id; of a computer its patient's, if it knows that.
+    /// The wearable's ID, or for a patient's computer the patient ID if known.
     pub id: Option<ClientId>,
-    /// What people know it by: a wearable's name, which from a factory is its serial number.
+    /// The device's display name. A factory-made wearable uses its serial number.
     pub serial: WearableName,
-    /// The version of what it runs.
+    /// The firmware or software version.
     pub firmware: String,
 }
 
 impl Identity {
-    /// Its `deviceId`; a computer that is nobody's yet goes by its serial.
+    /// Returns the QR code's `deviceId`: the client ID, or the serial of a computer with no patient yet.
     #[must_use]
     pub fn device_id(&self) -> String {
         self.id.as_ref().map_or_else(|| self.serial.to_string(), ToString::to_string)
@@ -60,59 +61,61 @@ impl Identity {
 pub(crate) struct Call {
     pub(crate) version: u8,
     pub(crate) selector: [u8; 3],
-    /// The random part of the token that was scanned.
+    /// The nonce from the scanned QR code, if any.
     pub(crate) scanned: Option<[u8; 16]>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(crate) identity: Identity,
-    /// How long its code has been shown.
+    /// How long the device has been showing its pairing code.
     pub(crate) age_ms: u64,
-    /// The time of the last configuration that it took.
+    /// The timestamp of the last configuration that the device accepted.
     pub(crate) latest: UnixMillis,
-    /// PKCS #10.
+    /// A PKCS #10 certificate signing request.
     pub(crate) signing_request: Vec<u8>,
-    /// By the key in that, over the pairing's transcript.
+    /// Signature over the pairing transcript, made with the key in the signing request.
     pub(crate) proof: Vec<u8>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Verdict {
-    /// The body of PAIR_GRANT, and what goes with it.
+    /// The `PAIR_GRANT` body and the signed configuration.
     Configure(Vec<u8>, SignedConfiguration),
-    /// The code was right, and the technician has to do something first.
+    /// The pairing code was correct, but the technician must act before the gateway accepts the device.
     Refused,
     Apply,
 }
 
 pub(crate) type Report = Result<(), Failure>;
 
-/// What a gateway wants of a device in session.
+/// A provisioning command from the gateway to a connected device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
-    /// Show a code; everything goes on meanwhile.
+    /// Show a pairing code while continuing normal operation.
     Show,
-    /// Erase keys, configuration and all that is kept, and answer [`Answer::Erasing`].
+    /// Erase the keys, configuration and all stored data, and reply with [`Answer::Erasing`].
     Erase,
-    /// To a patient's computer: make a new key, and answer [`Answer::SigningRequest`].
+    /// Generate a new key and reply with [`Answer::SigningRequest`]. Sent only to a patient's computer.
     Renew,
-    /// Keep this certificate in the place of the old one, and answer [`Answer::Installed`]. A wearable's is for its login key.
+    /// Replace the device certificate and reply with [`Answer::Installed`]. A wearable's certificate is for its login
+    /// key.
     Certificate(Vec<u8>),
-    /// The technician has given up: show the code no more.
+    /// Stop showing the pairing code, because the technician cancelled.
     Cancel,
-    /// As `Certificate`, after the gateway has changed its authority: first that one's certificate, then the device's.
+    /// Install a new CA certificate (first field) and device certificate (second field) after the gateway has rotated
+    /// its CA.
     Authority(Vec<u8>, Vec<u8>),
 }
 
-/// What a device says to an [`Order`].
+/// A device's response to an [`Order`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Its last word.
+    /// The device is erasing itself and will send nothing further.
     Erasing,
-    /// PKCS #10.
+    /// A PKCS #10 certificate signing request for the new key.
     SigningRequest(Vec<u8>),
-    /// The certificate with this serial number is on its disk.
+    /// The device has stored the certificate with this serial number.
     Installed([u8; 16]),
 }
 
@@ -121,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_are_those_of_the_protocols_page() {
+    fn encoding_matches_protocol_specification() {
         assert_eq!(encode(&Call { version: 1, selector: *b"ABC", scanned: None }), b"\x01ABC\x00");
         assert_eq!(encode(&[Verdict::Refused, Verdict::Apply]), [1, 2]);
         assert_eq!(
@@ -134,6 +137,6 @@ mod tests {
         );
         assert_eq!(encode(&[Answer::Erasing, Answer::SigningRequest(vec![9])]), [0, 1, 1, 9]);
         assert_eq!(encode(&Order::Authority(vec![8], vec![9])), [5, 1, 8, 1, 9]);
-        assert_eq!(decode::<Order>(&[0, 0]), None, "a byte too many");
+        assert_eq!(decode::<Order>(&[0, 0]), None, "trailing bytes must be rejected");
     }
 }

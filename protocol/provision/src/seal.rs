@@ -1,5 +1,5 @@
-//! Seals a device's keys to its machine, so that a copy of its folder opens nowhere else. The machine is known by its id; whoever
-//! copies that too, or runs a program on the machine as its user, is not kept out.
+//! Seals (encrypts) a device's keys with a key derived from the machine ID, so that a copied data directory is unusable
+//! elsewhere. This does not stop an attacker who also copies the machine ID or runs code as the same user.
 
 use std::path::{Path, PathBuf};
 
@@ -9,33 +9,34 @@ use rand_core::Rng;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// Names a file to use in the place of the system's: a secret of a container, or a credential that a TPM unseals.
+/// Environment variable naming a file that replaces the system's machine ID, such as a container secret or a TPM-backed
+/// credential.
 pub const SETTING: &str = "VITALWARD_MACHINE_ID";
 const SYSTEMS: [&str; 2] = ["/etc/machine-id", "/var/lib/dbus/machine-id"];
-/// How a sealed file begins.
+/// The prefix that identifies a sealed file.
 const MAGIC: &[u8] = b"vitalward sealed 1\n";
 
 /// Why keys cannot be sealed or opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum SealError {
-    /// Nothing tells this machine from others.
+    /// No usable machine ID was found.
     #[error(
-        "this machine has no id to seal keys to; run systemd-machine-id-setup, or let {SETTING} name a file of 16 to 4096 random bytes"
+        "this machine has no id to seal keys to; run systemd-machine-id-setup, or set {SETTING} to a file of 16 to 4096 random bytes"
     )]
     NoMachine,
-    /// Sealed elsewhere, or damaged.
+    /// The file was sealed on another machine or is damaged.
     #[error(
-        "its keys are sealed to another machine, or damaged; use it there, or provision this one with a new --data-dir and --provision"
+        "the device's keys are sealed to another machine, or damaged; use the original machine, or provision this one with a new --data-dir and --provision"
     )]
     OtherMachine,
 }
 
-/// What only this machine has.
+/// An encryption key derived from the machine ID.
 #[derive(Debug)]
 pub struct MachineKey(Prk);
 
 impl MachineKey {
-    /// This machine's.
+    /// Derives the key of the local machine.
     ///
     /// # Errors
     /// [`SealError::NoMachine`].
@@ -45,7 +46,7 @@ impl MachineKey {
         files.iter().find_map(|path: &PathBuf| Self::read(path)).ok_or(SealError::NoMachine)
     }
 
-    /// Of the machine whose id is in this file.
+    /// Derives the key from a machine ID file. Returns `None` if the file is unreadable or the ID is under 16 bytes.
     #[must_use]
     pub fn read(path: &Path) -> Option<Self> {
         let id = Zeroizing::new(file::read(path, 4_096).ok()?);
@@ -56,16 +57,16 @@ impl MachineKey {
         Self(Prk::extract(MAGIC, &[id]))
     }
 
-    /// Names the machine, and tells nothing of its id: eight hexadecimal digits.
+    /// Returns eight hexadecimal digits that identify the machine without revealing its ID.
     #[must_use]
     pub fn fingerprint(&self) -> String {
         hex::encode_upper(self.0.expand::<StorageKey, 4>("machine name", &[]).expose())
     }
 
-    /// What to write into the file.
+    /// Encrypts a secret and returns the sealed file's content.
     ///
     /// # Errors
-    /// None that a length which fits into memory can cause.
+    /// Fails only if the secret exceeds the cipher's length limit.
     pub fn seal(&self, secret: &[u8]) -> Result<Vec<u8>, SealError> {
         let mut salt = [0; 32];
         system_rng().fill_bytes(&mut salt);
@@ -74,7 +75,7 @@ impl MachineKey {
         Ok([MAGIC, &salt, &sealed].concat())
     }
 
-    /// What this machine has sealed.
+    /// Decrypts data sealed with this key. Returns `None` for any other data.
     #[must_use]
     pub fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
         let (salt, sealed) = sealed.strip_prefix(MAGIC)?.split_first_chunk()?;
@@ -88,7 +89,7 @@ impl MachineKey {
     }
 }
 
-/// What is in a file: opened if it is sealed, as it is if not.
+/// Decrypts a file's content if it is sealed, and otherwise returns it unchanged.
 ///
 /// # Errors
 /// [`SealError`].
@@ -104,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_one_machine_seals_opens_on_no_other() {
+    fn sealed_data_opens_only_on_the_same_machine() {
         let sealed = MachineKey::of(b"one machine").seal(b"a private key").unwrap();
         assert!(!String::from_utf8_lossy(&sealed).contains("private"));
         assert_eq!(MachineKey::of(b"one machine").open(&sealed).unwrap(), b"a private key");
@@ -113,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_was_never_set_is_none() {
+    fn uninitialised_machine_id_is_rejected() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "uninitialized\n").unwrap();
         assert!(MachineKey::read(file.path()).is_none());

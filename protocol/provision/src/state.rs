@@ -1,62 +1,62 @@
-//! The eight states and every edge between them, the same at the device and at the gateway. Pure.
+//! The provisioning state machine, shared by the device and the gateway. Does no I/O.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// How far a provisioning is.
+/// The current stage of provisioning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
-    /// There is no configuration.
+    /// The device has no configuration.
     NotProvisioned,
-    /// A code is shown, or waited for.
+    /// The device is showing a pairing code, or the gateway is waiting for one.
     ReadyToPair,
-    /// The gateway calls the device, and both prove the code.
+    /// The gateway connects to the device, and both prove that they know the pairing code.
     Pairing,
-    /// The configuration is on its way and is checked.
+    /// The configuration is being sent and verified.
     Configuring,
-    /// It is kept beside the old one, and the connection is tested.
+    /// The new configuration is stored alongside the old one, and the connection is being tested.
     Validating,
-    /// It works.
+    /// The device has a working configuration.
     Provisioned,
-    /// It failed; an older configuration goes on.
+    /// Provisioning failed. Any previous configuration stays in use.
     Error,
-    /// As [`Self::ReadyToPair`], while an older configuration goes on.
+    /// Like [`Self::ReadyToPair`], but a previous configuration is still in use.
     Reprovisioning,
 }
 
-/// What can happen in a [`State`].
+/// An event that triggers a [`State`] transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Input {
-    /// A person begins.
+    /// The user starts provisioning.
     Start,
-    /// A person wants another code.
+    /// The user requests a new pairing code.
     Regenerate,
-    /// A person gives up.
+    /// The user cancels provisioning.
     Cancel,
-    /// The gateway calls.
+    /// The gateway connects to the device.
     Call,
-    /// Both have proved the code, and the gateway takes the device.
+    /// Both sides have proved that they know the code, and the gateway accepts the device.
     Accept,
-    /// The configuration is good and is kept.
+    /// The configuration is valid and is being stored.
     Apply,
-    /// A login with it succeeded.
+    /// A login with the new configuration succeeded.
     Pass,
-    /// An attempt came to nothing, and there is another.
+    /// An attempt failed, but attempts remain.
     Miss,
-    /// There is none.
+    /// Provisioning failed and will not be retried automatically.
     Fail,
-    /// The configuration is dropped.
+    /// The configuration is deleted.
     Reset,
 }
 
-/// Something that a state does not allow. Nothing changed.
+/// Error for a transition that the current state does not allow. The state is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not possible now: provisioning is at \"{0}\"")]
 pub struct NotNow(pub State);
 
-/// A state that changes only along an edge.
+/// The provisioning state machine, which allows only valid transitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Machine {
     state: State,
@@ -64,7 +64,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// With nothing under way.
+    /// Creates an idle state machine.
     #[must_use]
     pub const fn at_rest(is_provisioned: bool) -> Self {
         Self {
@@ -73,13 +73,13 @@ impl Machine {
         }
     }
 
-    /// After a start that found a configuration which is kept and not tested.
+    /// Creates the state machine for a device that started with a stored but untested configuration.
     #[must_use]
     pub const fn validating(is_provisioned: bool) -> Self {
         Self { state: State::Validating, is_provisioned }
     }
 
-    /// As far as it was, now that a configuration has come or gone by another way.
+    /// Adjusts the state after a configuration was added or removed outside provisioning, preserving any progress.
     #[must_use]
     pub const fn with(self, is_provisioned: bool) -> Self {
         let state = match self.state {
@@ -91,28 +91,28 @@ impl Machine {
         Self { state, is_provisioned }
     }
 
-    /// Where it is.
+    /// Returns the current state.
     #[must_use]
     pub const fn state(self) -> State {
         self.state
     }
 
-    /// Whether there is a configuration that has worked.
+    /// Whether the device has a configuration that has worked.
     #[must_use]
     pub const fn is_provisioned(self) -> bool {
         self.is_provisioned
     }
 
-    /// Whether there is such an edge.
+    /// Whether `input` is allowed in the current state.
     #[must_use]
     pub const fn allows(mut self, input: Input) -> bool {
         self.take(input).is_ok()
     }
 
-    /// Takes an edge.
+    /// Performs the transition for `input`.
     ///
     /// # Errors
-    /// [`NotNow`] if there is none.
+    /// [`NotNow`] if the current state does not allow it.
     pub const fn take(&mut self, input: Input) -> Result<(), NotNow> {
         use State::{
             Configuring, Error, NotProvisioned, Pairing, Provisioned, ReadyToPair, Reprovisioning, Validating,
@@ -127,7 +127,7 @@ impl Machine {
                     ReadyToPair
                 }
             }
-            // Not while validating: the gateway may have taken the new configuration already.
+            // Validation cannot be cancelled, because the gateway may already have switched to the new configuration.
             (ReadyToPair | Reprovisioning | Pairing | Configuring | Error, Input::Cancel) => {
                 Self::at_rest(self.is_provisioned).state
             }
@@ -150,13 +150,13 @@ impl Machine {
 }
 
 impl State {
-    /// Whether a code is shown, or waited for.
+    /// Whether provisioning is waiting for the pairing code to be scanned or entered.
     #[must_use]
     pub const fn is_ready(self) -> bool {
         matches!(self, Self::ReadyToPair | Self::Reprovisioning)
     }
 
-    /// Whether gateway and device are at work.
+    /// Whether an exchange between gateway and device is in progress.
     #[must_use]
     pub const fn is_under_way(self) -> bool {
         matches!(self, Self::Pairing | Self::Configuring | Self::Validating)
@@ -183,9 +183,10 @@ mod tests {
     use super::{Input::*, State::*, *};
 
     #[test]
-    fn each_edge_leads_where_the_table_says_and_no_other_is_taken() {
+    fn transitions_match_the_state_table() {
         let inputs = [Start, Regenerate, Cancel, Call, Accept, Apply, Pass, Miss, Fail, Reset];
-        // r: ready, s: at rest, each by whether there is a configuration.
+        // In the table, `r` is the ready state and `s` the idle state. Both depend on whether the device is
+        // provisioned.
         let table = [
             (NotProvisioned, "r........N"),
             (ReadyToPair, ".rsP....EN"),

@@ -1,4 +1,5 @@
-//! The gateway's end of a call, in steps that each consume the last. Between them the gateway decides and writes down.
+//! The gateway side of provisioning. Each step consumes the previous step's value, so the gateway can authorise and
+//! record between steps.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -31,44 +32,44 @@ use crate::{
     wire::{SealedWire, Wire, lost},
 };
 
-/// Longest wait for a device of the same network to pick up.
+/// Timeout for connecting to a device on the local network.
 const DIAL_LIMIT: Duration = Duration::from_secs(3);
-/// Longest that a device takes for all its attempts to log in.
+/// Maximum time for a device's connection test, including all login attempts.
 pub const TEST_LIMIT: Duration = Duration::from_secs(45);
 
-/// What a technician read off a device.
+/// The pairing details that a technician scanned or typed from a device.
 #[derive(Debug, Clone)]
 pub struct Shown {
-    /// The code.
+    /// The pairing code.
     pub code: PairingCode,
-    /// What its token says, if it was scanned: then only that key is taken.
+    /// The QR token's claims, if it was scanned. The device must then use the key in the token.
     pub claims: Option<Claims>,
-    /// Whether it was scanned just now, so that the device must still show that QR code.
+    /// Whether the QR code was just scanned, in which case the device checks that it is still current.
     pub is_fresh: bool,
 }
 
-/// A device that knew the code and holds the keys that it brings.
+/// A device that has proved it knows the pairing code and holds its private keys.
 #[derive(Debug)]
 pub struct Applicant {
-    /// Its pairing.
+    /// The pairing enrolment that awaits the gateway's grant.
     pub enrolment: Enrolment,
-    /// What it says of itself.
+    /// The identity that the device claims.
     pub identity: Identity,
-    /// The key to certify: a wearable's login key, a computer's key for TLS.
+    /// The key to certify: a wearable's login key, or a computer's TLS key.
     pub key: VerifyingKey,
-    /// How long it has shown the code.
+    /// How long the device has been showing its pairing code.
     pub age: Duration,
-    /// Its configuration must be later than this.
+    /// The timestamp of the device's current configuration. A new one must be later.
     pub latest: UnixMillis,
     /// This machine's address in the device's network.
     pub own_address: IpAddr,
     wire: SealedWire,
 }
 
-/// Calls a device, and runs the pairing up to the grant.
+/// Connects to a device and runs the pairing handshake up to the grant.
 ///
 /// # Errors
-/// [`Failure`]; one that the device says before the code is proved is anybody's word.
+/// [`Failure`]. A failure that the device reports before proving the code is unauthenticated.
 pub async fn call(address: SocketAddr, shown: &Shown) -> Result<Applicant, Failure> {
     if !nearby::can_be_dialled(address.ip()) {
         return Err(Failure::Network);
@@ -90,7 +91,8 @@ pub async fn call(address: SocketAddr, shown: &Shown) -> Result<Applicant, Failu
     let (pairing, reply) = pairing.answer(&shown.code.password, 0, &mut system_rng()).map_err(lost)?;
     wire.send(&reply).await?;
     let Ok(enrolment) = pairing.open(&wire.body_of(Opcode::PairEnrol).await?) else {
-        // Read first: a socket that closes on unread bytes may take the last word with it.
+        // Read the pending frame first: closing a socket with unread data resets it, which could discard the error
+        // reply.
         wire.next().await.ok();
         wire.send(&frame::encode(Opcode::Error, &encode(&Refusal::CodeUnknown))).await.ok();
         return Err(Failure::CodeInvalid);
@@ -114,16 +116,16 @@ pub async fn call(address: SocketAddr, shown: &Shown) -> Result<Applicant, Failu
 }
 
 impl Applicant {
-    /// The gateway does not take it now. Its code stays good.
+    /// Declines the device for now. Its pairing code stays valid.
     pub async fn refuse(mut self) {
-        // Unheard, it costs the device an attempt.
+        // If the refusal is lost, the device merely counts a failed attempt.
         self.wire.send(&Verdict::Refused).await.ok();
     }
 
-    /// Pushes the PAIR_GRANT frame and the configuration, and waits until the device has checked them.
+    /// Sends the `PAIR_GRANT` frame and the configuration, and waits for the device to verify them.
     ///
     /// # Errors
-    /// What the device found, or [`Failure::Network`].
+    /// The device's verification failure, or [`Failure::Network`].
     pub async fn configure(
         mut self,
         grant: &[u8],
@@ -135,13 +137,14 @@ impl Applicant {
     }
 }
 
-/// A device that has found its configuration good, and has not kept it yet.
+/// A device that has verified its new configuration but not yet stored it.
 #[derive(Debug)]
 pub struct Configured(SealedWire);
 
 impl Configured {
-    /// Lets the device keep and test it, and returns only if that fails: success is its login. A device that hangs up may be changing
-    /// its network or starting again, and has [`TEST_LIMIT`] all the same.
+    /// Instructs the device to store and test the configuration. Returns only on failure; the caller detects success by
+    /// the device's login. A device that disconnects still gets the full [`TEST_LIMIT`], because it may be switching
+    /// networks or restarting.
     pub async fn apply(mut self) -> Failure {
         self.0.wire.patience = TEST_LIMIT;
         let reported = async {

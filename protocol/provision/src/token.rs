@@ -1,5 +1,5 @@
-//! What a device's QR code says: seven fields of JSON, of which `pairingToken` signs the others with the key that the device will
-//! have certified. Who has scanned it takes no other key.
+//! The content of a device's QR code: seven JSON fields. `pairingToken` signs the other six with the key to be
+//! certified, so scanning the code pins that key.
 
 use std::net::SocketAddr;
 
@@ -15,21 +15,21 @@ use crate::{
 };
 
 const PURPOSE: &str = "provision token";
-/// Longest text of a QR code, in bytes.
+/// Maximum length of a QR code's text in bytes.
 pub const LONGEST: usize = 2_048;
 
-/// What a token says.
+/// The signed content of a pairing token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     /// The device's public key, Ed25519.
     pub key: [u8; 32],
-    /// Who it is.
+    /// The device's identity.
     pub identity: Identity,
-    /// Where it listens.
+    /// The address on which the device listens for the gateway.
     pub address: SocketAddr,
-    /// When its code ends, by its own clock.
+    /// When the pairing code expires, according to the device's clock.
     pub expires: UnixMillis,
-    /// Another one in each QR code.
+    /// A nonce that changes with each QR code.
     pub random: [u8; 16],
 }
 
@@ -46,7 +46,7 @@ struct Fields {
 }
 
 impl Claims {
-    /// The text of the QR code.
+    /// Signs the claims and returns the QR code's text.
     #[must_use]
     pub fn sign(&self, code: PairingCode, key: &SigningKey) -> String {
         let mut token = encode(self);
@@ -67,20 +67,20 @@ impl Claims {
     }
 }
 
-/// A text that is not what a device shows.
+/// Why a scanned QR code was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadScan {
-    /// Something else.
+    /// The text is not a provisioning QR code.
     #[error(
         "this is not the QR code that a device shows for provisioning; scan the one on its screen, not the one on its label, or enter its code"
     )]
     Other,
-    /// Its token does not sign its fields.
-    #[error("its token does not sign what it says")]
+    /// The token's signature does not match the QR code's fields.
+    #[error("the QR code's signature does not match its content")]
     Forged,
 }
 
-/// A QR code whose token signs all that it says.
+/// A scanned QR code whose signature has been verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scan {
     code: PairingCode,
@@ -88,7 +88,7 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Reads the text of a QR code.
+    /// Parses and verifies the text of a QR code.
     ///
     /// # Errors
     /// [`BadScan`].
@@ -100,7 +100,7 @@ impl Scan {
         if signed == fields { Ok(scan) } else { Err(BadScan::Forged) }
     }
 
-    /// The same out of three of its fields.
+    /// Verifies a scan given only its device ID, pairing code and token.
     ///
     /// # Errors
     /// [`BadScan::Forged`].
@@ -124,7 +124,7 @@ impl Scan {
         self.code
     }
 
-    /// What its token says.
+    /// Returns the token's verified claims.
     #[must_use]
     pub const fn claims(&self) -> &Claims {
         &self.claims

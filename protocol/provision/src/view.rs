@@ -1,4 +1,4 @@
-//! A device's provisioning as its person sees it: as JSON, in lines, and on a screen. The same on a wearable and a patient's computer.
+//! Displays provisioning status as JSON, plain text or a terminal widget, for both wearables and patient clients.
 
 use std::fmt;
 
@@ -14,40 +14,40 @@ use serde::{Deserialize, Serialize};
 
 use crate::{certificate::Status, device::Action, qr::Qr, state::State, token::Scan};
 
-/// Columns that the words need beside a QR code.
+/// Minimum width in columns of the text beside a QR code.
 const BESIDE: u16 = 32;
 
-/// `8:45 remaining`.
+/// Formats a countdown, such as `8:45 remaining`.
 #[must_use]
 pub fn countdown(seconds: u64) -> String {
     format!("{}:{:02} remaining", seconds / 60, seconds % 60)
 }
 
-/// How it stands; what `ctl provision show --json` prints.
+/// A device's provisioning status, as printed by `ctl provision show --json`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct View {
-    /// How far it is.
+    /// The current stage of provisioning.
     pub provisioning_state: State,
-    /// The code, while it is shown.
+    /// The pairing code, while it is shown.
     pub pairing_code: Option<String>,
     /// The text of the QR code, while it is shown.
     pub qr_code_data: Option<String>,
-    /// Seconds for which the code still works.
+    /// Seconds until the pairing code expires.
     pub expiration_time: u64,
-    /// In [`State::Error`]: why, and what to do.
+    /// The cause and remedy of the failure, in [`State::Error`] only.
     pub error_message: Option<String>,
-    /// Whether it has a configuration that has worked.
+    /// Whether the device has a configuration that has worked.
     pub is_provisioned: bool,
-    /// Where it logs in.
+    /// The gateway URL that the device connects to.
     pub server_url: Option<String>,
-    /// How its certificate stands.
+    /// The validity status of the device's certificate.
     pub certificate_status: Status,
-    /// When that ends, RFC 3339.
+    /// When the certificate expires, in RFC 3339 format.
     pub certificate_expires_at: Option<String>,
 }
 
-// By hand: the code must not reach a log.
+// Implemented manually to keep the pairing code out of logs.
 impl fmt::Debug for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "View({}, {:?}, ..)", self.provisioning_state, self.error_message)
@@ -55,7 +55,7 @@ impl fmt::Debug for View {
 }
 
 impl View {
-    /// What its person is offered: the key, its words, what it does.
+    /// Returns the available actions as (shortcut key, label, action).
     #[must_use]
     pub fn buttons(&self) -> Vec<(char, &'static str, Action)> {
         let cancel = ('c', "Cancel provisioning", Action::Cancel);
@@ -71,7 +71,7 @@ impl View {
         }
     }
 
-    /// All but the QR code: state, code and countdown first.
+    /// Returns the status as lines of text, without the QR code. The first has the state, pairing code and countdown.
     #[must_use]
     pub fn sentences(&self) -> Vec<String> {
         let state = self.provisioning_state;
@@ -80,18 +80,18 @@ impl View {
             |code| format!("{state}: {code}, {}", countdown(self.expiration_time)),
         );
         let message = match state {
-            State::NotProvisioned => "This device belongs to no gateway.",
+            State::NotProvisioned => "This device is not paired with a gateway.",
             State::ReadyToPair => "A technician scans the QR code, or types the code at the gateway.",
             State::Reprovisioning => {
-                "A technician scans or types the code. Until then all goes on as before."
+                "A technician scans or types the code. The device keeps working meanwhile."
             }
-            State::Pairing => "A gateway is calling.",
+            State::Pairing => "A gateway is connecting.",
             State::Configuring => "Checking the configuration.",
             State::Validating => "Testing the connection.",
             State::Provisioned if self.certificate_status == Status::None => {
                 "Paired without a certificate. That keeps working; re-provisioning adds one and keeps all settings."
             }
-            State::Provisioned => "This device belongs to its gateway.",
+            State::Provisioned => "This device is paired with a gateway.",
             State::Error => self.error_message.as_deref().unwrap_or_default(),
         };
         let mut sentences = vec![head, message.to_owned()];
@@ -103,7 +103,7 @@ impl View {
         sentences
     }
 
-    /// For standard output, with the QR code.
+    /// Renders the status and QR code for standard output.
     #[must_use]
     pub fn printed(&self) -> String {
         let scan = self.qr_code_data.as_deref().and_then(|text| Scan::parse(text).ok());
@@ -130,7 +130,8 @@ impl View {
     }
 }
 
-/// The words stand above the QR code, or beside it where only that fits; a QR code is never cut.
+/// Draws the text above the QR code, or beside it if the area is too short. A QR code that does not fit is omitted,
+/// never cropped.
 impl Widget for &View {
     fn render(self, area: Rect, buffer: &mut Buffer) {
         Clear.render(area, buffer);
@@ -148,7 +149,7 @@ impl Widget for &View {
             let (columns, rows) =
                 (width + buffer.area.width - area.width, height + 3 + buffer.area.height - area.height);
             let note = format!(
-                "The QR code needs {columns} columns and {rows} lines: enlarge this window or make its letters smaller. The code works without it."
+                "The QR code needs {columns} columns and {rows} lines: enlarge this window or reduce the font size. You can also type the pairing code."
             );
             return self.words(area.width, Some(note)).render(area, buffer);
         };

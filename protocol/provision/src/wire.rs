@@ -1,4 +1,4 @@
-//! The frames of a call on its socket. Whatever goes wrong with them is a [`Failure::Network`].
+//! Sends and receives provisioning frames over TCP. I/O and framing errors become [`Failure::Network`].
 
 use std::time::Duration;
 
@@ -24,13 +24,13 @@ use crate::{
 pub(crate) struct Wire {
     stream: TcpStream,
     reader: FrameReader,
-    /// Longest wait for a frame.
+    /// Timeout for receiving a frame.
     pub(crate) patience: Duration,
 }
 
 impl Wire {
     pub(crate) fn new(stream: TcpStream) -> Self {
-        // Without it the call only takes longer.
+        // Ignore errors: `TCP_NODELAY` only reduces latency.
         stream.set_nodelay(true).ok();
         Self { stream, reader: FrameReader::new(MAX_BODY_BEFORE_LOGIN), patience: LOGIN_LIMIT }
     }
@@ -55,7 +55,8 @@ impl Wire {
         timeout(self.patience, next).await.map_err(lost)?
     }
 
-    /// The body of the next frame. ERROR is how a gateway says that its code is another.
+    /// Reads the next frame, which must have `opcode`, and returns its body. An ERROR frame means that the pairing
+    /// codes differ.
     pub(crate) async fn body_of(&mut self, opcode: Opcode) -> Result<Vec<u8>, Failure> {
         match self.next().await? {
             frame if frame.opcode == opcode => Ok(frame.body),
@@ -65,7 +66,7 @@ impl Wire {
     }
 }
 
-/// A call from PAIR_ENROL on.
+/// The encrypted provisioning connection, used after `PAIR_ENROL`.
 #[derive(Debug)]
 pub(crate) struct SealedWire {
     pub(crate) wire: Wire,

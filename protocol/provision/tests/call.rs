@@ -1,5 +1,5 @@
-//! A device on a driven clock, called over loopback by a station that does as each test says.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's helpers may stop it")]
+//! Provisioning tests: a scripted gateway connects over loopback to a device with a manual clock.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -29,7 +29,7 @@ use vitalward_provision::{
 };
 
 const ID: ClientId = ClientId::Wearable(DeviceId::from_bytes([7; 16]));
-/// In March 2030.
+/// The tests' start time, in March 2030.
 const NOW: UnixMillis = UnixMillis(1_900_000_000_000);
 
 #[derive(Debug, Default)]
@@ -77,7 +77,7 @@ impl Device {
         Shown { code: scan.code(), claims: Some(scan.claims().clone()), is_fresh: true }
     }
 
-    /// Its state when no call is under way any more.
+    /// Waits for the current exchange to finish and returns the device's state.
     async fn settled(&self) -> State {
         let mut view = self.own.view();
         while view.provisioning_state.is_under_way() {
@@ -86,7 +86,7 @@ impl Device {
         view.provisioning_state
     }
 
-    /// Whether it answers to this, at no cost if it does.
+    /// Checks whether the device accepts these pairing details. Success consumes no attempt.
     async fn takes(&self, shown: &Shown) -> Result<(), Failure> {
         dial(shown).await?.refuse().await;
         self.settled().await;
@@ -102,7 +102,7 @@ fn key() -> SigningKey {
     SigningKey::generate(&mut system_rng())
 }
 
-/// What is wrong with a push.
+/// The defect to inject into a pushed configuration.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Flaw {
     None,
@@ -139,7 +139,7 @@ async fn push(shown: &Shown, flaw: Flaw) -> Result<Configured, Failure> {
 }
 
 #[tokio::test]
-async fn nothing_is_shown_before_a_person_asks_and_nothing_listens_after_they_cancel() {
+async fn code_works_only_between_start_and_cancel() {
     let device = Device::new(None);
     assert_eq!(device.own.view().pairing_code, None);
     assert!(device.own.act(Action::Regenerate).await.is_err());
@@ -153,7 +153,7 @@ async fn nothing_is_shown_before_a_person_asks_and_nothing_listens_after_they_ca
 }
 
 #[tokio::test]
-async fn the_qr_code_has_seven_fields_and_its_token_signs_each() {
+async fn token_signs_every_qr_code_field() {
     let text = Device::showing().await.own.view().qr_code_data.unwrap();
     let fields: serde_json::Map<String, Value> = serde_json::from_str(&text).unwrap();
     let mut names: Vec<_> = fields.keys().collect();
@@ -180,7 +180,7 @@ async fn the_qr_code_has_seven_fields_and_its_token_signs_each() {
 }
 
 #[tokio::test]
-async fn a_code_works_at_9_59_and_not_at_10_00() {
+async fn code_expires_after_ten_minutes() {
     let device = Device::showing().await;
     assert!(device.at(75).own.view().sentences()[0].ends_with("8:45 remaining"));
     let last = device.at(599).scan();
@@ -192,7 +192,7 @@ async fn a_code_works_at_9_59_and_not_at_10_00() {
 }
 
 #[tokio::test]
-async fn a_qr_code_is_new_every_30_seconds_and_the_last_one_works_for_15_more() {
+async fn qr_code_rotates_every_30_s_with_15_s_grace() {
     let device = Device::showing().await;
     let first = device.scan();
     assert_eq!(device.at(29).scan().claims, first.claims);
@@ -204,7 +204,7 @@ async fn a_qr_code_is_new_every_30_seconds_and_the_last_one_works_for_15_more() 
 }
 
 #[tokio::test]
-async fn after_three_wrong_guesses_the_right_code_is_worth_nothing() {
+async fn three_wrong_guesses_invalidate_the_code() {
     let device = Device::showing().await;
     let right = device.scan();
     let wrong = Shown { code: format!("{}-222-222", right.code.selector).parse().unwrap(), ..right.clone() };
@@ -217,7 +217,7 @@ async fn after_three_wrong_guesses_the_right_code_is_worth_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_fifty_stations_that_call_with_one_code_one_gets_the_device() {
+async fn only_one_of_fifty_concurrent_gateways_succeeds() {
     let mut device = Device::showing().await;
     let _silent = TcpStream::connect(device.scan().claims.unwrap().address).await.unwrap();
     let stations = vec![device.scan(); 50].into_iter().map(async |shown| {
@@ -231,8 +231,8 @@ async fn of_fifty_stations_that_call_with_one_code_one_gets_the_device() {
 }
 
 #[tokio::test]
-async fn who_knows_the_code_and_has_another_key_than_the_scanned_one_is_refused() {
-    // It stands in the middle: it has seen the code, and says all that the real device says but for its key.
+async fn key_that_differs_from_scanned_key_is_rejected() {
+    // A man in the middle knows the code and copies the real device's identity, but has a different key.
     let middle = Device::showing().await;
     let own = middle.scan();
     let real = Claims { key: key().verifying_key().to_bytes(), ..own.claims.clone().unwrap() };
@@ -241,7 +241,7 @@ async fn who_knows_the_code_and_has_another_key_than_the_scanned_one_is_refused(
 }
 
 #[tokio::test]
-async fn a_configuration_with_a_flaw_is_refused_three_times_and_the_old_one_stays() {
+async fn invalid_configuration_is_rejected_and_old_one_kept() {
     let flaws = [Flaw::Doctor, Flaw::Signer, Flaw::Id, Flaw::Url, Flaw::Time]
         .map(|flaw| (flaw, Failure::Configuration));
     let of_certificates =
@@ -267,7 +267,7 @@ async fn a_configuration_with_a_flaw_is_refused_three_times_and_the_old_one_stay
 }
 
 #[tokio::test]
-async fn a_gateway_that_dies_before_it_says_apply_changes_nothing_and_may_call_again() {
+async fn gateway_can_retry_after_disconnecting_before_apply() {
     let mut device = Device::showing().await;
     let shown = device.scan();
     drop(dial(&shown).await.unwrap());
@@ -280,7 +280,7 @@ async fn a_gateway_that_dies_before_it_says_apply_changes_nothing_and_may_call_a
 }
 
 #[test]
-fn a_signing_request_that_was_altered_gets_no_certificate() {
+fn tampered_signing_request_is_rejected() {
     let key = key();
     let request = signing_request(&key).unwrap();
     assert_eq!(requested_key(&request), Ok(key.verifying_key()));
@@ -290,7 +290,7 @@ fn a_signing_request_that_was_altered_gets_no_certificate() {
 }
 
 #[tokio::test]
-async fn a_screen_has_the_whole_qr_code_or_says_how_large_it_must_be() {
+async fn screen_shows_whole_qr_code_or_required_size() {
     let view = Device::showing().await.own.view();
     let rows: Vec<String> = Qr::for_screen(view.qr_code_data.as_ref().unwrap()).unwrap().rows().collect();
     for (width, height, fits) in [(80, 44, true), (120, 40, true), (80, 24, false), (60, 60, false)] {
@@ -304,7 +304,7 @@ async fn a_screen_has_the_whole_qr_code_or_says_how_large_it_must_be() {
 }
 
 #[test]
-fn a_gateway_that_believes_it_is_1970_issues_nothing() {
+fn no_certificate_is_issued_when_clock_reads_1970() {
     let authority = Authority::new(GatewayId::from_bytes([1; 16]), &key()).unwrap();
     let issued = authority.issue(
         &ID,

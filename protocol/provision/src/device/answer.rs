@@ -1,4 +1,5 @@
-//! A device answers calls while its window is open: one at a time, and anybody may be calling until the code is proved.
+//! Accepts gateway connections while the device's pairing window is open. They are handled one at a time and are
+//! untrusted until the peer proves that it knows the pairing code.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -27,13 +28,13 @@ use crate::{
     wire::{SealedWire, Wire, lost},
 };
 
-/// Connections that may be waited for to say what they want.
+/// Maximum number of connections that have not yet sent their first message.
 const SILENT: usize = 64;
 
-/// Serves the window with this code until it closes.
+/// Announces the device and accepts connections until the pairing window for `code` closes.
 pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, at: SocketAddr, code: PairingCode) {
     let _announced = nearby::announce_device(code.selector, at).inspect_err(|error| {
-        tracing::warn!("the code can be scanned, but is not found when it is typed: {error}");
+        tracing::warn!("cannot announce this device on the network, so scan its QR code instead of typing the pairing code: {error}");
     });
     let mut changes = shared.progress.subscribe();
     let is_closed = |progress: &Progress| progress.window.as_ref().is_none_or(|window| window.code != code);
@@ -73,14 +74,14 @@ async fn answer(shared: &Shared, mut wire: Wire, call: &Call) {
         machine.take(Input::Call).map_err(lost)
     });
     if let Err(failure) = taken {
-        // Who has hung up needs no reason.
+        // Ignore send errors: the caller may already have disconnected.
         wire.send(&frame::encode(Opcode::Provision, &encode(&failure))).await.ok();
         return;
     }
     let outcome = converse(shared, wire).await;
     shared.progress.send_modify(|progress| {
         let Some(window) = &mut progress.window else { return };
-        // A gateway that knew the code has guessed nothing.
+        // Refund the attempt if the gateway knew the code but declined the device.
         window.attempts_left += u8::from(outcome == Ok(Ended::Refused));
         let was_last = progress.window.take_if(|window| window.attempts_left == 0).is_some();
         match outcome {
@@ -93,9 +94,9 @@ async fn answer(shared: &Shared, mut wire: Wire, call: &Call) {
 
 #[derive(PartialEq)]
 enum Ended {
-    /// By the gateway, after the code was proved.
+    /// The gateway proved that it knows the code, then declined the device.
     Refused,
-    /// The program has said how its test went.
+    /// The device's program reported the result of its connection test.
     Tested,
 }
 
@@ -151,7 +152,7 @@ async fn converse(shared: &Shared, mut wire: Wire) -> Result<Ended, Failure> {
         .ok()
         .and_then(|progress| progress.failure.filter(|_| progress.machine.state() == State::Error));
     if let Some(failure) = failure {
-        // Unheard, the gateway gives up by itself.
+        // If this failure report is lost, the gateway times out.
         wire.send(&Report::Err(failure)).await.ok();
     }
     Ok(Ended::Tested)
@@ -166,7 +167,7 @@ fn candidate(identity: &Identity, key: &SigningKey) -> Result<Candidate, Failure
             login: LoginKey::Ed25519(copy(key)),
             receipts: None,
         },
-        // The gateway knows how a patient's id is written.
+        // Request no ID, because the gateway has the patient ID's correct spelling.
         _ => Candidate {
             kind: ClientKind::Patient,
             wanted: None,
@@ -178,7 +179,7 @@ fn candidate(identity: &Identity, key: &SigningKey) -> Result<Candidate, Failure
     })
 }
 
-/// People type ids in any case.
+/// Whether `id` matches the ID that the user typed, ignoring case. True if none was typed.
 fn is_as_typed<T: ToString>(typed: Option<&T>, id: &T) -> bool {
     typed.is_none_or(|typed| typed.to_string().eq_ignore_ascii_case(&id.to_string()))
 }

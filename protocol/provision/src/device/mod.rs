@@ -1,6 +1,6 @@
-//! A device's end: it shows a code when a person asks for one, listens for the gateway's call, and hands its program a [`Push`] that
-//! is checked. The program keeps that beside its old configuration, logs in with it, and says how that went. Whatever the program
-//! did before goes on until then.
+//! The device side of provisioning. On request it shows a pairing code, waits for the gateway to connect, and passes a
+//! verified [`Push`] to the device's program. The program stores the new configuration alongside the old one, tests it
+//! by logging in, and reports the result. Normal operation continues until then.
 
 mod answer;
 mod window;
@@ -39,46 +39,46 @@ use crate::{
     view::View,
 };
 
-/// For how long a code is good, unless somebody says otherwise.
+/// Default validity period of a pairing code.
 pub const CODE_LIFETIME: Duration = Duration::from_secs(600);
 
-/// How a device is provisioned, as its command line says it.
+/// Command-line options for provisioning a device.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct Flags {
     /// Show a QR code and a pairing code for a technician to scan or type at the gateway
     #[arg(long)]
     pub provision: bool,
 
-    /// Where the gateway calls while the code is shown [default: a free port in all networks]
+    /// Address to listen on for the gateway during provisioning [default: a free port on all interfaces]
     #[arg(long, value_name = "IP:PORT", env = "VITALWARD_PROVISION_LISTEN")]
     pub provision_listen: Option<SocketAddr>,
 
-    /// For how long that code works [default: 10m]
+    /// How long the pairing code is valid [default: 10m]
     #[arg(long, value_name = "TIME", value_parser = parse_lifetime)]
     pub code_lifetime: Option<Duration>,
 }
 
-/// For how long a code works, as people type it.
+/// Parses a pairing code's validity period, such as `10m`.
 ///
 /// # Errors
-/// How it is written.
+/// Fails unless the text is a duration from one second to 24 hours.
 pub fn parse_lifetime(text: &str) -> Result<Duration, String> {
     let lifetime = parse_duration(text)?;
     let is_sensible = (1..=86_400).contains(&lifetime.as_secs());
-    if is_sensible { Ok(lifetime) } else { Err("a device's code works for 1s to 24h".into()) }
+    if is_sensible { Ok(lifetime) } else { Err("the code lifetime must be 1s to 24h".into()) }
 }
 
-/// What a person at the device can ask for.
+/// A provisioning action that the device's user can request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// How provisioning stands, with the code if there is one
+    /// Show the provisioning status and the current pairing code, if any
     Show,
-    /// Show a code; a configuration that works goes on until the next one does
+    /// Show a pairing code; the current configuration stays in use until the new one works
     Start,
-    /// Show another code; the last one is void
+    /// Show a new pairing code and invalidate the previous one
     Regenerate,
-    /// Show no code any more, and keep what there was
+    /// Cancel provisioning and keep the current configuration
     Cancel,
 }
 
@@ -93,25 +93,25 @@ impl Action {
     }
 }
 
-/// Why an [`Action`] was not carried out.
+/// Why an [`Action`] failed.
 #[derive(Debug, Error)]
 pub enum ActionError {
-    /// The state does not allow it.
+    /// The action is not allowed in the current state.
     #[error(transparent)]
     NotNow(#[from] NotNow),
-    /// There is no port.
+    /// The listening socket could not be opened.
     #[error("cannot listen on {0}: {1}; choose another address with --provision-listen")]
     Listen(SocketAddr, io::Error),
 }
 
-/// What a device works with.
+/// A summary of the device's active configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Standing {
-    /// Where it logs in.
+    /// The gateway URL that the device connects to.
     pub server_url: String,
-    /// When its certificate ends; `None`: it was paired without one.
+    /// When the device's certificate expires, or `None` if it was paired without one.
     pub expires: Option<UnixMillis>,
-    /// The time of its configuration; 0 if it has none.
+    /// The configuration's timestamp, or 0 if the device was paired without a configuration.
     pub timestamp: UnixMillis,
 }
 
@@ -125,19 +125,19 @@ impl From<&Configuration> for Standing {
     }
 }
 
-/// A checked configuration. Keep all of it in one write beside the old one, log in with it at most [`crate::ATTEMPTS`] times, then
-/// say [`Provisioner::passed`] or [`Provisioner::failed`].
+/// A verified configuration from the gateway. Store it atomically alongside the old one, try to log in with it up to
+/// [`crate::ATTEMPTS`] times, then call [`Provisioner::passed`] or [`Provisioner::failed`].
 #[derive(Debug)]
 pub struct Push {
-    /// Who the device is, and its gateway.
+    /// The identities of the device and its gateway, established by pairing.
     pub granted: Granted,
-    /// Where that is, and the certificates.
+    /// The gateway's address and the certificates.
     pub configuration: Configuration,
-    /// The certificate's private key; a wearable's login key.
+    /// The certificate's private key, which a wearable also uses as its login key.
     pub key: SigningKey,
 }
 
-/// A device's provisioning. Copies are the same one; with the last of them the window closes.
+/// Handle to a device's provisioning. Clones share state, and dropping the last one closes the pairing window.
 #[derive(Debug, Clone)]
 pub struct Provisioner {
     shared: Arc<Shared>,
@@ -147,7 +147,7 @@ pub struct Provisioner {
 
 #[derive(Debug)]
 struct Shared {
-    /// Whose gateway it takes, if not anybody's who has its code.
+    /// If set, only this doctor's gateway may provision the device.
     doctor: Option<DoctorId>,
     clock: Clock,
     pushes: mpsc::Sender<Push>,
@@ -172,7 +172,8 @@ impl Progress {
 }
 
 impl Shared {
-    /// Changes it and wakes whoever waits, unless `change` fails: then it must have changed nothing.
+    /// Applies `change` to the progress and notifies watchers on success. On error, `change` must leave the progress
+    /// unmodified.
     fn change<E>(&self, change: impl FnOnce(&mut Progress) -> Result<(), E>) -> Result<(), E> {
         let mut outcome = Ok(());
         self.progress.send_if_modified(|progress| {
@@ -182,7 +183,7 @@ impl Shared {
         outcome
     }
 
-    /// Closes a window whose time is over; a call that began in time goes on.
+    /// Closes an expired pairing window, unless an exchange with a gateway is in progress.
     fn expire(&self) {
         let now = self.clock.now().mono;
         self.progress.send_if_modified(|progress| {
@@ -194,7 +195,8 @@ impl Shared {
 }
 
 impl Provisioner {
-    /// At rest: it shows nothing and listens nowhere before [`Action::Start`]. A device without a wearable's id is a patient's computer.
+    /// Creates an idle provisioner, which shows no code and opens no port until [`Action::Start`]. An identity without
+    /// a wearable ID denotes a patient's computer.
     #[must_use]
     pub fn new(
         identity: Identity,
@@ -211,20 +213,20 @@ impl Provisioner {
         (Self { shared, flags, listening: Arc::default() }, pushed)
     }
 
-    /// Does what a person asks for.
+    /// Performs a user's provisioning action and returns the new status.
     ///
     /// # Errors
     /// [`ActionError`].
     pub async fn act(&self, action: Action) -> Result<View, ActionError> {
         let Some(input) = action.input() else { return Ok(self.view()) };
         self.shared.change(|progress| {
-            // At rest until the port is there.
+            // Validate the transition on a copy. The real state stays idle until the port is open.
             { progress.machine }.take(input)?;
             progress.machine = Machine::at_rest(progress.machine.is_provisioned());
             progress.window = None;
             Ok::<_, NotNow>(())
         })?;
-        // The next port may be the same one.
+        // Stop the old listener first, because the new one may bind the same port.
         self.listen_by(JoinSet::new()).shutdown().await;
         if action != Action::Cancel {
             self.open().await?;
@@ -256,7 +258,8 @@ impl Provisioner {
         std::mem::replace(&mut self.listening.lock().unwrap_or_else(PoisonError::into_inner), task)
     }
 
-    /// Back to rest from any state, without a word to the gateway: power went, or the device is paired in another way now.
+    /// Aborts provisioning from any state without notifying the gateway. Used after a power loss or when the device is
+    /// paired by another method.
     pub fn close(&self) {
         self.shared.progress.send_modify(|progress| {
             progress.machine = Machine::at_rest(progress.machine.is_provisioned());
@@ -264,13 +267,14 @@ impl Provisioner {
         });
     }
 
-    /// Whether a gateway may call; also in [`State::Error`], while the code has time and attempts left.
+    /// Whether the pairing window is open. It stays open in [`State::Error`] until the code expires or runs out of
+    /// attempts.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.shared.progress.borrow().window.is_some()
     }
 
-    /// The program tests a configuration that it kept earlier: before a power cut, or before a test that failed.
+    /// Resumes validation of a stored configuration after a power cut or a failed connection test.
     pub fn resume(&self) {
         self.shared.progress.send_modify(|progress| {
             progress.machine = Machine::validating(progress.machine.is_provisioned());
@@ -278,7 +282,7 @@ impl Provisioner {
         });
     }
 
-    /// The new configuration has logged in, and the old one is dropped. The code is used up.
+    /// Records a successful login with the new configuration, which replaces the old one. Invalidates the pairing code.
     pub fn passed(&self, configuration: &Configuration) {
         self.shared.progress.send_modify(|progress| {
             progress.machine = Machine::at_rest(true);
@@ -287,13 +291,14 @@ impl Provisioner {
         });
     }
 
-    /// It could not be kept, or did not log in. While the code has time and attempts left, the gateway may retry.
+    /// Records that the new configuration could not be stored or failed to log in. The gateway may retry while the
+    /// pairing code is valid.
     pub fn failed(&self, failure: Failure) {
         self.shared.progress.send_modify(|progress| progress.fail(failure));
     }
 
-    /// What the device works with has changed in another way: paired by invitation, a new certificate, or with `None` revoked or
-    /// erased. A provisioning that is under way goes on.
+    /// Updates the active configuration after a change outside provisioning, such as pairing by invitation or
+    /// certificate renewal. `None` means revoked or erased. Provisioning in progress continues.
     pub fn stand(&self, standing: Option<Standing>) {
         self.shared.progress.send_modify(|progress| {
             progress.machine = progress.machine.with(standing.is_some());
@@ -301,12 +306,13 @@ impl Provisioner {
         });
     }
 
-    /// A computer has learnt whose it is: its QR code says so, and it takes nobody else's configuration.
+    /// Sets the patient ID of a patient's computer. The QR code then includes it, and configurations for other patients
+    /// are rejected.
     pub fn belongs_to(&self, id: ClientId) {
         self.shared.progress.send_modify(|progress| progress.identity.id = Some(id));
     }
 
-    /// How it stands now.
+    /// Returns the current provisioning status.
     #[must_use]
     pub fn view(&self) -> View {
         self.shared.expire();
@@ -331,7 +337,7 @@ impl Provisioner {
         }
     }
 
-    /// Waits until more than the countdown differs from a view. May be cancelled.
+    /// Waits until the status differs from `since`, ignoring the countdown. Cancel-safe.
     pub async fn changed(&self, since: &View) -> View {
         let mut changes = self.shared.progress.subscribe();
         loop {
@@ -339,7 +345,7 @@ impl Provisioner {
             if (View { expiration_time: since.expiration_time, ..view.clone() }) != *since {
                 return view;
             }
-            // QR codes and certificates age without anything happening.
+            // Poll as well, because QR codes rotate and certificates expire without a change notification.
             let look_again = Duration::from_secs(if view.qr_code_data.is_some() { 1 } else { 3_600 });
             tokio::time::timeout(look_again, changes.changed()).await.ok();
         }

@@ -1,4 +1,5 @@
-//! An open window: one code and one key for its whole time, a new QR code every half minute, three guesses. Pure.
+//! The state of an open pairing window: a fixed code and key, a QR code that rotates every 30 seconds, and three
+//! attempts. Does no I/O.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -17,9 +18,9 @@ use crate::{
     token::Claims,
 };
 
-/// For how long one QR code is shown.
+/// How often the QR code rotates.
 pub const QR_INTERVAL: Duration = Duration::from_secs(30);
-/// For how long it is still taken after that.
+/// How long a QR code is still accepted after it has been replaced.
 pub const QR_GRACE: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
@@ -30,7 +31,7 @@ pub(super) struct Window {
     pub(super) attempts_left: u8,
     lifetime: Duration,
     address: SocketAddr,
-    /// The random parts of its tokens come out of it.
+    /// Seed from which each QR code's nonce is derived.
     seed: Prk,
 }
 
@@ -51,7 +52,7 @@ impl Window {
         self.lifetime.saturating_sub(now.since(self.opened.mono))
     }
 
-    /// The text of the QR code that is shown now.
+    /// Returns the text of the current QR code.
     pub(super) fn qr(&self, identity: &Identity, now: Monotonic) -> String {
         let claims = Claims {
             key: self.key.verifying_key().to_bytes(),
@@ -63,7 +64,7 @@ impl Window {
         claims.sign(self.code, &self.key)
     }
 
-    /// Spends an attempt on a call that is meant for this window.
+    /// Checks that a gateway's request matches this pairing window, and consumes one attempt if it does.
     pub(super) fn take(&mut self, call: &Call, now: Monotonic) -> Result<(), Failure> {
         if call.version != VERSION || call.selector != *self.code.selector.as_bytes() {
             return Err(Failure::CodeInvalid);

@@ -1,4 +1,5 @@
-//! What a box keeps for its radio: the hotspot of its label, for life, and the network that somebody typed.
+//! Stores a device's Wi-Fi credentials: the permanent hotspot credentials printed on its label, and the network entered
+//! by the user.
 
 use std::{
     fs,
@@ -18,56 +19,59 @@ use zeroize::Zeroizing;
 
 use crate::seal::{self, MachineKey};
 
-/// Not sealed: a factory writes it on another machine, and it is printed on the box.
+/// File of the hotspot credentials. It is not sealed, because the factory writes it on another machine and prints its
+/// content on the device.
 const LABEL: &str = "label";
 const NETWORK: &str = "network";
-/// None looks like another, and none needs escaping in a QR code or in hostapd's configuration.
+/// Passphrase alphabet, without look-alikes or characters that need escaping in a QR code or in hostapd's
+/// configuration.
 const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 
-/// A network that somebody typed.
+/// A Wi-Fi network entered on the setup page.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Typed {
     pub(super) network: NetworkCredentials,
-    /// What a pairing had brought by then.
+    /// The network received through pairing that this entry overrides, if any.
     pub(super) instead_of: Option<NetworkCredentials>,
 }
 
-/// The folder `hotspot` in a data folder.
+/// The `hotspot` subdirectory of a data directory.
 #[derive(Debug, Clone)]
 pub struct Folder(PathBuf);
 
 impl Folder {
-    /// That of this data folder. It is made with its first file.
+    /// Returns the hotspot directory in `data_dir`. It is created on the first write.
     #[must_use]
     pub fn within(data_dir: &Path) -> Self {
         Self(data_dir.join("hotspot"))
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// Name and passphrase of the hotspot.
+    /// Reads the hotspot's SSID and passphrase.
     ///
     /// # Errors
-    /// There is no label, or its file is damaged.
+    /// Fails if the label file is missing or damaged.
     pub fn label(&self) -> Result<NetworkCredentials, Stop> {
         let none = "this device has no label with a hotspot's passphrase; `wearable factory` makes devices that have one";
         self.read(LABEL)?.ok_or_else(|| unusable(&none))
     }
 
-    /// Whether there is a label, be it damaged.
+    /// Whether the label file exists, even if it is damaged.
     #[must_use]
     pub fn has_label(&self) -> bool {
         self.0.join(LABEL).exists()
     }
 
-    /// Makes a new name and a passphrase of 80 bits: a recorded WPA2 handshake can be guessed at without a limit.
+    /// Generates and stores the hotspot's SSID and passphrase. The passphrase has 80 bits, because a captured WPA2
+    /// handshake allows unlimited offline guessing.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails if the file cannot be written.
     pub fn make_label(&self, rng: &mut impl CryptoRng) -> Result<NetworkCredentials, Stop> {
         let mut group = || -> String {
             let letter = |byte: u8| LETTERS.get(usize::from(byte) % LETTERS.len()).copied().map(char::from);
@@ -90,10 +94,10 @@ impl Folder {
         Ok(DataDir::open(&self.0)?.write(NETWORK, &sealed)?)
     }
 
-    /// Removes the network that was typed.
+    /// Deletes the Wi-Fi network that the user entered.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails if the file cannot be removed.
     pub fn forget(&self) -> Result<(), Stop> {
         match fs::remove_file(self.0.join(NETWORK)).and_then(|()| fs::File::open(&self.0)?.sync_all()) {
             Err(why) if why.kind() != ErrorKind::NotFound => Err(unusable(&why)),
@@ -108,7 +112,7 @@ impl Folder {
             read => read.map_err(|why| unusable(&format!("cannot read {}: {why}", path.display())))?,
         };
         let value = seal::open(bytes).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
-        let damaged = || unusable(&format!("{} is damaged, or another machine's", path.display()));
+        let damaged = || unusable(&format!("{} is damaged or belongs to another machine", path.display()));
         value.map(Some).ok_or_else(damaged)
     }
 }

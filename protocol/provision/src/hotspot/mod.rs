@@ -1,7 +1,9 @@
-//! How a box without a keyboard gets onto a network: its button opens a hotspot for one phone, a page there takes the network's name
-//! and passphrase, and the box joins that network, also after a restart. It is a task beside the box's work, which never waits for it.
+//! Wi-Fi setup for a device without a keyboard. Its button opens a hotspot for one phone, where the user enters an SSID
+//! and passphrase on a web page. The device joins that network and remembers it across restarts. Setup runs in a
+//! background task and never blocks the device.
 //!
-//! `run` says what happens when, `radio` does it, `page` answers the phone, and `kept` owns the files.
+//! `run` is the control loop, `radio` drives the hardware, `page` serves the web page, and `storage` holds the
+//! credentials.
 
 mod kept;
 mod page;
@@ -25,39 +27,39 @@ use self::{
     run::Setup,
 };
 
-/// For how long a press of the button opens the hotspot.
+/// How long the hotspot stays open after a button press.
 pub const OPEN_FOR: Duration = Duration::from_secs(600);
-/// Orders that wait while the radio closes the hotspot; more are dropped.
+/// Capacity of the radio task's command queue. Further commands are dropped.
 const ORDERS: usize = 64;
 
-/// What the radio does.
+/// The state of the Wi-Fi radio.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// Nothing: it knows no network, and waits for the button.
+    /// No network is configured, and the radio is idle until the button is pressed.
     #[default]
     Waiting,
-    /// It is a hotspot.
+    /// The setup hotspot is open.
     Open,
-    /// It tries to join a network.
+    /// The radio is connecting to a network.
     Joining,
-    /// It has joined one.
+    /// The radio is connected to a network.
     Joined,
 }
 
-/// How things stand, as an event line or a sentence. It has no room for a passphrase.
+/// Wi-Fi status, printed as a JSON event or as text. Never contains a passphrase.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename = "hotspot")]
 pub struct View {
-    /// What the radio does.
+    /// The radio's current state.
     pub state: State,
-    /// The name of the hotspot while that is open, else of the network.
+    /// The hotspot's SSID while it is open, otherwise the configured network's SSID.
     pub network: Option<String>,
-    /// Where the page is, while the hotspot is open.
+    /// The setup page's URL while the hotspot is open.
     pub url: Option<String>,
-    /// What went wrong last.
+    /// The most recent error.
     pub error: Option<String>,
-    /// Whether there is no radio but the stand-in.
+    /// Whether the radio is simulated.
     pub simulated: bool,
 }
 
@@ -75,7 +77,7 @@ impl fmt::Display for View {
     }
 }
 
-/// Is told why the hotspot cannot be opened, or dropped.
+/// Reply channel for a button press. Carries the error if the hotspot cannot open, and is dropped on success.
 type Presser = oneshot::Sender<String>;
 
 #[derive(Debug)]
@@ -87,7 +89,7 @@ enum Order {
     Stop,
 }
 
-/// A box's radio at work; copies share it.
+/// Handle to the Wi-Fi setup task. Clones share the task.
 #[derive(Debug, Clone)]
 pub struct Hotspot {
     orders: mpsc::Sender<Order>,
@@ -96,8 +98,9 @@ pub struct Hotspot {
 }
 
 impl Hotspot {
-    /// Joins the network that is known, if one is, and waits for the button. `radio` is the maker's program (docs/appliance.md); without
-    /// one the radio is simulated. `granted` is as for [`Self::grant`]. `tell` hears of each change and must not wait.
+    /// Starts the task, which joins the configured network, if any, and waits for the button. `radio` is the
+    /// manufacturer's radio control program (docs/appliance.md); `None` simulates the radio. For `granted`, see
+    /// [`Self::grant`]. The callback receives every status change and must not block.
     pub fn start(
         data_dir: &Path,
         radio: Option<PathBuf>,
@@ -123,56 +126,56 @@ impl Hotspot {
         Self { orders, view, joined }
     }
 
-    /// How things stand.
+    /// Returns the current Wi-Fi status.
     #[must_use]
     pub fn view(&self) -> View {
         self.view.borrow().clone()
     }
 
-    /// The button; it gives an open hotspot no more time. Whoever waits hears why it cannot be opened, or, once it is open, that nobody
-    /// has anything to say.
+    /// Presses the setup button, which opens the hotspot but never extends its time. The receiver yields an error
+    /// message on failure, or closes once the hotspot is open.
     pub fn press(&self) -> oneshot::Receiver<String> {
         let (presser, refusal) = oneshot::channel();
         self.order(Order::Press(presser));
         refusal
     }
 
-    /// Closes the hotspot before its time.
+    /// Closes the hotspot early.
     pub fn close(&self) {
         self.order(Order::Close);
     }
 
-    /// Waits until it is not open.
+    /// Waits until the hotspot is closed.
     pub async fn closed(&self) {
         self.view.clone().wait_for(|view| view.state != State::Open).await.ok();
     }
 
-    /// The network that came with a pairing is another one now. It counts until somebody types one in its place.
+    /// Sets the Wi-Fi network received through pairing. It applies until the user enters another one.
     pub fn grant(&self, network: Option<NetworkCredentials>) {
         self.order(Order::Granted(network));
     }
 
-    /// Forgets the network that was typed.
+    /// Deletes the Wi-Fi network that the user entered.
     pub fn forget(&self) {
         self.order(Order::Forget);
     }
 
-    /// Ends with the hotspot closed. The box stays on its network.
+    /// Closes the hotspot and stops the task. The device stays connected to its network.
     pub async fn stop(&self) {
         self.orders.send(Order::Stop).await.ok();
         self.orders.closed().await;
     }
 
-    /// Waits until the radio has followed this grant and is on a network; for no grant, not at all.
+    /// Waits until the radio has applied the `granted` credentials and is connected. Completes immediately for `None`.
     pub fn joined(&self, granted: Option<NetworkCredentials>) -> impl Future<Output = ()> + use<> {
         let mut joined = self.joined.clone();
-        // A radio that has stopped is not waited for.
+        // Also return if the radio task has stopped.
         async move { drop(joined.wait_for(|joined| granted.is_none() || *joined == granted).await) }
     }
 
     fn order(&self, order: Order) {
         if self.orders.try_send(order).is_err() {
-            tracing::warn!("the radio takes no more orders");
+            tracing::warn!("dropped a Wi-Fi command because the radio task is busy or has stopped");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The page behind the hotspot: who is answered, for how long, and with what. It loads nothing and has no script.
+//! The hotspot's Wi-Fi setup page, with its access control and time limit. It uses no scripts or external resources.
 
 use std::{
     io,
@@ -30,21 +30,21 @@ use super::OPEN_FOR;
 use crate::ATTEMPTS;
 
 const CONNECTIONS: usize = 16;
-/// For a request and its answer.
+/// Timeout for one HTTP request and its response.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How often the clock is read, which unlike a timer goes on in sleep.
+/// How often to check the hotspot's deadline. The clock is polled because timers stop during system suspend.
 const LOOK: Duration = Duration::from_millis(250);
-/// Bytes of a request's head, and of its form.
+/// Maximum size in bytes of a request's headers, and of its body.
 const LONGEST: usize = 8_192;
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'";
 const OVER: &str = "The hotspot's ten minutes are over. Press the button again.";
 const GUESSED: &str = "The label's passphrase was wrong three times. Press the button again.";
 
-/// The network to try, or why the hotspot closes.
+/// The network that the user entered, or the reason for closing the hotspot.
 type Outcome = Result<NetworkCredentials, String>;
 
-/// The page of one press of the button. Its port closes with it.
+/// The web server for one setup session. Dropping it closes the port.
 pub(super) struct Page {
     listener: TcpListener,
     visit: Arc<Mutex<Visit>>,
@@ -53,14 +53,15 @@ pub(super) struct Page {
 struct Visit {
     host: String,
     label: NetworkCredentials,
-    /// No radio has asked for the label's passphrase, and all stations have one address: the page asks, and gives the cookie.
+    /// Whether the radio is simulated. There is then no WPA2 check and all clients share one address, so the page asks
+    /// for the label's passphrase and sets a cookie.
     simulated: bool,
     cookie: String,
     station: Option<IpAddr>,
     guesses: u8,
     clock: Clock,
     until: Duration,
-    /// The network's name as it was typed last, and why it was not joined.
+    /// The SSID entered last. `failure` holds the error from joining that network.
     name: String,
     failure: Option<String>,
 }
@@ -75,7 +76,7 @@ impl Page {
     ) -> io::Result<Self> {
         let address = listener.local_addr()?;
         let visit = Visit {
-            // As browsers write it.
+            // Browsers omit the default port from the `Host` header.
             host: address.to_string().trim_end_matches(":80").into(),
             label,
             simulated,
@@ -94,7 +95,8 @@ impl Page {
         locked(&self.visit).origin()
     }
 
-    /// Answers until something comes of it. `failure`: why the last network was not joined.
+    /// Serves the page until the user submits a network or the session ends. `failure` is the previous join error to
+    /// display.
     pub(super) async fn ask(&self, failure: Option<String>) -> Outcome {
         locked(&self.visit).failure = failure;
         let mut connections = JoinSet::new();
@@ -119,7 +121,7 @@ fn locked(visit: &Mutex<Visit>) -> MutexGuard<'_, Visit> {
     visit.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One request. Its outcome counts when the answer is out, since it takes the hotspot away.
+/// Serves one request. Returns its outcome only after responding, because acting on the outcome closes the hotspot.
 async fn serve(stream: TcpStream, from: IpAddr, visit: Arc<Mutex<Visit>>) -> Option<Outcome> {
     let outcome = OnceLock::new();
     let service = service_fn(|request: Request<Incoming>| async {
@@ -148,14 +150,15 @@ impl Visit {
 
     fn answer(&mut self, head: &Parts, form: &[u8], from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
         let said = |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        // A phone that looks for the internet is led here, and no other site's name becomes this page's.
+        // Redirect other hosts and paths to the setup page. This handles captive-portal checks and prevents DNS
+        // rebinding.
         if said(header::HOST) != self.host || head.uri.path() != "/" {
             return Redirect::to(&self.origin()).into_response();
         }
         let form = (head.method == Method::POST).then_some(form);
         if form.is_some() && said(header::ORIGIN) != self.origin() {
             return self
-                .refusal(StatusCode::FORBIDDEN, "This form has another origin. Use the box's own page.");
+                .refusal(StatusCode::FORBIDDEN, "This form was sent from another origin. Use the device's own setup page.");
         }
         if self.left().is_zero() {
             return self.refusal(StatusCode::GONE, OVER);
@@ -165,7 +168,7 @@ impl Visit {
         }
         let has_cookie = said(header::COOKIE).split("; ").any(|cookie| is_same(cookie, &self.cookie));
         if *self.station.get_or_insert(from) != from || self.simulated && !has_cookie {
-            return self.refusal(StatusCode::CONFLICT, "Another phone is setting up this box. Go on there.");
+            return self.refusal(StatusCode::CONFLICT, "Another phone is setting up this device. Continue on that phone.");
         }
         let Some(form) = form else { return self.form(StatusCode::OK, self.failure.as_deref()) };
         self.name = field(form, "name").to_string();
@@ -178,7 +181,7 @@ impl Visit {
         }
     }
 
-    /// What a real hotspot does before there is any page.
+    /// Checks the label's passphrase, in place of a real hotspot's WPA2 authentication.
     fn let_in(&mut self, form: Option<&[u8]>, from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
         if let Some(form) = form.filter(|_| self.guesses < ATTEMPTS) {
             if is_same(field(form, "label").trim(), self.label.expose()) {
@@ -226,8 +229,8 @@ impl Visit {
     fn joining(&self) -> Response {
         let content = html! {
             p role="status" { "The box closes its hotspot and joins " b { (self.name) } "." }
-            p { "If the hotspot stays away, you are done." }
-            p { "If it is back within a minute, that failed: join it again and " a href="/" { "see why" } "." }
+            p { "If the hotspot does not reappear, setup is complete." }
+            p { "If the hotspot reappears within a minute, setup failed: join it again and " a href="/" { "see why" } "." }
         };
         self.page(StatusCode::ACCEPTED, None, &content)
     }
@@ -274,7 +277,7 @@ fn network(name: &str, passphrase: Zeroizing<String>) -> Result<NetworkCredentia
             Err("A network's name has 1 to 32 bytes on one line; a letter such as ü counts as two.")
         }
         _ => Err(
-            "A passphrase has 8 to 63 characters: letters without accents, digits, blanks and punctuation.",
+            "A passphrase has 8 to 63 characters: letters without accents, digits, spaces and punctuation.",
         ),
     }
 }

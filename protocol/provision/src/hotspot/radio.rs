@@ -1,4 +1,5 @@
-//! The radio: hostapd and wpa_supplicant behind a program of the box's maker, or a stand-in on loopback. Errors are sentences.
+//! Wi-Fi radio backends: the manufacturer's program, which drives `hostapd` and `wpa_supplicant`, and a simulation on
+//! loopback. Errors are user-facing messages.
 
 use std::{
     io,
@@ -19,16 +20,16 @@ use tokio::{
 };
 use zeroize::Zeroizing;
 
-/// Longest wait for the maker's program.
+/// Timeout for the manufacturer's radio control program.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// From a passphrase to WPA2's key (IEEE 802.11, J.4).
+/// PBKDF2 iterations that derive a WPA2 key from a passphrase (IEEE 802.11, J.4).
 const ROUNDS: NonZeroU32 = NonZeroU32::MIN.saturating_add(4_095);
-const NOT_FOUND: &str = "The network was not found. Check its name, and that it reaches this place.";
+const NOT_FOUND: &str = "The network was not found. Check its name, and that it is in range.";
 const REFUSED: &str = "The network refused the passphrase. Type it again.";
 
-/// One radio: a hotspot or on a network, never both. Each step may be cut off by the next.
+/// A Wi-Fi radio that is either a hotspot or a client, never both. Any operation may be cancelled to start the next.
 pub(super) trait Radio: Send + Sync {
-    /// Whether it lets in only who knows the hotspot's passphrase. If not, the page asks for it.
+    /// Whether the radio itself checks the hotspot's passphrase. Otherwise the setup page asks for it.
     const GUARDS: bool;
     fn open(&self, hotspot: &NetworkCredentials) -> impl Future<Output = Result<Place, String>> + Send;
     fn close(&self) -> impl Future<Output = Result<(), String>> + Send;
@@ -36,7 +37,7 @@ pub(super) trait Radio: Send + Sync {
     fn leave(&self) -> impl Future<Output = Result<(), String>> + Send;
 }
 
-/// Where a hotspot's station reaches the box.
+/// The interface and address on which hotspot clients reach the device.
 pub(super) struct Place {
     interface: Option<String>,
     address: SocketAddrV4,
@@ -52,7 +53,8 @@ impl Place {
     pub(super) fn listen(&self) -> io::Result<TcpListener> {
         let socket = TcpSocket::new_v4()?;
         socket.set_reuseaddr(true)?;
-        // Linux answers for each of its addresses on every interface: the page would be open to the box's cable.
+        // Bind to the hotspot's interface. Linux accepts any local address on any interface, which would expose the
+        // page on the wired network.
         #[cfg(target_os = "linux")]
         if let Some(interface) = &self.interface {
             socket.bind_device(Some(interface.as_bytes()))?;
@@ -62,7 +64,7 @@ impl Place {
     }
 }
 
-/// SIMULATED: its hotspot is a port on loopback, and it finds every network but `nowhere`.
+/// A SIMULATED radio. Its hotspot is a loopback port, and joining succeeds for every SSID except `nowhere`.
 pub(super) struct Simulated;
 
 impl Radio for Simulated {
@@ -85,7 +87,8 @@ impl Radio for Simulated {
     }
 }
 
-/// The maker's program. Secrets go to its standard input; what it says is never passed on, for it may quote them.
+/// The manufacturer's radio control program. Secrets are passed on standard input. Its output is never shown, because
+/// it may contain them.
 pub(super) struct Program(pub(super) PathBuf);
 
 impl Program {
@@ -96,7 +99,7 @@ impl Program {
             command.arg(verb).stdin(Stdio::piped()).stdout(output).stderr(Stdio::null());
             let mut child = command.kill_on_drop(true).spawn()?;
             if let Some(mut stdin) = child.stdin.take() {
-                // If it ends without reading, its exit code says why.
+                // Ignore write errors: if the program exits early, its exit status gives the reason.
                 stdin.write_all(input.as_bytes()).await.ok();
             }
             io::Result::Ok((child.wait().await?, child))
@@ -118,7 +121,7 @@ impl Radio for Program {
     async fn open(&self, hotspot: &NetworkCredentials) -> Result<Place, String> {
         let mut said = Vec::with_capacity(128);
         if let Some(mut output) = self.run("open", &hostapd(hotspot), Stdio::piped()).await?.stdout.take() {
-            // Not to its end: a daemon that it started may hold the pipe.
+            // Read once instead of to end of file, because a daemon started by the program may keep the pipe open.
             timeout(PATIENCE, output.read_buf(&mut said)).await.ok();
         }
         Place::parse(&String::from_utf8_lossy(&said)).ok_or_else(|| {
@@ -142,18 +145,18 @@ impl Radio for Program {
     }
 }
 
-/// What hostapd needs beside interface and channel.
+/// Builds the hostapd configuration, apart from the interface and channel.
 fn hostapd(hotspot: &NetworkCredentials) -> Zeroizing<String> {
     let (name, key) = (hex::encode(hotspot.ssid()), key(hotspot));
     format!("ssid2={name}\nwpa=2\nwpa_key_mgmt=WPA-PSK\nrsn_pairwise=CCMP\nwpa_psk={}\nmax_num_sta=1\n", *key)
         .into()
 }
 
-/// A network for wpa_supplicant. What people typed is in hexadecimal, where no quote or brace means anything.
+/// Builds a `wpa_supplicant` network block. User input is hex-encoded to prevent injection through quotes or braces.
 fn wpa_supplicant(network: &NetworkCredentials) -> Zeroizing<String> {
     let typed = network.expose();
     let password = Zeroizing::new(hex::encode(typed));
-    // A pairing may bring more kinds than the page takes: an open network, WPA2's key itself, a long password of WPA3.
+    // Unlike the setup page, pairing can also supply an open network, a raw WPA2 key or a long WPA3 password.
     let access = Zeroizing::new(match typed.len() {
         0 => "key_mgmt=NONE".into(),
         1..=63 => {

@@ -1,4 +1,4 @@
-//! What the radio does when: it stays on its network, except from a press of the button until the hotspot closes.
+//! The Wi-Fi control loop. The radio stays on its network except while the setup hotspot is open.
 
 use std::{convert::Infallible, future::pending, time::Duration};
 
@@ -11,20 +11,20 @@ use tokio::{
 
 use super::{Folder, Order, Presser, State, View, kept::Typed, page::Page, radio::Radio};
 
-/// Between two tries to join: after a power cut the box may be up before its access point.
+/// Delay between attempts to join a network. After a power cut, the device may start before its access point.
 const AGAIN: Duration = Duration::from_secs(10);
 
 pub(super) struct Setup {
     pub(super) folder: Folder,
     pub(super) granted: Option<NetworkCredentials>,
     pub(super) clock: Clock,
-    /// The grant under which the radio is on a network now.
+    /// While the radio is connected, publishes the credentials last received through pairing.
     pub(super) on_network: watch::Sender<Option<NetworkCredentials>>,
     pub(super) shown: watch::Sender<View>,
     pub(super) tell: Box<dyn Fn(&View) + Send + Sync>,
 }
 
-/// What the radio was last asked to join.
+/// The network that the radio last tried to join, and whether it succeeded.
 #[derive(Default)]
 struct Link {
     network: Option<NetworkCredentials>,
@@ -34,7 +34,7 @@ struct Link {
 impl Setup {
     pub(super) async fn run(mut self, radio: impl Radio, mut orders: mpsc::Receiver<Order>) {
         let mut link = Link::default();
-        // A run that was killed may have left it open.
+        // Close the hotspot in case a killed process left it open.
         let mut error = radio.close().await.err();
         loop {
             let mut order = tokio::select! {
@@ -62,14 +62,15 @@ impl Setup {
                 Order::Granted(network) => self.granted = network,
                 Order::Forget => {
                     error =
-                        self.folder.forget().err().map(|why| format!("The network is not forgotten: {why}."));
+                        self.folder.forget().err().map(|why| format!("Cannot delete the saved network: {why}."));
                 }
                 Order::Stop => return,
             }
         }
     }
 
-    /// Gets onto the network that counts: the newer of the one that was typed and the one that a pairing brought.
+    /// Joins the user-entered network or the one received through pairing, whichever is newer, retrying until it
+    /// succeeds.
     async fn stay(&self, radio: &impl Radio, link: &mut Link, mut error: Option<String>) -> Infallible {
         let typed = self.folder.typed().unwrap_or_else(|why| {
             error = Some(format!("Press the button and enter the network again: {why}."));
@@ -97,7 +98,7 @@ impl Setup {
         pending().await
     }
 
-    /// From the button until a network is joined and kept. Until then the one before stays on the disk.
+    /// Runs the hotspot until a new network is joined and saved. The previous network stays on disk until then.
     async fn set_up<R: Radio>(
         &self,
         radio: &R,
@@ -109,7 +110,7 @@ impl Setup {
         let listener = radio.open(&label).await?.listen();
         let page =
             listener.and_then(|at| Page::new(at, label.clone(), !R::GUARDS, self.clock, &mut system_rng()));
-        let page = page.map_err(|why| format!("The page cannot be served where the radio says: {why}."))?;
+        let page = page.map_err(|why| format!("Cannot serve the setup page at the address given by the radio program: {why}."))?;
         let mut error = None;
         loop {
             self.show(State::Open, Some(&label), Some(page.url()), error.clone());
@@ -120,7 +121,7 @@ impl Setup {
             let joined = link.join(radio, &network).await;
             let typed = Typed { network, instead_of: self.granted.clone() };
             let keep =
-                |()| self.folder.keep(&typed).map_err(|why| format!("The network cannot be kept: {why}."));
+                |()| self.folder.keep(&typed).map_err(|why| format!("Cannot save the network: {why}."));
             let Err(why) = joined.and_then(keep) else { return Ok(()) };
             (error, link.is_up) = (Some(why), false);
             radio.open(&label).await?;
