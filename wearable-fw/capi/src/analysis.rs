@@ -11,10 +11,10 @@ use wearable_core::{
     sensing::{Second, quantities},
 };
 
-/// A signal without samples for this long has stopped.
+/// A signal counts as interrupted after this long without samples.
 const SILENT: Duration = Duration::from_secs(3);
 
-/// What a signal yields. SpO2 is left to the caller, because it needs the calibration of the caller's sensor.
+/// Returns the quantities derived from a signal. SpO2 is left to the caller, because it needs the sensor's calibration.
 const fn results(stream: Stream) -> &'static [Known] {
     match stream {
         Stream::Ecg => &[Known::HEART_RATE, Known::RHYTHM, Known::RHYTHM_RATE, Known::ECG_QUALITY],
@@ -24,13 +24,13 @@ const fn results(stream: Stream) -> &'static [Known] {
     }
 }
 
-/// The most quantities that all signals yield together.
+/// Total number of quantities that can be derived from all signals.
 pub(crate) const MOST_RESULTS: usize =
     results(Stream::Ecg).len() + results(Stream::Ppg).len() + results(Stream::Acceleration).len();
 
 pub(crate) struct Analysis {
     monitor: Box<Monitor>,
-    /// The signals that the device has, and when each last brought samples.
+    /// The device's signals, each with the time of its latest samples.
     streams: Vec<(Stream, Monotonic)>,
     pub(crate) ecg_hz: u16,
     pub(crate) simulated: bool,
@@ -55,7 +55,8 @@ impl Analysis {
         Some(Self { monitor, streams, ecg_hz, simulated })
     }
 
-    /// Takes interleaved samples. `None` if the device has no such signal, or the last sample is incomplete.
+    /// Feeds interleaved samples to the analysis. Returns `None` if the device has no such signal or the last sample is
+    /// incomplete.
     pub(crate) fn push(&mut self, stream: Stream, numbers: &[i32], now: Monotonic) -> Option<()> {
         let (_, heard) = self.streams.iter_mut().find(|(known, _)| *known == stream)?;
         match (stream, numbers.as_chunks::<2>(), numbers.as_chunks::<3>()) {
@@ -86,7 +87,7 @@ impl Analysis {
         self.monitor.set_electrodes(if are_on { Electrodes::On } else { Electrodes::Off });
     }
 
-    /// The present results, followed by the caller's own quantities, which replace results of the same code.
+    /// Returns the current analysis results plus the caller's quantities, which override results with the same code.
     pub(crate) fn sample(&mut self, own: Vec<Quantity>, now: Monotonic) -> Vec<Quantity> {
         for (stream, _) in self.streams.iter().filter(|(_, heard)| now.since(*heard) >= SILENT) {
             self.monitor.interrupt(*stream);
@@ -119,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flat_ecg_is_asystole_unless_the_electrodes_are_off_or_the_samples_stop() {
+    fn flat_ecg_is_asystole_unless_lead_off_or_interrupted() {
         for (are_on, count, expected) in [
             (true, 250, Ok(Rhythm::ASYSTOLE)),
             (false, 250, Err(Reason::LEAD_OFF)),

@@ -1,4 +1,4 @@
-//! What the C functions do, in Rust's terms. Knows no pointer.
+//! The safe Rust implementation behind the C functions.
 
 use core::time::Duration;
 
@@ -24,19 +24,19 @@ use wearable_core::{
 
 use crate::{analysis::Analysis, report::Report};
 
-/// Bytes of a page of the caller's storage.
+/// Page size of the caller's storage, in bytes.
 pub(crate) const PAGE: usize = 4096;
-/// Fewest pages: 2 for the configuration, 3 for each queue of samples.
+/// Minimum number of storage pages: 2 for the configuration and 3 for each of the two sample queues.
 pub(crate) const LEAST_PAGES: u32 = 8;
 
-/// Batches of this size keep a board's buffers at 2 KiB.
+/// Batch limits, chosen so that 2 KiB buffers are enough.
 const LIMITS: Limits = Limits { in_flight: 4, samples_per_batch: 32, batch_bytes: 2_048 };
 const REFUSED_WAIT: Duration = Duration::from_secs(60);
 
-/// A sample is taken this much early, so that jitter in the caller's second does not skip it.
+/// A sample may be taken this much early, so that jitter in the caller's one-second timer does not skip it.
 const JITTER: Duration = Duration::from_millis(500);
 
-/// Who the device is.
+/// The device's ID, name, firmware details and storage key.
 pub(crate) struct Identity {
     pub(crate) id: DeviceId,
     pub(crate) name: WearableName,
@@ -44,20 +44,20 @@ pub(crate) struct Identity {
     pub(crate) storage_key: Secret<StorageKey>,
 }
 
-/// What a person wants of the device.
+/// An action requested by the device's user.
 #[derive(Clone, Copy)]
 pub(crate) enum Action {
-    /// Pair: with the gateway's code that they typed in, or with one that the device makes.
+    /// Start pairing, with the gateway's code if given and otherwise with a code that the device generates.
     Pair(Option<PairingCode>),
-    /// The next try is now.
+    /// Retry the connection immediately.
     Retry,
-    /// Keys, binding and samples go.
+    /// Erase the keys, pairing and samples.
     Reset,
-    /// It is about to be switched off.
+    /// Close the session before power-off.
     Goodbye,
 }
 
-/// A device and the bytes that the caller has not taken yet.
+/// A device with its buffer of outgoing bytes.
 pub(crate) struct Endpoint<F, R> {
     device: Device<F, Label, R>,
     sending: Vec<u8>,
@@ -65,7 +65,7 @@ pub(crate) struct Endpoint<F, R> {
 }
 
 impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
-    /// The flash behind the first `pages` keeps ECG strips.
+    /// Starts the device. Any flash beyond the first `pages` pages stores ECG strips.
     pub(crate) fn boot(
         flash: F,
         pages: u32,
@@ -103,7 +103,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
         Ok(Self { device, sending: Vec::new(), analysis })
     }
 
-    /// The person at the device did with its button what asks for this.
+    /// Performs a user action. Pairing and reset emulate the switch and button sequence that the firmware expects.
     pub(crate) fn act(&mut self, action: Action, now_ms: u64) {
         let now = time(now_ms);
         let pressed = |held: Duration| Monotonic(now.0.saturating_sub(millis(held)));
@@ -120,7 +120,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
             Action::Reset => {
                 self.device.slide(Switch::Configuration, now);
                 self.device.button(true, pressed(RESET_HOLD));
-                // It asks, and whoever called has asked the person.
+                // Confirm the reset automatically, because the C caller is responsible for asking the user.
                 self.device.handle_timeout(now);
                 self.device.button(false, now);
                 self.device.confirm(now);
@@ -144,7 +144,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
         self.device.handle_bytes(bytes, time(now_ms));
     }
 
-    /// Fills `buffer` as far as there is something to send.
+    /// Moves pending outgoing bytes into `buffer` and returns their count.
     pub(crate) fn send(&mut self, buffer: &mut [u8]) -> usize {
         while self.sending.len() < buffer.len()
             && let Some(more) = self.device.poll_transmit()
@@ -156,7 +156,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
         count
     }
 
-    /// Does what is due; what is wished of the connection, and when to come again.
+    /// Runs expired timers. Returns the required connection action and the time of the next tick.
     pub(crate) fn tick(&mut self, now_ms: u64) -> (LinkWish, Option<u64>) {
         let now = time(now_ms);
         if self.device.poll_timeout().is_some_and(|due| due <= now) {
@@ -170,7 +170,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
         self.device.is_urgent(quantities, time(now_ms))
     }
 
-    /// Keeps a sample; its number.
+    /// Stores a sample and returns its sequence number.
     pub(crate) fn push(
         &mut self,
         quantities: Vec<Quantity>,
@@ -181,7 +181,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
         Ok(self.device.uplink().taken().0)
     }
 
-    /// `None` if the analysis does not take these samples.
+    /// Feeds raw samples to the analysis. Returns `None` if analysis is disabled or rejects them.
     pub(crate) fn signal(&mut self, stream: Stream, numbers: &[i32], now_ms: u64) -> Option<()> {
         let (analysis, now) = (self.analysis.as_mut()?, time(now_ms));
         analysis.push(stream, numbers, now)?;
@@ -192,12 +192,12 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
         Some(())
     }
 
-    /// `None` without analysis.
+    /// Sets whether the ECG electrodes have contact. Returns `None` if analysis is disabled.
     pub(crate) fn set_electrodes(&mut self, are_on: bool) -> Option<()> {
         self.analysis.as_mut().map(|analysis| analysis.set_electrodes(are_on))
     }
 
-    /// Keeps a sample if one is due or urgent, and returns whether it did. `None` without analysis.
+    /// Stores a sample if one is due or urgent, and returns whether it did. Returns `None` if analysis is disabled.
     pub(crate) fn measure(&mut self, own: Vec<Quantity>, now_ms: u64) -> Option<Result<bool, RecordError>> {
         let (analysis, now) = (self.analysis.as_mut()?, time(now_ms));
         let quantities = analysis.sample(own, now);
@@ -212,7 +212,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
     }
 }
 
-/// The caller's time begins so late that a button can have been held before it.
+/// Offset added to the caller's clock, so that an emulated button hold can be backdated even at time 0.
 const SHIFT: u64 = millis(RESET_HOLD);
 
 const fn millis(duration: Duration) -> u64 {
@@ -223,7 +223,8 @@ const fn time(now_ms: u64) -> Monotonic {
     Monotonic(now_ms.saturating_add(SHIFT))
 }
 
-/// Two pages for the configuration, a quarter of the rest for thinned samples.
+/// Partitions the flash: two pages for the configuration, a quarter of the rest (at least three) for downsampled
+/// history, and the remainder for samples.
 fn layout(pages: u32) -> Layout {
     const PAGE_U32: u32 = 4096;
     let thinned = (pages.saturating_sub(2) / 4).max(3);

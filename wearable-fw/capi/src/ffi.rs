@@ -1,10 +1,10 @@
-//! The C interface. The one place with `unsafe` here: reading what a caller's pointers point at, and calling the caller's
-//! functions.
+//! The C interface, and the crate's only `unsafe` code: it dereferences the caller's pointers and invokes its
+//! callbacks.
 //!
-//! What the caller owes is in `include/vitalward_device.h` and, for each function, under "Safety"; what can be checked is
-//! checked: null, alignment, lengths, text, a handle that is none, a call from within a callback or from a second thread
-//! (refused as busy). Nothing unwinds into C: a panic breaks the handle for good, and every later call says so.
-#![expect(unsafe_code, reason = "C hands over pointers; every block says why it is sound")]
+//! The caller's obligations are in `include/vitalward_device.h` and each function's "Safety" section. The library
+//! checks for null or misaligned pointers, bad lengths, invalid text and invalid handles, and rejects re-entrant or
+//! concurrent calls as busy. Panics never unwind into C: they poison the handle, and later calls return `VW_E_BROKEN`.
+#![expect(unsafe_code, reason = "the C interface takes raw pointers; each block has a safety comment")]
 
 use core::{ffi::c_char, slice};
 use std::{
@@ -39,50 +39,51 @@ use crate::{
     report,
 };
 
-/// It was done.
+/// The call succeeded.
 pub const VW_OK: i32 = 0;
-/// An argument is null, too long, or not what the header asks for. Nothing was done.
+/// An argument is null, too long or otherwise invalid. The call had no effect.
 pub const VW_E_ARGUMENT: i32 = -1;
-/// The device belongs to no gateway yet: pair it first. Nothing was done.
+/// The device must be paired with a gateway first. The call had no effect.
 pub const VW_E_UNPAIRED: i32 = -2;
-/// The storage failed: the sample is not kept, or the device does not start.
+/// Storage failed, so the sample was not stored or the device could not start.
 pub const VW_E_STORAGE: i32 = -3;
-/// Called from within a callback, or by two threads at once. Nothing was done.
+/// The handle was used from a callback or by two threads at once. The call had no effect.
 pub const VW_E_BUSY: i32 = -4;
-/// A fault in this library, or no randomness: the handle can only be freed.
+/// An internal error occurred or the random number generator failed. The handle can only be freed.
 pub const VW_E_BROKEN: i32 = -5;
 
 /// `vw_device_act`: open the pairing window.
 pub const VW_ACT_PAIR: u32 = 1;
-/// `vw_device_act`: the next try is now.
+/// `vw_device_act`: retry the connection immediately.
 pub const VW_ACT_RETRY: u32 = 2;
 /// `vw_device_act`: factory reset.
 pub const VW_ACT_RESET: u32 = 3;
-/// `vw_device_act`: end the session politely.
+/// `vw_device_act`: close the session gracefully.
 pub const VW_ACT_GOODBYE: u32 = 4;
 
-/// `vw_device_tick`: nothing new about the connection.
+/// `vw_device_tick`: leave the connection as it is.
 pub const VW_LINK_NOTHING: i32 = 0;
 /// `vw_device_tick`: connect to the gateway, then call `vw_device_link`.
 pub const VW_LINK_DIAL: i32 = 1;
-/// `vw_device_tick`: send what `vw_device_send` still gives, then close the connection.
+/// `vw_device_tick`: send the remaining bytes from `vw_device_send`, then close the connection.
 pub const VW_LINK_HANG_UP: i32 = 2;
 
-/// Bytes of a page of storage.
+/// Storage page size in bytes.
 pub const VW_PAGE: usize = PAGE;
-/// Fewest pages of storage.
+/// Minimum number of storage pages.
 pub const VW_LEAST_PAGES: u32 = LEAST_PAGES;
-/// Most values in a sample.
+/// Maximum number of values in a sample.
 pub const VW_MOST_VALUES: usize = MAX_QUANTITIES;
-/// Bytes of an event's text, with the zero at its end.
+/// Size of an event's text buffer in bytes, including the NUL terminator.
 pub const VW_TEXT: usize = 256;
 
-/// `VW_EVENT_*` of the header.
+/// Names and values of the C header's `VW_EVENT_*` constants.
 pub const EVENTS: &[(&str, u32)] = report::EVENTS;
-/// `VW_MODE_*` of the header.
+/// Names and values of the C header's `VW_MODE_*` constants.
 pub const MODES: &[(&str, u32)] = report::MODES;
 
-/// `vw_device` of the header. Opaque there. In this order, so that the mark can be read before the rest is believed.
+/// The opaque C handle `vw_device`. The magic number comes first, so that it can be checked before the rest is
+/// accessed.
 #[derive(Debug)]
 #[repr(C)]
 pub struct VwDevice {
@@ -98,25 +99,25 @@ impl core::fmt::Debug for Inner {
     }
 }
 
-/// Stands at the front of a living handle.
+/// Magic number at the start of every valid handle.
 const MAGIC: u64 = 0x5657_4445_5649_4345;
 
-/// Makes a device out of what is stored, or a new one. Its handle is written to `*device`.
+/// Restores a device from storage, or creates a new one, and writes its handle to `*device`.
 ///
 /// # Safety
-/// `config` and `device` are null or point at one of theirs; the configuration's strings are null or end with a zero;
-/// its functions may be called with their contexts until the device is freed.
+/// `config` and `device` must be null or valid pointers. The configuration's strings must be null or NUL-terminated.
+/// Its callbacks and their contexts must stay valid until the device is freed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_new(
     config: *const VwConfig,
     now_ms: u64,
     device: *mut *mut VwDevice,
 ) -> i32 {
-    // SAFETY: the caller guarantees both pointers.
+    // SAFETY: the caller guarantees that `config` and `device` are null or valid.
     unsafe { create(config, None, now_ms, device) }
 }
 
-/// `monitor` is the analysis and the pages for its strips.
+/// Creates a device handle. `monitor` holds the signal analysis and the number of pages for ECG strips.
 ///
 /// # Safety
 /// As for [`vw_device_new`].
@@ -129,19 +130,19 @@ unsafe fn create(
     if device.is_null() || !device.is_aligned() {
         return VW_E_ARGUMENT;
     }
-    // SAFETY: it is neither null nor misaligned, and the caller says that it points at a handle's place.
+    // SAFETY: `device` is non-null and aligned, and the caller guarantees that it is writable.
     unsafe { device.write(core::ptr::null_mut()) };
     if config.is_null() || !config.is_aligned() {
         return VW_E_ARGUMENT;
     }
-    // SAFETY: it is neither null nor misaligned, and every version of the structure begins with its size.
+    // SAFETY: `config` is non-null and aligned, and every version of the structure begins with its size.
     if unsafe { (&raw const (*config).size).read() } != size_of::<VwConfig>() {
         return VW_E_ARGUMENT;
     }
-    // SAFETY: the caller says that it points at a configuration, and that has the size of ours.
+    // SAFETY: the caller guarantees that `config` is valid, and its size matches `VwConfig`.
     let config = unsafe { &*config };
     let (analysis, strip_pages) = monitor.unzip();
-    // SAFETY: the caller says so of the strings.
+    // SAFETY: the caller guarantees that each string is null or NUL-terminated.
     let Some((identity, storage, random)) = (unsafe { read_config(config, strip_pages.unwrap_or(0)) }) else {
         return VW_E_ARGUMENT;
     };
@@ -151,7 +152,7 @@ unsafe fn create(
     match booted {
         Ok(Ok(endpoint)) => {
             let made = Box::new(VwDevice { magic: MAGIC, endpoint: Mutex::new(Inner(endpoint)) });
-            // SAFETY: as above.
+            // SAFETY: `device` was checked above, and the caller guarantees that it is writable.
             unsafe { device.write(Box::into_raw(made)) };
             VW_OK
         }
@@ -160,10 +161,10 @@ unsafe fn create(
     }
 }
 
-/// Does what the person at the device asked for (`VW_ACT_*`); only pairing takes a code.
+/// Performs a user action (`VW_ACT_*`). Only pairing accepts a code.
 ///
 /// # Safety
-/// `device` is null or a living handle; `code` is null or ends with a zero.
+/// `device` must be null or a valid handle. `code` must be null or NUL-terminated.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_act(
     device: *mut VwDevice,
@@ -174,7 +175,7 @@ pub unsafe extern "C" fn vw_device_act(
     let action = match action {
         VW_ACT_PAIR if code.is_null() => Action::Pair(None),
         VW_ACT_PAIR => {
-            // SAFETY: the caller says that it ends with a zero.
+            // SAFETY: the caller guarantees that `code` is NUL-terminated.
             let code = unsafe { text(code, 64) }.and_then(|code| code.parse().ok());
             let Some(code) = code else { return VW_E_ARGUMENT };
             Action::Pair(Some(code))
@@ -184,7 +185,7 @@ pub unsafe extern "C" fn vw_device_act(
         VW_ACT_GOODBYE if code.is_null() => Action::Goodbye,
         _ => return VW_E_ARGUMENT,
     };
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
         guarded(device, |endpoint| {
             endpoint.act(action, now_ms);
@@ -193,13 +194,13 @@ pub unsafe extern "C" fn vw_device_act(
     }
 }
 
-/// There is a connection, or there is none (any more).
+/// Reports whether the connection to the gateway is up.
 ///
 /// # Safety
-/// `device` is null or a living handle.
+/// `device` must be null or a valid handle.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_link(device: *mut VwDevice, up: u8, now_ms: u64) -> i32 {
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
         guarded(device, |endpoint| {
             endpoint.link(up != 0, now_ms);
@@ -208,10 +209,10 @@ pub unsafe extern "C" fn vw_device_link(device: *mut VwDevice, up: u8, now_ms: u
     }
 }
 
-/// Takes bytes that came over the connection.
+/// Processes bytes received from the gateway.
 ///
 /// # Safety
-/// `device` is null or a living handle; `bytes` points at `length` bytes, or `length` is 0.
+/// `device` must be null or a valid handle. `bytes` must point to `length` bytes unless `length` is 0.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_receive(
     device: *mut VwDevice,
@@ -222,9 +223,9 @@ pub unsafe extern "C" fn vw_device_receive(
     if (bytes.is_null() && length > 0) || length > MOST_BYTES {
         return VW_E_ARGUMENT;
     }
-    // SAFETY: it is not null, and the caller says that there are so many bytes.
+    // SAFETY: `bytes` is non-null, and the caller guarantees `length` readable bytes.
     let bytes = if length == 0 { &[] } else { unsafe { slice::from_raw_parts(bytes, length) } };
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
         guarded(device, |endpoint| {
             endpoint.receive(bytes, now_ms);
@@ -233,10 +234,11 @@ pub unsafe extern "C" fn vw_device_receive(
     }
 }
 
-/// Writes the next bytes for the connection to `buffer` and their number to `*written`.
+/// Writes the next outgoing bytes to `buffer` and their count to `*written`.
 ///
 /// # Safety
-/// `device` is null or a living handle; `buffer` has room for `capacity` bytes; `written` is null or points at a size.
+/// `device` must be null or a valid handle. `buffer` must have room for `capacity` bytes. `written` must be null or
+/// writable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_send(
     device: *mut VwDevice,
@@ -247,37 +249,39 @@ pub unsafe extern "C" fn vw_device_send(
     if buffer.is_null() || capacity > MOST_BYTES || written.is_null() || !written.is_aligned() {
         return VW_E_ARGUMENT;
     }
-    // SAFETY: it is neither null nor misaligned, and the caller says that it points at a size.
+    // SAFETY: `written` is non-null and aligned, and the caller guarantees that it is writable.
     unsafe { written.write(0) };
-    // SAFETY: it is not null, and the caller says that there is so much room; zeros may stand there before it is read.
+    // SAFETY: `buffer` is non-null, and the caller guarantees `capacity` writable bytes. Zeroing initialises them
+    // before the slice is created.
     let buffer = unsafe {
         buffer.write_bytes(0, capacity);
         slice::from_raw_parts_mut(buffer, capacity)
     };
     let mut count = 0;
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let result = unsafe {
         guarded(device, |endpoint| {
             count = endpoint.send(buffer);
             VW_OK
         })
     };
-    // SAFETY: as above.
+    // SAFETY: `written` was checked above, and the caller guarantees that it is writable.
     unsafe { written.write(count) };
     result
 }
 
-/// Does what is due, says what is wished of the connection (`VW_LINK_*`) and writes to `*next_ms` when to call again.
+/// Runs expired timers, returns the required connection action (`VW_LINK_*`), and writes the time of the next tick to
+/// `*next_ms`.
 ///
 /// # Safety
-/// `device` is null or a living handle; `next_ms` is null or points at a number.
+/// `device` must be null or a valid handle. `next_ms` must be null or writable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_tick(device: *mut VwDevice, now_ms: u64, next_ms: *mut u64) -> i32 {
     if next_ms.is_null() || !next_ms.is_aligned() {
         return VW_E_ARGUMENT;
     }
     let mut next = u64::MAX;
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let wish = unsafe {
         guarded(device, |endpoint| {
             let (wish, due) = endpoint.tick(now_ms);
@@ -289,27 +293,30 @@ pub unsafe extern "C" fn vw_device_tick(device: *mut VwDevice, now_ms: u64, next
             }
         })
     };
-    // SAFETY: it is neither null nor misaligned, and the caller says that it points at a number.
+    // SAFETY: `next_ms` is non-null and aligned, and the caller guarantees that it is writable.
     unsafe { next_ms.write(next) };
     wish
 }
 
+/// Converts an array of C values to quantities.
+///
 /// # Safety
-/// `values` is null or points at `count` values whose strings are null or end with a zero.
+/// `values` must be null or point to `count` values whose strings are null or NUL-terminated.
 unsafe fn read_values(values: *const VwValue, count: usize) -> Option<Vec<Quantity>> {
     if values.is_null() || !values.is_aligned() || !(1..=MAX_QUANTITIES).contains(&count) {
         return None;
     }
-    // SAFETY: it is neither null nor misaligned, and the caller guarantees the count.
+    // SAFETY: `values` is non-null and aligned, and the caller guarantees `count` elements.
     let values = unsafe { slice::from_raw_parts(values, count) };
-    // SAFETY: the caller guarantees the strings.
+    // SAFETY: the caller guarantees that each string is null or NUL-terminated.
     values.iter().map(|value| unsafe { read_value(value) }).collect()
 }
 
-/// Returns 1 if these values must be pushed now, whatever the sample interval, and 0 if they may wait.
+/// Returns 1 if these values must be pushed now, regardless of the sample interval, and 0 if they can wait.
 ///
 /// # Safety
-/// `device` is null or a living handle; `values` points at `count` values whose strings are null or end with a zero.
+/// `device` must be null or a valid handle. `values` must point to `count` values whose strings are null or
+/// NUL-terminated.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_urgent(
     device: *mut VwDevice,
@@ -317,17 +324,17 @@ pub unsafe extern "C" fn vw_device_urgent(
     count: usize,
     now_ms: u64,
 ) -> i32 {
-    // SAFETY: the caller guarantees the values and their strings.
+    // SAFETY: the caller guarantees `count` valid values whose strings are null or NUL-terminated.
     let Some(quantities) = (unsafe { read_values(values, count) }) else { return VW_E_ARGUMENT };
-    // SAFETY: the caller guarantees a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe { guarded(device, |endpoint| endpoint.is_urgent(&quantities, now_ms).into()) }
 }
 
-/// Keeps a sample until the gateway has it, and writes its number to `*number`.
+/// Stores a sample until the gateway acknowledges it, and writes its sequence number to `*number`.
 ///
 /// # Safety
-/// `device` is null or a living handle; `values` points at `count` values whose strings are null or end with a zero;
-/// `number` is null or points at a number.
+/// `device` must be null or a valid handle. `values` must point to `count` values whose strings are null or
+/// NUL-terminated. `number` must be null or writable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_push(
     device: *mut VwDevice,
@@ -337,11 +344,11 @@ pub unsafe extern "C" fn vw_device_push(
     now_ms: u64,
     number: *mut u64,
 ) -> i32 {
-    // SAFETY: the caller guarantees the values and their strings.
+    // SAFETY: the caller guarantees `count` valid values whose strings are null or NUL-terminated.
     let quantities = unsafe { read_values(values, count) };
     let Some(quantities) = quantities.filter(|_| number.is_aligned()) else { return VW_E_ARGUMENT };
     let mut kept = 0;
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let result = unsafe {
         guarded(device, |endpoint| match endpoint.push(quantities, simulated != 0, now_ms) {
             Ok(seq) => {
@@ -352,7 +359,7 @@ pub unsafe extern "C" fn vw_device_push(
         })
     };
     if !number.is_null() {
-        // SAFETY: it is neither null nor misaligned, and the caller says that it points at a number.
+        // SAFETY: `number` is non-null and aligned, and the caller guarantees that it is writable.
         unsafe { number.write(kept) };
     }
     result
@@ -366,17 +373,17 @@ const fn record_error(error: &RecordError) -> i32 {
     }
 }
 
-/// Writes the next event to `*event`. 1 if there was one, 0 if not.
+/// Writes the next event to `*event` and returns 1, or returns 0 if there is none.
 ///
 /// # Safety
-/// `device` is null or a living handle; `event` is null or points at an event.
+/// `device` must be null or a valid handle. `event` must be null or writable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_event(device: *mut VwDevice, event: *mut VwEvent) -> i32 {
     if event.is_null() || !event.is_aligned() {
         return VW_E_ARGUMENT;
     }
     let mut report = None;
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let result = unsafe {
         guarded(device, |endpoint| {
             report = endpoint.event();
@@ -388,56 +395,56 @@ pub unsafe extern "C" fn vw_device_event(device: *mut VwDevice, event: *mut VwEv
         let end = (0..VW_TEXT).rev().find(|end| report.text.is_char_boundary(*end)).unwrap_or(0);
         let bytes = report.text.bytes().take(end);
         text.iter_mut().zip(bytes).for_each(|(place, byte)| *place = c_char::from_ne_bytes([byte]));
-        // SAFETY: it is neither null nor misaligned, and the caller says that it points at an event.
+        // SAFETY: `event` is non-null and aligned, and the caller guarantees that it is writable.
         unsafe { event.write(VwEvent { number: report.number, kind: report.kind as u32, text }) };
     }
     result
 }
 
-/// Frees a device. What is stored stays.
+/// Frees a device handle. Stored data is preserved.
 ///
 /// # Safety
-/// `device` is null or a living handle, which no other call uses or will use.
+/// `device` must be null or a valid handle that is not in use and will not be used again.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_free(device: *mut VwDevice) -> i32 {
     if device.is_null() {
         return VW_OK;
     }
-    // SAFETY: the caller says that it is a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let free = unsafe { living(device) };
     match free.map(|device| device.endpoint.try_lock()) {
         None => return VW_E_ARGUMENT,
         Some(Err(TryLockError::WouldBlock)) => return VW_E_BUSY,
-        // A broken one is freed as well.
+        // A handle poisoned by a panic can still be freed.
         Some(Ok(_) | Err(TryLockError::Poisoned(_))) => {}
     }
-    // SAFETY: it is a living handle, so `vw_device_new` made it by `Box::into_raw`, and nobody uses it any more.
+    // SAFETY: a valid handle comes from `Box::into_raw` in `create`, and the caller no longer uses it.
     let mut device = unsafe { Box::from_raw(device) };
     device.magic = 0;
     catch_unwind(AssertUnwindSafe(|| drop(device))).map_or(VW_E_BROKEN, |()| VW_OK)
 }
 
-/// Longest buffer that anybody hands over; more is a mistake.
+/// Maximum buffer length. Anything larger is treated as a caller error.
 const MOST_BYTES: usize = 1 << 24;
 
-/// The device behind a handle, unless it is null, misaligned or has not the mark of one.
+/// Dereferences a handle. Returns `None` if it is null, misaligned or lacks the magic number.
 ///
 /// # Safety
-/// It is null, or 8 bytes can be read there; if those are the mark, it is a living handle.
+/// `device` must be null or point to 8 readable bytes. If they hold the magic number, it must be a valid handle.
 unsafe fn living<'a>(device: *const VwDevice) -> Option<&'a VwDevice> {
-    // SAFETY: neither null nor misaligned, and only the mark is read before it is known to be a handle.
+    // SAFETY: `device` is checked for null and alignment first, and only the magic number is read.
     let marked =
         !device.is_null() && device.is_aligned() && unsafe { (&raw const (*device).magic).read() } == MAGIC;
-    // SAFETY: it has the mark. A handle is only changed behind its lock.
+    // SAFETY: the magic number matches, and a handle is only mutated under its lock.
     marked.then(|| unsafe { &*device })
 }
 
-/// Does `work` on a living handle, alone, and lets no panic out.
+/// Runs `work` with the handle locked, and converts a panic to `VW_E_BROKEN`.
 ///
 /// # Safety
-/// `device` is null or a living handle.
+/// `device` must be null or a valid handle.
 unsafe fn guarded(device: *mut VwDevice, work: impl FnOnce(&mut Endpoint<Storage, Random>) -> i32) -> i32 {
-    // SAFETY: the caller says so.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let Some(device) = (unsafe { living(device) }) else { return VW_E_ARGUMENT };
     let worked = catch_unwind(AssertUnwindSafe(|| match device.endpoint.try_lock() {
         Ok(mut inner) => work(&mut inner.0),
@@ -447,31 +454,33 @@ unsafe fn guarded(device: *mut VwDevice, work: impl FnOnce(&mut Endpoint<Storage
     worked.unwrap_or(VW_E_BROKEN)
 }
 
-/// Text of at most `most` bytes before its zero.
+/// Reads a NUL-terminated UTF-8 string of up to `most` bytes.
 ///
 /// # Safety
-/// `pointer` is null, or the bytes up to a zero, or `most` + 1 of them, can be read and nobody changes them meanwhile.
+/// `pointer` must be null, or readable up to a NUL or for `most` + 1 bytes. The bytes must not change while borrowed.
 unsafe fn text<'a>(pointer: *const c_char, most: usize) -> Option<&'a str> {
     if pointer.is_null() {
         return None;
     }
-    // SAFETY: up to the zero everything can be read, and the search stops there.
+    // SAFETY: the string is readable up to its NUL terminator, where the search stops.
     let length = (0..=most).find(|at| unsafe { pointer.add(*at).read() } == 0)?;
-    // SAFETY: so many bytes were just read.
+    // SAFETY: the search above has just read `length` bytes.
     let bytes = unsafe { slice::from_raw_parts(pointer.cast::<u8>(), length) };
     str::from_utf8(bytes).ok()
 }
 
+/// Validates and converts the C configuration.
+///
 /// # Safety
-/// Its strings are null or end with a zero.
+/// The strings in `config` must be null or NUL-terminated.
 unsafe fn read_config(config: &VwConfig, strip_pages: u8) -> Option<(Identity, Storage, Random)> {
     let made_up = config.storage_key.iter().all(|byte| Some(byte) == config.storage_key.first());
-    // As memory that nobody wrote, or erased flash.
+    // Reject a device ID that looks like zeroed memory or erased flash.
     let nobody = [[0; 16], [0xff; 16]].contains(&config.device_id);
     if made_up || nobody {
         return None;
     }
-    // SAFETY: the caller says so of the strings.
+    // SAFETY: the caller guarantees that each string is null or NUL-terminated.
     let (name, firmware, hardware) =
         unsafe { (text(config.name, 64)?, text(config.firmware, 64)?, text(config.hardware, 64)?) };
     let printable = firmware.len() <= 32 && firmware.chars().all(|c| c.is_ascii_graphic() || c == ' ');
@@ -493,16 +502,18 @@ unsafe fn read_config(config: &VwConfig, strip_pages: u8) -> Option<(Identity, S
     (printable && fits).then_some((identity, storage, random))
 }
 
+/// Converts a C value to a quantity.
+///
 /// # Safety
-/// Its strings are null or end with a zero.
+/// The strings in `value` must be null or NUL-terminated.
 unsafe fn read_value(value: &VwValue) -> Option<Quantity> {
     let code = if value.loinc.is_null() {
         Code::Mdc(value.mdc)
     } else {
-        // SAFETY: the caller says so of the strings.
+        // SAFETY: the caller guarantees that each string is null or NUL-terminated.
         Code::Loinc(unsafe { text(value.loinc, MAX_TEXT) }?.into())
     };
-    // SAFETY: as above.
+    // SAFETY: the caller guarantees that each string is null or NUL-terminated.
     let unit = unsafe { text(value.unit, MAX_TEXT) }?.into();
     let reading = match value.missing.checked_sub(1) {
         Some(reason) => Err(Reason(reason)),

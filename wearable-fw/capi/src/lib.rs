@@ -1,9 +1,9 @@
-//! The wearable's device as a C library: pairing, login, samples kept until they are acknowledged, for makers who have their
-//! own firmware. It opens no socket, reads no clock and keeps no file: bytes, the time, randomness and storage come
-//! from the caller.
+//! The wearable's device logic as a C library, for manufacturers with their own firmware: pairing, login, and storage
+//! of samples until they are acknowledged. It does no I/O. The caller supplies network bytes, time, randomness and
+//! storage.
 //!
-//! The interface is `include/vitalward_device.h`. [`ffi`] is its one door and the one place with `unsafe`; behind it
-//! `endpoint` speaks to [`wearable_core::device`], whose rules hold here as on our own boards.
+//! The interface is `include/vitalward_device.h`. [`ffi`] implements it and contains all `unsafe` code. It calls
+//! [`wearable_core::device`] through `endpoint`, so C devices behave like Vitalward's own boards.
 #![warn(missing_docs)]
 
 mod analysis;

@@ -1,4 +1,4 @@
-//! The device's events as C gets them: a kind, a number, a sentence. Knows no pointer.
+//! Converts device events to the form used in C: a type, a number and a message.
 
 use wearable_core::{
     device::Event,
@@ -7,14 +7,14 @@ use wearable_core::{
 
 macro_rules! kinds {
     ($($kind:ident = $number:literal, $name:literal;)+) => {
-        /// What an event is about.
+        /// The event type.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         #[repr(u32)]
         pub(crate) enum Kind {
             $($kind = $number,)+
         }
 
-        /// The header's names.
+        /// Names and values of the C header's `VW_EVENT_*` constants.
         pub(crate) const EVENTS: &[(&str, u32)] = &[$(($name, $number)),+];
     };
 }
@@ -36,7 +36,7 @@ kinds! {
     Reset = 14, "VW_EVENT_RESET";
 }
 
-/// An event.
+/// A device event, ready to be copied to C.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) kind: Kind,
@@ -60,7 +60,7 @@ impl From<Event> for Report {
                 Kind::Lost,
                 gap.samples,
                 format!(
-                    "{} samples between {} and {} were given up for want of room",
+                    "{} samples between {} and {} were dropped because storage was full",
                     gap.samples, gap.first.0, gap.last.0
                 ),
             ),
@@ -79,7 +79,7 @@ impl From<Event> for Report {
                 status.version.into(),
                 format!("firmware {}: {}", status.version, status.state),
             ),
-            Event::ResetDone => report(Kind::Reset, 0, "keys, binding and samples are erased".into()),
+            Event::ResetDone => report(Kind::Reset, 0, "keys, pairing and samples are erased".into()),
             other @ (Event::ResetAsked | Event::Waveform(_) | Event::Restart) => {
                 report(Kind::Other, 0, format!("{other:?}"))
             }
@@ -87,7 +87,7 @@ impl From<Event> for Report {
     }
 }
 
-/// The header's names, by number.
+/// Names and values of the C header's `VW_MODE_*` constants.
 pub(crate) const MODES: &[(&str, u32)] = &[
     ("VW_MODE_UNPROVISIONED", mode(Mode::Unprovisioned)),
     ("VW_MODE_PAIRING_OPEN", mode(Mode::PairingOpen)),

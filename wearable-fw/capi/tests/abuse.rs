@@ -1,6 +1,6 @@
-//! What a C program can get wrong, and what the library then does: refuse, and go on.
-#![expect(unsafe_code, reason = "it calls the library as C does")]
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may stop")]
+//! Tests that the library rejects misuse by a C program without crashing.
+#![expect(unsafe_code, reason = "the tests call the C interface")]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests may panic")]
 
 use std::{
     ffi::{CStr, CString, c_int, c_void},
@@ -12,13 +12,13 @@ use vitalward_device::ffi::*;
 
 const PAGES: u32 = 8;
 
-/// What the callbacks work on.
+/// State shared with the test callbacks.
 struct World {
     bytes: Vec<u8>,
     random: u8,
     random_fails: bool,
     storage_fails: bool,
-    /// Called from within a callback.
+    /// If non-null, the random number callback re-enters the library with this handle.
     reenter: *mut VwDevice,
     answered: i32,
 }
@@ -114,7 +114,7 @@ const VALUE: VwValue = VwValue {
 };
 
 #[test]
-fn signals_that_a_device_has_not_declared_are_refused() {
+fn undeclared_signals_are_rejected() {
     let mut world = World::new();
     let good = VwSignals { ecg_hz: 250, ppg_hz: 100, acceleration_hz: 0, strip_pages: 0, simulated: 1 };
     let (config, numbers) = (config(&mut world), [i32::MAX, i32::MIN, 0]);
@@ -152,7 +152,7 @@ fn signals_that_a_device_has_not_declared_are_refused() {
 }
 
 #[test]
-fn a_configuration_that_is_wrong_makes_no_device() {
+fn invalid_configuration_is_rejected() {
     let mut world = World::new();
     let good = config(&mut world);
     let long = CString::new("x".repeat(33)).unwrap();
@@ -168,7 +168,7 @@ fn a_configuration_that_is_wrong_makes_no_device() {
         ("empty name", |config, _, _| config.name = c"".as_ptr()),
         ("name", |config, _, _| config.name = c"../x".as_ptr()),
         ("long name", |config, long, _| config.name = long.as_ptr()),
-        ("no text", |config, _, umlaut| config.name = umlaut.as_ptr().cast()),
+        ("name is not UTF-8", |config, _, umlaut| config.name = umlaut.as_ptr().cast()),
         ("long firmware", |config, long, _| config.firmware = long.as_ptr()),
         ("no hardware", |config, _, _| config.hardware = null()),
         ("few pages", |config, _, _| config.storage.pages = VW_LEAST_PAGES - 1),
@@ -193,7 +193,7 @@ fn a_configuration_that_is_wrong_makes_no_device() {
 }
 
 #[test]
-fn nothing_is_done_with_null_or_with_what_is_no_handle() {
+fn invalid_pointers_and_handles_have_no_effect() {
     let mut world = World::new();
     let device = made(&mut world);
     let (mut number, mut size, mut buffer) = (0, 0, [0_u8; 16]);
@@ -203,13 +203,13 @@ fn nothing_is_done_with_null_or_with_what_is_no_handle() {
         assert_eq!(unsafe { vw_device_act(none, VW_ACT_PAIR, null(), 0) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_link(none, 1, 0) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_receive(none, buffer.as_ptr(), 1, 0) }, VW_E_ARGUMENT);
-        assert_eq!(unsafe { vw_device_receive(none, null(), 0, 0) }, VW_E_ARGUMENT, "nor with no bytes");
+        assert_eq!(unsafe { vw_device_receive(none, null(), 0, 0) }, VW_E_ARGUMENT, "the handle is checked even for empty input");
         assert_eq!(unsafe { vw_device_send(none, buffer.as_mut_ptr(), 16, &mut size) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_tick(none, 0, &mut number) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_push(none, &VALUE, 1, 1, 0, null_mut()) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_event(none, &mut event) }, VW_E_ARGUMENT);
     }
-    assert_eq!(unsafe { vw_device_free(null_mut()) }, VW_OK, "as C's free");
+    assert_eq!(unsafe { vw_device_free(null_mut()) }, VW_OK, "freeing null succeeds, as in C");
     assert_eq!(unsafe { vw_device_free(garbage.as_mut_ptr().cast()) }, VW_E_ARGUMENT);
 
     for code in
@@ -222,7 +222,7 @@ fn nothing_is_done_with_null_or_with_what_is_no_handle() {
     }
     assert_eq!(unsafe { vw_device_receive(device, null(), 1, 0) }, VW_E_ARGUMENT);
     assert_eq!(unsafe { vw_device_receive(device, buffer.as_ptr(), usize::MAX, 0) }, VW_E_ARGUMENT);
-    assert_eq!(unsafe { vw_device_receive(device, null(), 0, 0) }, VW_OK, "no bytes are no mistake");
+    assert_eq!(unsafe { vw_device_receive(device, null(), 0, 0) }, VW_OK, "empty input is valid");
     assert_eq!(unsafe { vw_device_send(device, null_mut(), 16, &mut size) }, VW_E_ARGUMENT);
     assert_eq!(unsafe { vw_device_send(device, buffer.as_mut_ptr(), 16, null_mut()) }, VW_E_ARGUMENT);
     assert_eq!(unsafe { vw_device_send(device, buffer.as_mut_ptr(), usize::MAX, &mut size) }, VW_E_ARGUMENT);
@@ -241,19 +241,19 @@ fn nothing_is_done_with_null_or_with_what_is_no_handle() {
         assert_eq!(unsafe { vw_device_push(device, &wrong, 1, 1, 0, null_mut()) }, VW_E_ARGUMENT);
     }
     assert_eq!(unsafe { vw_device_push(device, &VALUE, 1, 1, 0, null_mut()) }, VW_E_UNPAIRED);
-    assert_eq!(next_event(device), None, "after all that it is as it was");
+    assert_eq!(next_event(device), None, "rejected calls must produce no events");
     assert_eq!(unsafe { vw_device_free(device) }, VW_OK);
 }
 
 #[test]
-fn it_pairs_by_the_rules_of_every_device() {
+fn pairing_shows_a_code_and_starts_the_handshake() {
     let mut world = World::new();
     let device = made(&mut world);
     let mut next = 0;
-    assert_eq!(unsafe { vw_device_tick(device, 0, &mut next) }, VW_LINK_NOTHING, "nobody asked for anything");
+    assert_eq!(unsafe { vw_device_tick(device, 0, &mut next) }, VW_LINK_NOTHING, "an unpaired device must not connect unprompted");
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_PAIR, null(), 1) }, VW_OK);
     let said: Vec<_> = std::iter::from_fn(|| next_event(device)).collect();
-    assert!(said.iter().any(|(kind, text)| *kind == 2 && text.len() == 11), "it shows its code: {said:?}");
+    assert!(said.iter().any(|(kind, text)| *kind == 2 && text.len() == 11), "expected a pairing code event: {said:?}");
     assert_eq!(unsafe { vw_device_tick(device, 1, &mut next) }, VW_LINK_DIAL);
     assert!(next > 1);
     assert_eq!(unsafe { vw_device_link(device, 1, 2) }, VW_OK);
@@ -261,19 +261,19 @@ fn it_pairs_by_the_rules_of_every_device() {
     while unsafe { vw_device_send(device, one.as_mut_ptr(), 1, &mut count) } == VW_OK && count == 1 {
         sent += 1;
     }
-    assert!(sent > 20, "it opened the pairing, byte by byte: {sent}");
+    assert!(sent > 20, "expected a pairing request, got {sent} bytes");
     assert_eq!(
         unsafe { vw_device_receive(device, [0xff_u8; 64].as_ptr(), 64, 3) },
         VW_OK,
-        "garbage is no crash"
+        "malformed input must not crash the library"
     );
     assert!(std::iter::from_fn(|| next_event(device)).count() > 0);
     assert_eq!(unsafe { vw_device_free(device) }, VW_OK);
 }
 
-/// Only the size is there to be read: the structure of an older header may be shorter.
+/// An older header's structure may be shorter, so only its size field is safe to read.
 #[test]
-fn a_configuration_of_another_size_is_not_read_further() {
+fn configuration_of_wrong_size_is_not_read() {
     let older = size_of::<usize>();
     let mut device = std::ptr::dangling_mut();
     assert_eq!(unsafe { vw_device_new((&raw const older).cast(), 0, &mut device) }, VW_E_ARGUMENT);
@@ -281,31 +281,31 @@ fn a_configuration_of_another_size_is_not_read_further() {
 }
 
 #[test]
-fn a_person_can_reset_retry_and_part() {
+fn reset_retry_and_goodbye_actions_work() {
     let mut world = World::new();
     let device = made(&mut world);
     let mut next = 0;
     assert_eq!(unsafe { vw_device_tick(device, 0, &mut next) }, VW_LINK_NOTHING);
-    assert_eq!(next, u64::MAX, "nothing is due");
+    assert_eq!(next, u64::MAX, "no timer is pending");
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_RETRY, null(), 0) }, VW_OK);
-    assert_eq!(next_event(device).unwrap().0, 9, "there is nothing to try");
+    assert_eq!(next_event(device).unwrap().0, 9, "an unpaired device must refuse to retry");
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_PAIR, null(), 0) }, VW_OK);
     assert_eq!(unsafe { vw_device_tick(device, 0, &mut next) }, VW_LINK_DIAL);
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_RESET, null(), 1) }, VW_OK);
     let kinds: Vec<u32> = std::iter::from_fn(|| next_event(device)).map(|(kind, _)| kind).collect();
-    assert_eq!(kinds.last(), Some(&14), "it is done: {kinds:?}");
+    assert_eq!(kinds.last(), Some(&14), "expected a reset event: {kinds:?}");
     assert_eq!(unsafe { vw_device_link(device, 0, 2) }, VW_OK);
     assert_eq!(
         unsafe { vw_device_tick(device, 2, &mut next) },
         VW_LINK_NOTHING,
-        "no window is open any more"
+        "the reset must close the pairing window"
     );
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_GOODBYE, null(), 3) }, VW_OK);
     assert_eq!(unsafe { vw_device_free(device) }, VW_OK);
 }
 
 #[test]
-fn a_callback_that_calls_back_is_told_busy() {
+fn reentrant_call_returns_busy() {
     let mut world = World::new();
     let device = made(&mut world);
     world.reenter = device;
@@ -313,14 +313,14 @@ fn a_callback_that_calls_back_is_told_busy() {
     assert_eq!(world.answered, VW_E_BUSY);
     let mut other = null_mut();
     assert_eq!(unsafe { vw_device_new(&config(&mut world), 0, &mut other) }, VW_OK);
-    assert_eq!(world.answered, VW_OK, "another handle than the one at work is free");
+    assert_eq!(world.answered, VW_OK, "a callback may use a different handle");
     world.reenter = null_mut();
     assert_eq!(unsafe { vw_device_free(other) }, VW_OK);
     assert_eq!(unsafe { vw_device_free(device) }, VW_OK);
 }
 
 #[test]
-fn without_randomness_the_handle_breaks_and_says_so_for_good() {
+fn rng_failure_permanently_breaks_the_handle() {
     let mut world = World::new();
     let device = made(&mut world);
     world.random_fails = true;
@@ -337,7 +337,7 @@ fn without_randomness_the_handle_breaks_and_says_so_for_good() {
 }
 
 #[test]
-fn a_storage_that_fails_is_told() {
+fn storage_failure_is_reported() {
     let mut world = World::new();
     world.storage_fails = true;
     let mut none = null_mut();

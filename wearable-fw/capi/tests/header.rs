@@ -1,5 +1,5 @@
-//! The header against the library: every number, every structure's size and every field's place, every function.
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "a test may stop")]
+//! Checks that the C header matches the library: constants, structure sizes, field offsets and function signatures.
+#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests may panic")]
 
 use std::{fmt::Write, fs, mem::offset_of, path::Path, process::Command};
 
@@ -7,7 +7,7 @@ use vitalward_device::ffi;
 
 const HEADER: &str = include_str!("../include/vitalward_device.h");
 
-/// Lets gcc compile `text` behind the header; gives what it says.
+/// Compiles `text` with the header included, and returns gcc's diagnostics on failure.
 fn compile(text: &str) -> Result<(), String> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("check.c");
@@ -64,18 +64,18 @@ fn assertions() -> String {
 }
 
 #[test]
-fn numbers_sizes_and_places_are_those_of_the_library() {
+fn constants_sizes_and_offsets_match_the_library() {
     let text = assertions();
     compile(&text).unwrap();
     let wrong = text.replacen(" == ", " == 1 + ", 1);
-    assert!(compile(&wrong).unwrap_err().contains("size of vw_storage"), "gcc really compares");
+    assert!(compile(&wrong).unwrap_err().contains("size of vw_storage"), "gcc must reject a false assertion");
     let named = HEADER.lines().filter(|line| line.starts_with("#define VW_")).count();
     let checked = text.lines().filter(|line| line.contains("(VW_")).count();
-    assert_eq!(named, checked + 1, "every number but VW_NOT_ASSESSED is compared");
+    assert_eq!(named, checked + 1, "every constant except VW_NOT_ASSESSED must be checked");
 }
 
 #[test]
-fn it_is_c_of_1999_and_cpp_too() {
+fn header_is_valid_c99_with_cpp_guard() {
     compile("int main(void) { return VW_OK; }").unwrap();
     let header = Path::new(env!("CARGO_MANIFEST_DIR")).join("include/vitalward_device.h");
     let said = Command::new("gcc")
@@ -86,9 +86,9 @@ fn it_is_c_of_1999_and_cpp_too() {
     assert!(HEADER.contains("extern \"C\" {"));
 }
 
-/// The exported functions, as the source writes them, with C's types.
+/// Translates each exported Rust signature to C and compares it with the header.
 #[test]
-fn every_function_is_declared_as_it_is() {
+fn header_declares_every_exported_function() {
     let source = concat!(include_str!("../src/ffi.rs"), include_str!("../src/ffi/signals.rs"));
     let mut functions = 0;
     for exported in source.split("#[unsafe(no_mangle)]").skip(1) {
@@ -120,7 +120,7 @@ fn every_function_is_declared_as_it_is() {
                 format!("{constant}{base} {}", "*".repeat(stars))
             })
             .collect();
-        // Declaring it once more is an error unless it is the same.
+        // Redeclaring a function compiles only if both signatures match.
         compile(&format!("int32_t {name}({});", parameters.join(", "))).unwrap();
         assert!(HEADER.contains(&format!("int32_t {name}(")), "{name}");
         functions += 1;

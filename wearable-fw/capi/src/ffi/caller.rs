@@ -1,5 +1,5 @@
-//! What the caller gave the device: its storage and its generator, as the core wants them. Only the caller's functions see
-//! the contexts.
+//! Adapts the C caller's storage and random number callbacks to the firmware's traits. Context pointers are passed
+//! through and never dereferenced.
 
 use core::ffi::{c_int, c_void};
 
@@ -11,7 +11,7 @@ use rand_core::{TryCryptoRng, TryRng};
 
 use crate::endpoint::PAGE;
 
-/// The caller's storage, complete.
+/// The caller's storage callbacks, all checked to be non-null.
 pub(crate) struct Storage {
     pub(super) context: *mut c_void,
     pub(super) capacity: usize,
@@ -20,7 +20,7 @@ pub(crate) struct Storage {
     pub(super) erase: extern "C" fn(*mut c_void, u32) -> c_int,
 }
 
-/// A function of the caller's said no, or was asked for nonsense.
+/// A storage callback failed, or an access was misaligned or out of bounds.
 #[derive(Debug)]
 pub(crate) struct StorageFailed(NorFlashErrorKind);
 
@@ -74,7 +74,7 @@ impl NorFlash for Storage {
 
 impl MultiwriteNorFlash for Storage {}
 
-/// The caller's generator.
+/// The caller's random number generator.
 pub(crate) struct Random {
     pub(super) context: *mut c_void,
     pub(super) fill: extern "C" fn(*mut c_void, *mut u8, usize) -> c_int,
@@ -97,8 +97,9 @@ impl TryRng for Random {
 
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Self::Error> {
         let code = (self.fill)(self.context, bytes.as_mut_ptr(), bytes.len());
-        // No key may be made of nothing. It ends in `guarded`, which breaks the handle.
-        assert!(code == 0, "no randomness");
+        // Panic instead of generating a key without randomness. The C entry point catches the panic, and the handle
+        // becomes unusable.
+        assert!(code == 0, "the random number callback failed");
         Ok(())
     }
 }

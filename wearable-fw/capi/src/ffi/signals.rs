@@ -10,13 +10,13 @@ use super::{
 };
 use crate::analysis::{Analysis, MOST_RESULTS};
 
-/// `vw_device_signal`: the ECG, microvolt.
+/// `vw_device_signal`: ECG samples in microvolts.
 pub const VW_SIGNAL_ECG: u32 = 0;
-/// `vw_device_signal`: pairs of red and infrared light, counts of 18 bits.
+/// `vw_device_signal`: pairs of red and infrared PPG samples, as 18-bit counts.
 pub const VW_SIGNAL_PPG: u32 = 1;
-/// `vw_device_signal`: triples of x, y and z, mg.
+/// `vw_device_signal`: triples of x, y and z acceleration in mg.
 pub const VW_SIGNAL_ACCELERATION: u32 = 2;
-/// The most values that a caller adds in `vw_device_measure`.
+/// Maximum number of values that a caller may add in `vw_device_measure`.
 pub const VW_MOST_OWN_VALUES: usize = VW_MOST_VALUES - MOST_RESULTS;
 
 /// Like `vw_device_new`, for a device with rhythm analysis.
@@ -30,22 +30,22 @@ pub unsafe extern "C" fn vw_device_new_monitor(
     now_ms: u64,
     device: *mut *mut VwDevice,
 ) -> i32 {
-    // SAFETY: it is aligned, and the caller guarantees the rest.
+    // SAFETY: `signals` is aligned, and the caller guarantees that it is null or valid.
     let signals = if signals.is_aligned() { unsafe { signals.as_ref() } } else { None };
     let monitor = signals.and_then(|signals| {
         let rates = [signals.ecg_hz, signals.ppg_hz, signals.acceleration_hz];
         Some((Analysis::new(rates, signals.simulated != 0)?, signals.strip_pages))
     });
-    // Bad signals are refused like a missing configuration, which also clears the handle.
+    // For invalid signal settings, pass a null configuration, so that `create` fails and clears the output handle.
     let config = if monitor.is_some() { config } else { core::ptr::null() };
-    // SAFETY: the caller guarantees both pointers.
+    // SAFETY: the caller guarantees that `config` and `device` are null or valid.
     unsafe { create(config, monitor, now_ms, device) }
 }
 
-/// Takes samples of a signal (`VW_SIGNAL_*`), the last of them taken now.
+/// Feeds raw samples of a signal (`VW_SIGNAL_*`). The last sample is dated `now_ms`.
 ///
 /// # Safety
-/// `device` is null or a living handle; `numbers` is null or points at `count` numbers.
+/// `device` must be null or a valid handle. `numbers` must be null or point to `count` numbers.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_signal(
     device: *mut VwDevice,
@@ -63,9 +63,9 @@ pub unsafe extern "C" fn vw_device_signal(
     if numbers.is_null() || !numbers.is_aligned() || count > MOST_BYTES / size_of::<i32>() {
         return VW_E_ARGUMENT;
     }
-    // SAFETY: it is neither null nor misaligned, and the caller guarantees the count.
+    // SAFETY: `numbers` is non-null and aligned, and the caller guarantees `count` elements.
     let numbers = unsafe { slice::from_raw_parts(numbers, count) };
-    // SAFETY: the caller guarantees a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
         guarded(device, |endpoint| endpoint.signal(stream, numbers, now_ms).map_or(VW_E_ARGUMENT, |()| VW_OK))
     }
@@ -74,18 +74,19 @@ pub unsafe extern "C" fn vw_device_signal(
 /// Reports whether the ECG electrodes have contact.
 ///
 /// # Safety
-/// `device` is null or a living handle.
+/// `device` must be null or a valid handle.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_electrodes(device: *mut VwDevice, on: u8) -> i32 {
-    // SAFETY: the caller guarantees a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe { guarded(device, |endpoint| endpoint.set_electrodes(on != 0).map_or(VW_E_ARGUMENT, |()| VW_OK)) }
 }
 
-/// Ends a second. Returns 1 if a sample was due or urgent and is stored, and 0 if none was needed.
+/// Evaluates the signals; call it once per second. Returns 1 if a due or urgent sample was stored, and 0 if none was
+/// needed.
 ///
 /// # Safety
-/// `device` is null or a living handle; `values` points at `count` values whose strings are null or end with a zero, or
-/// `count` is 0.
+/// `device` must be null or a valid handle. Unless `count` is 0, `values` must point to `count` values whose strings
+/// are null or NUL-terminated.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_measure(
     device: *mut VwDevice,
@@ -95,12 +96,12 @@ pub unsafe extern "C" fn vw_device_measure(
 ) -> i32 {
     let own = match count {
         0 => Some(Vec::new()),
-        // SAFETY: the caller guarantees the values and their strings.
+        // SAFETY: the caller guarantees `count` valid values whose strings are null or NUL-terminated.
         1..=VW_MOST_OWN_VALUES => unsafe { read_values(values, count) },
         _ => None,
     };
     let Some(own) = own else { return VW_E_ARGUMENT };
-    // SAFETY: the caller guarantees a living handle.
+    // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
         guarded(device, |endpoint| match endpoint.measure(own, now_ms) {
             Some(Ok(is_stored)) => is_stored.into(),

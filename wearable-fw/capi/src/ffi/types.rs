@@ -1,76 +1,76 @@
-//! The structures of the header, field by field as C lays them out.
+//! Rust definitions of the C header's structures, with identical layout.
 
 use core::ffi::{c_char, c_int, c_void};
 
 use super::VW_TEXT;
 
-/// `vw_storage` of the header.
+/// Storage callbacks (`vw_storage` in C).
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct VwStorage {
-    /// Handed to the three functions.
+    /// Opaque pointer passed to each storage callback.
     pub context: *mut c_void,
-    /// Pages of 4096 bytes.
+    /// Storage size, in pages of 4096 bytes.
     pub pages: u32,
-    /// Reads bytes from an offset; 0 if it did.
+    /// Reads bytes at an offset. Returns 0 on success.
     pub read: Option<extern "C" fn(*mut c_void, u32, *mut u8, usize) -> c_int>,
-    /// Writes bytes at an offset, durably; only clears bits; 0 if it did.
+    /// Durably writes bytes at an offset, only clearing bits as NOR flash does. Returns 0 on success.
     pub write: Option<extern "C" fn(*mut c_void, u32, *const u8, usize) -> c_int>,
-    /// Sets a page to ones, durably; 0 if it did.
+    /// Durably erases a page to 0xFF. Returns 0 on success.
     pub erase: Option<extern "C" fn(*mut c_void, u32) -> c_int>,
 }
 
-/// `vw_random` of the header.
+/// Random number callback (`vw_random` in C).
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct VwRandom {
-    /// Handed to the function.
+    /// Opaque pointer passed to `fill`.
     pub context: *mut c_void,
-    /// Fills a buffer from a true generator; 0 if it did.
+    /// Fills a buffer from a true random number generator. Returns 0 on success.
     pub fill: Option<extern "C" fn(*mut c_void, *mut u8, usize) -> c_int>,
 }
 
-/// `vw_config` of the header.
+/// Device configuration (`vw_config` in C).
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct VwConfig {
-    /// `sizeof(vw_config)`.
+    /// Must be `sizeof(vw_config)`.
     pub size: usize,
     /// The device's UUID.
     pub device_id: [u8; 16],
-    /// Seals what is stored.
+    /// The key that encrypts stored data.
     pub storage_key: [u8; 32],
-    /// What people call the device.
+    /// The device's display name.
     pub name: *const c_char,
     /// Name of the firmware.
     pub firmware: *const c_char,
-    /// The hardware.
+    /// The hardware model.
     pub hardware: *const c_char,
     /// Version of the firmware.
     pub firmware_version: u32,
-    /// Storage.
+    /// The storage callbacks.
     pub storage: VwStorage,
-    /// Randomness.
+    /// The random number callback.
     pub random: VwRandom,
 }
 
-/// `vw_signals` of the header.
+/// Signal analysis settings (`vw_signals` in C).
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct VwSignals {
-    /// 100 to 500.
+    /// ECG sample rate, 100 to 500 Hz.
     pub ecg_hz: u16,
-    /// 25 to 400, or 0 without the sensor.
+    /// PPG sample rate, 25 to 400 Hz, or 0 if there is no sensor.
     pub ppg_hz: u16,
-    /// 25 to 200, or 0 without the sensor.
+    /// Accelerometer sample rate, 25 to 200 Hz, or 0 if there is no sensor.
     pub acceleration_hz: u16,
-    /// Pages for ECG strips, behind those of `vw_storage`.
+    /// Number of extra storage pages for ECG strips, located after the pages in `vw_storage`.
     pub strip_pages: u8,
-    /// 1 if the signals are made up or played back.
+    /// 1 if the signals are synthetic or replayed.
     pub simulated: u8,
 }
 
-/// `vw_value` of the header.
+/// One measured value (`vw_value` in C).
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct VwValue {
@@ -78,30 +78,30 @@ pub struct VwValue {
     pub loinc: *const c_char,
     /// UCUM unit.
     pub unit: *const c_char,
-    /// MDC code, if there is no LOINC one.
+    /// MDC code, used if `loinc` is null.
     pub mdc: u32,
-    /// Digits.
+    /// The value's mantissa: the value is `mantissa * 10^exponent`.
     pub mantissa: i32,
-    /// Calibration's version.
+    /// Version of the sensor calibration.
     pub calibration: u16,
-    /// Power of ten.
+    /// The value's decimal exponent.
     pub exponent: i8,
-    /// 0 to 100, or 255: not assessed.
+    /// Signal quality from 0 to 100, or 255 if not assessed.
     pub quality: u8,
-    /// How it was measured.
+    /// Code of the measurement method.
     pub method: u8,
-    /// 0: there is a value; else 1 + the reason why there is none.
+    /// 0 if the value is present, otherwise 1 plus the code of the reason why it is missing.
     pub missing: u8,
 }
 
-/// `vw_event` of the header.
+/// A device event (`vw_event` in C).
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct VwEvent {
-    /// A number that belongs to it.
+    /// A number whose meaning depends on the event type.
     pub number: u64,
-    /// Which.
+    /// The event type (`VW_EVENT_*`).
     pub kind: u32,
-    /// A sentence, ended by a zero.
+    /// The event's NUL-terminated message.
     pub text: [c_char; VW_TEXT],
 }
