@@ -1,5 +1,4 @@
-//! The command line: what a person types, checked, and turned into what the device is started with. It opens nothing but
-//! the recording.
+//! Parses and validates the command line, and builds the device's configuration from it.
 
 use std::{
     io::{self, Write},
@@ -29,44 +28,45 @@ use wearable::{
     scenario::Scenario,
 };
 
-/// Headings in the help.
+/// Section headings in `--help`.
 const CONNECTING: &str = "Connecting";
-const SIMULATED: &str = "What is SIMULATED";
+const SIMULATED: &str = "SIMULATED signals";
 const TESTS: &str = "For tests";
 
-/// What a person typed.
+/// The command-line arguments.
 #[derive(Debug, Clone, Parser)]
 #[command(
     name = "wearable",
     version,
     args_conflicts_with_subcommands = true,
     about = "A SIMULATED wearable: replays recorded signals and sends vitals to a clinic's gateway",
-    after_help = "The first time it needs a code. The clinic makes one for --pair with:\n\n    gateway pair --wearable P001\n\n\
-                  Or the device shows its own (--show-code, or hold the button), and the\n\
-                  clinic adds --code to that line. With --provision it shows a QR code, and\n\
-                  nobody types an address.\n\n\
-                  Keys and samples are kept in --data-dir, else in $VITALWARD_HOME or\n\
-                  ~/.local/share/vitalward, in wearable-NAME.\n\nNot a medical device.",
+    after_help = "The first start needs a pairing code for --pair. The clinic creates one with:\n\n    gateway pair --wearable P001\n\n\
+                  Alternatively, the device shows a code (--show-code, or hold the button), and\n\
+                  the clinic adds --code to that command. With --provision, the device shows a\n\
+                  QR code and needs no gateway address.\n\n\
+                  Keys and samples are stored in --data-dir, by default wearable-NAME in\n\
+                  $VITALWARD_HOME or ~/.local/share/vitalward.\n\nNot a medical device.",
     mut_arg("provision", |flag| flag.help_heading(CONNECTING)),
     mut_arg("provision_listen", |flag| flag.help_heading(CONNECTING)),
     mut_arg("code_lifetime", |flag| flag.help_heading(CONNECTING)),
-    mut_arg("data_dir", |flag| flag.help("Where to keep keys and samples")),
-    mut_arg("create", |flag| flag.help("Make a new wearable even though others are stored here"))
+    mut_arg("data_dir", |flag| flag.help("Directory for keys and samples")),
+    mut_arg("create", |flag| flag.help("Create a new wearable even if others are stored here"))
 )]
 pub(crate) struct Args {
-    /// Something else than being a device
+    /// A command to run instead of simulating a device
     #[command(subcommand)]
     pub(crate) verb: Option<Verb>,
 
-    /// What it speaks: pico makes it an old Pico box, ascon a hospital's devices on MQTT
+    /// Protocol to use: pico simulates a legacy Pico device, ascon simulates MQTT monitors
     #[arg(long, value_name = "NAME", default_value = "vitalward")]
     pub(crate) protocol: Protocol,
 
-    /// What people call it [default: the only one here; at first W001]
+    /// Device name [default: the only stored wearable, or W001]
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<WearableName>,
 
-    /// Where the gateway takes wearables [default: where it was last; at first 127.0.0.1:7301]; for a Pico box HOST alone means port 9998
+    /// The gateway's address for wearables [default: the last one used, or 127.0.0.1:7301]; with --protocol pico, the
+    /// port defaults to 9998
     #[arg(long, value_name = "HOST:PORT", help_heading = CONNECTING)]
     pub(crate) gateway: Option<String>,
 
@@ -74,11 +74,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "CODE|-", conflicts_with_all = ["show_code", "provision"], help_heading = CONNECTING)]
     pub(crate) pair: Option<GivenCode>,
 
-    /// Pair with a code that this device makes and shows
+    /// Generate and show a pairing code to enter at the gateway
     #[arg(long, conflicts_with = "provision", help_heading = CONNECTING)]
     pub(crate) show_code: bool,
 
-    /// Or by a QR code.
+    /// Options for provisioning by QR code.
     #[command(flatten)]
     pub(crate) provisioning: provision::device::Flags,
 
@@ -86,24 +86,25 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE", help_heading = SIMULATED)]
     pub(crate) recording: Option<PathBuf>,
 
-    /// Samples a second of a --recording that does not say it
+    /// Sample rate of the --recording, if the file does not specify it
     #[arg(long, value_name = "HZ", requires = "recording", value_parser = parse_rate, help_heading = SIMULATED)]
     pub(crate) recording_rate: Option<f64>,
 
-    /// Which signal of the --recording: a lead or column (V5), ecg or ppg; or what its only one is ("ecg mV")
+    /// Signal to play from the --recording: a lead or column (V5), ecg or ppg; for an unlabelled signal, its type and
+    /// unit ("ecg mV")
     #[arg(long, value_name = "NAME", requires = "recording", help_heading = SIMULATED)]
     pub(crate) recording_signal: Option<String>,
 
-    /// Seconds of record time in a second: 0.1 to 1000, or 0 for as fast as the gateway acknowledges [default: the
+    /// Playback speed: 0.1 to 1000 times real time, or 0 for as fast as the gateway acknowledges [default: the
     /// scenario's, or 1]
     #[arg(long, value_name = "FACTOR", help_heading = SIMULATED)]
     pub(crate) speed: Option<Speed>,
 
-    /// What happens to the simulated patient and device: a name (`wearable scenarios` lists them) or a file
+    /// Scenario to simulate: a built-in name (see `wearable scenarios`) or a file
     #[arg(long, value_name = "NAME|FILE", default_value = "normal", help_heading = SIMULATED)]
     pub(crate) scenario: String,
 
-    /// Which simulated patient [default: the scenario's, or 1]
+    /// Random seed that selects the simulated patient [default: the scenario's, or 1]
     #[arg(long, value_name = "N", help_heading = SIMULATED)]
     pub(crate) seed: Option<u64>,
 
@@ -112,36 +113,36 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N,N,...", value_delimiter = ',', value_parser = parse_suite, help_heading = CONNECTING)]
     pub(crate) suites: Vec<Suite>,
 
-    /// Go on without a gateway and wait for the button (`wearable press`), even without a screen
+    /// Keep running while unpaired and wait for the button (`wearable press`), even when headless
     #[arg(long, help_heading = CONNECTING)]
     pub(crate) button: bool,
 
-    /// The program that works its Wi-Fi radio [default: a SIMULATED radio]
+    /// Program that controls the Wi-Fi radio [default: a SIMULATED radio]
     #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text), help_heading = CONNECTING)]
     pub(crate) radio: Option<PathBuf>,
 
-    /// End when N samples were taken and everything is acknowledged
+    /// Exit once N samples have been taken and acknowledged
     #[arg(long, value_name = "N", help_heading = TESTS)]
     pub(crate) samples: Option<u64>,
 
-    /// Among the event lines, one for each sample with its number and values
+    /// Also print an event line with each sample's sequence number and values
     #[arg(long, help_heading = TESTS)]
     pub(crate) tell_samples: bool,
 
-    /// Data folder and screen.
+    /// Data directory and display options.
     #[command(flatten)]
     pub(crate) flags: ClientFlags,
 
-    /// Of a Pico box.
+    /// Options for a legacy Pico device.
     #[command(flatten)]
     pub(crate) pico: PicoFlags,
 
-    /// Of a hospital's devices.
+    /// Options for MQTT monitors.
     #[command(flatten)]
     pub(crate) bedside: BedsideFlags,
 }
 
-/// Which kind of device it is.
+/// The protocol that the simulated device uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Protocol {
     Vitalward,
@@ -149,18 +150,18 @@ pub(crate) enum Protocol {
     Ascon,
 }
 
-/// What the program does when it is not to be a device.
+/// The subcommands of `wearable`.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Verb {
-    /// Do something to a running wearable, or ask how it is
+    /// Control a running wearable or show its status
     Ctl(CtlArgs),
     /// Press the button of a running wearable
     Press(PressArgs),
-    /// List the scenarios that come with the program
+    /// List the built-in scenarios
     Scenarios,
-    /// Be many wearables at once, for load
+    /// Simulate many wearables for load testing
     Fleet(FleetArgs),
-    /// Run the firmware's signal processing over recordings and score it against their reference answers
+    /// Score the firmware's signal processing against annotated recordings
     Evaluate(EvaluateArgs),
     /// The same as: maker firmware
     Firmware(FirmwareArgs),
@@ -176,17 +177,17 @@ fn parse_suite(text: &str) -> Result<Suite, String> {
     let suite = text.parse().ok().and_then(Suite::from_number);
     suite
         .filter(|suite| ClientKind::Wearable.suites().contains(suite))
-        .ok_or_else(|| format!("{text:?} is no suite of a wearable: 2, 3 or 4"))
+        .ok_or_else(|| format!("{text:?} is not a cipher suite for wearables; use 2, 3 or 4"))
 }
 
 impl Args {
-    /// Checks what depends on the protocol.
+    /// Validates the options that depend on `--protocol`.
     ///
     /// # Errors
-    /// [`Stop`] with [`Exit::Usage`]: a flag of another protocol, or no address.
+    /// [`Stop`] with [`Exit::Usage`] for another protocol's flag or an invalid gateway address.
     pub(crate) fn checked(mut self) -> Result<Self, Stop> {
         use Protocol::{Ascon, Pico, Vitalward};
-        // What the environment says is for all programs, and no mistake.
+        // The environment variable applies to all programs, so it is not a usage error with other protocols.
         let listens = self.provisioning.provision_listen.is_some()
             && std::env::var_os("VITALWARD_PROVISION_LISTEN").is_none();
         let is_ascon = self.protocol == Ascon;
@@ -237,22 +238,22 @@ impl Args {
         Ok(self)
     }
 
-    /// What a Pico box is started with.
+    /// Builds the configuration of a legacy Pico device.
     ///
     /// # Errors
-    /// Those of [`Self::device`].
+    /// See [`Self::device`].
     pub(crate) fn into_pico(mut self) -> Result<pico_box::Config, Stop> {
-        // The file tells whether the name is mistyped.
+        // `--keys` implies `--create`, because the key file already catches a mistyped name.
         self.flags.create |= self.pico.keys.is_some();
         let (name, data_dir) = self.device()?;
         let Self { gateway, speed, samples, pico: flags, .. } = self;
         Ok(pico_box::Config { name, data_dir, gateway, speed: speed.unwrap_or(Speed::REAL), samples, flags })
     }
 
-    /// The device's name and its data folder.
+    /// Resolves the device's name and data directory.
     ///
     /// # Errors
-    /// [`Stop`]: an unknown name where others exist, or no place for data.
+    /// [`Stop`] if the name is unknown or ambiguous among the stored wearables, or no data directory is available.
     pub(crate) fn device(&self) -> Result<(WearableName, PathBuf), Stop> {
         let given = self.flags.data_dir.as_deref();
         if let Some(name) = &self.name {
@@ -274,7 +275,7 @@ impl Args {
         let kept = datadir::existing(&home, "wearable");
         let place = |name: &WearableName| home.join(format!("wearable-{name}"));
         let name = match &*kept {
-            // Whoever pairs another one beside it need not think of a name.
+            // When pairing without `--name`, pick the first numbered name that no running wearable uses.
             _ if self.pair.is_some() || self.show_code || self.provisioning.provision => (1..=kept.len() + 1)
                 .map(numbered)
                 .find(|name| name.as_ref().is_ok_and(|name| !datadir::is_in_use(&place(name))))
@@ -284,7 +285,7 @@ impl Args {
             several if several.iter().any(|kept| kept == FIRST) => first()?,
             several => {
                 let said = format!(
-                    "several wearables are kept here; say which: --name {}",
+                    "several wearables are stored here; choose one: --name {}",
                     several.join(" or --name ")
                 );
                 return Err(Stop::new(Exit::Usage, said));
@@ -294,7 +295,7 @@ impl Args {
         Ok((name, folder))
     }
 
-    /// What the device is started with.
+    /// Builds the wearable's configuration.
     ///
     /// # Errors
     /// [`Stop`] with [`Exit::Usage`] for a recording that cannot be used.
@@ -331,7 +332,7 @@ impl Args {
     }
 }
 
-/// Returns the file's main signal, adds its companion to the scenario, and reports what is played.
+/// Returns a recording's main signal, adds its second signal (ECG or pulse wave) to the scenario, and prints a summary.
 fn open_recording(path: &Path, hints: &Hints, scenario: &mut Scenario) -> Result<Recording, Stop> {
     let Record { main, companion, summary, .. } =
         Record::open(path, hints).map_err(|bad| Stop::new(Exit::Usage, format!("--recording {bad}")))?;
@@ -352,7 +353,7 @@ fn open_recording(path: &Path, hints: &Hints, scenario: &mut Scenario) -> Result
 
 fn parse_rate(text: &str) -> Result<f64, String> {
     let rate = text.parse().ok().filter(|rate| (1.0..=10_000.0).contains(rate));
-    rate.ok_or_else(|| format!("{text:?} is not 1 to 10000 samples a second"))
+    rate.ok_or_else(|| format!("{text:?} is not a sample rate from 1 to 10000 Hz"))
 }
 
 #[cfg(test)]
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pico_box_has_its_usual_port() {
+    fn pico_gateway_port_defaults_to_9998() {
         for (typed, meant) in [("host", "host:9998"), ("[::1]", "[::1]:9998"), ("host:7", "host:7")] {
             assert_eq!(
                 parse(&format!("wearable --protocol pico --gateway {typed}")).unwrap().gateway.unwrap(),
@@ -374,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documented_lines_are_understood() {
+    fn documented_command_lines_parse() {
         let args = parse(
             "wearable --name W7 --gateway [::1]:7 --pair ABC-DEF-GH2 --speed 2.5 --data-dir /tmp/w --headless",
         );
@@ -399,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_refused() {
+    fn invalid_arguments_are_rejected() {
         for line in [
             "wearable --name ../x",
             "wearable --gateway host",
@@ -426,6 +427,6 @@ mod tests {
             .into_config("W001".parse().unwrap(), "x".into(), None)
             .unwrap_err();
         assert_eq!(Stop::exit_of(&flood), Exit::Usage);
-        assert!(flood.to_string().contains("\"flood\"; there is: normal, desaturation"), "{flood}");
+        assert!(flood.to_string().contains("\"flood\"; choose from: normal, desaturation"), "{flood}");
     }
 }

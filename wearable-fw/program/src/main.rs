@@ -1,4 +1,5 @@
-//! The program `wearable`: reads the command line, starts the device, and shows it on a screen or in event lines.
+//! The `wearable` program: parses the command line, starts the device, and shows a terminal interface or prints JSON
+//! events.
 
 mod cli;
 
@@ -109,7 +110,7 @@ fn on_this_thread(device: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start")?;
     let ended = runtime.block_on(device);
-    // A name that is being looked up is not waited for.
+    // Do not wait for a pending DNS lookup.
     runtime.shutdown_background();
     ended
 }
@@ -122,7 +123,7 @@ fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
         None => args.show_code.then_some(Pairing::Show),
     };
     let mut config = args.into_config(name, data_dir, pairing)?;
-    // Somebody in front of a screen can press the button.
+    // An interactive user can press the button, so keep running while unpaired.
     config.attended |= !headless;
     let name = config.name.clone();
     let runtime = tokio::runtime::Runtime::new().context("cannot start")?;
@@ -139,7 +140,7 @@ fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
     })
 }
 
-/// Events to lines until the device ends; signals end it.
+/// Prints events as JSON lines until the device stops. A termination signal stops the device.
 async fn follow(mut device: Device, lines: &EventLines, tells_samples: bool) -> anyhow::Result<()> {
     let mut signals = Signals::listen(false).context("cannot wait for signals")?;
     loop {
@@ -159,7 +160,7 @@ async fn follow(mut device: Device, lines: &EventLines, tells_samples: bool) -> 
     Ok(())
 }
 
-/// The sentence with its causes, and the exit code.
+/// Converts a device error to a message that includes its causes, with the matching exit status.
 fn explain(error: DeviceError) -> anyhow::Error {
     let exit = error.exit();
     let said = format!("{:#}", anyhow::Error::new(error));

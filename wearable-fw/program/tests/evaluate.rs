@@ -1,5 +1,5 @@
-//! `wearable evaluate` as it is typed.
-#![expect(clippy::unwrap_used, reason = "a test may stop")]
+//! Command-line tests of `wearable evaluate`.
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::{
     fs,
@@ -12,7 +12,7 @@ fn program(arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn the_command_line_evaluates_draws_and_refuses_contradictions() {
+fn evaluate_plots_and_rejects_invalid_options() {
     let folder = tempfile::tempdir().unwrap();
     let svg = folder.path().join("ecg.svg");
     let svg = svg.to_str().unwrap();

@@ -1,4 +1,4 @@
-//! The device as a value: one test, one sentence.
+//! Tests of the simulated device through its library API.
 
 use std::time::Duration;
 
@@ -18,14 +18,14 @@ use crate::{
     ward::{Answer, Forged, Overheard, PATIENCE, Ward},
 };
 
-/// What a gateway of 1970 thinks of everybody's clock.
+/// Returns the clock-skew error sent by a gateway whose clock reads 1970.
 fn clock_fault() -> Fault {
     let client = host::Clock::start().now().wall;
     Fault::DeniedClock { client, gateway: UnixMillis(7), tolerance: Duration::from_secs(30) }
 }
 
 #[tokio::test]
-async fn a_device_pairs_with_the_gateways_code_and_delivers() {
+async fn pairs_with_gateway_code_and_delivers_samples() {
     let (ward, home) = (Ward::open().await, Home::new());
     let mut device = home.pair(&ward, Some(300));
     assert!(device.is_new);
@@ -48,7 +48,7 @@ async fn a_device_pairs_with_the_gateways_code_and_delivers() {
 }
 
 #[tokio::test]
-async fn a_device_pairs_with_its_own_code_once_it_is_entered_at_the_gateway() {
+async fn pairs_with_device_code_entered_at_gateway() {
     let (mut ward, home) = (Ward::open().await, Home::new());
     let config = DeviceConfig { pairing: Some(Pairing::Show), samples: Some(5), ..home.config(&ward) };
     let mut device = agent::start(config).unwrap();
@@ -65,19 +65,19 @@ async fn a_device_pairs_with_its_own_code_once_it_is_entered_at_the_gateway() {
 }
 
 #[tokio::test]
-async fn a_code_that_is_not_open_ends_the_pairing_with_the_sentence() {
+async fn unknown_code_fails_pairing_with_advice() {
     let (ward, home) = (Ward::open().await, Home::new());
     let pairing = Some(Pairing::Enter(CODE.parse().unwrap()));
     let device = agent::start(DeviceConfig { pairing, ..home.config(&ward) }).unwrap();
     let refused = ended(device).await.unwrap_err();
     assert!(refused.to_string().contains("ask for a new one"), "{refused}");
-    // It has an identity now, but no gateway.
+    // After the failed pairing, the device has an identity but no gateway.
     let unpaired = agent::start(home.config(&ward)).unwrap_err();
     assert!(matches!(unpaired, DeviceError::Unpaired) && unpaired.exit().code() == 78);
 }
 
 #[tokio::test]
-async fn a_connection_cut_in_the_middle_loses_nothing_and_keeps_the_order() {
+async fn dropped_connection_loses_and_reorders_nothing() {
     let (ward, home) = (Ward::open().await, Home::new());
     ward.memory().script =
         [Answer::Acknowledge, Answer::StoreAndCut, Answer::Acknowledge, Answer::Cut].into_iter().collect();
@@ -93,7 +93,7 @@ async fn a_connection_cut_in_the_middle_loses_nothing_and_keeps_the_order() {
 }
 
 #[tokio::test]
-async fn a_restarted_device_goes_on_with_the_next_number_and_a_new_boot() {
+async fn restart_continues_sequence_with_new_boot_id() {
     let (mut ward, home) = (Ward::open().await, Home::new());
     let device = home.pair(&ward, Some(70));
     let id = device.id;
@@ -102,11 +102,11 @@ async fn a_restarted_device_goes_on_with_the_next_number_and_a_new_boot() {
     assert_eq!((device.id, device.is_new), (id, false));
     assert_eq!(ended(device).await.unwrap(), Ended::Delivered);
     assert_eq!(ward.numbers(), (1..=100).collect::<Vec<_>>());
-    assert_eq!(ward.memory().sessions, [false, false], "the ticket was in memory only");
+    assert_eq!(ward.memory().sessions, [false, false], "the resumption ticket must not survive a restart");
     let boots = [0, 99].map(|at| ward.memory().stored[at].boot);
     assert_ne!(boots[0], boots[1]);
 
-    // The process dies without a word: the samples and the chain go on, numbers are never used again.
+    // After a crash, the samples and the hash chain continue, and no sequence number is reused.
     ward.memory().script = [Answer::StoreAndCut].into_iter().collect();
     let device = home.restart(&ward, None);
     ward.wait_until(|memory| memory.stored.len() > 100).await;
@@ -119,11 +119,11 @@ async fn a_restarted_device_goes_on_with_the_next_number_and_a_new_boot() {
 }
 
 #[tokio::test]
-async fn samples_taken_without_a_gateway_arrive_when_there_is_one() {
+async fn offline_samples_are_delivered_after_reconnecting() {
     let (mut ward, home) = (Ward::open().await, Home::new());
     assert_eq!(ended(home.pair(&ward, Some(1))).await.unwrap(), Ended::Delivered);
     let mut device = home.restart(&ward, None);
-    // The ticket came before the first acknowledgement.
+    // Wait for the first acknowledgement, by which time the resumption ticket has arrived.
     event(&mut device, |event| matches!(event, Event::Acknowledged(_)).then_some(())).await;
     device.order(Act::Wire(Wire::Network(false))).await;
     let offline =
@@ -137,13 +137,13 @@ async fn samples_taken_without_a_gateway_arrive_when_there_is_one() {
 }
 
 #[tokio::test]
-async fn a_sample_has_the_time_of_day_only_after_the_gateway_told_it() {
+async fn samples_have_wall_time_only_after_clock_sync() {
     let (ward, home) = (Ward::open().await, Home::new());
     assert_eq!(ended(home.pair(&ward, Some(1))).await.unwrap(), Ended::Delivered);
     let device = home.restart(&ward, Some(299));
     assert_eq!(ended(device).await.unwrap(), Ended::Delivered);
     let memory = ward.memory();
-    // An unlimited device has taken a first lot before the connection is there.
+    // At unlimited speed, the device takes its first samples before it connects.
     assert_eq!(memory.stored[1].taken.wall, None);
     let now = host::Clock::start().now().wall;
     for sample in [&memory.stored[0], &memory.stored[299]] {
@@ -154,7 +154,7 @@ async fn a_sample_has_the_time_of_day_only_after_the_gateway_told_it() {
 }
 
 #[tokio::test]
-async fn an_acknowledgement_of_the_future_deletes_nothing() {
+async fn acknowledgement_of_unsent_samples_deletes_nothing() {
     let (ward, home) = (Ward::open().await, Home::new());
     ward.memory().script = [Answer::AcknowledgeTheFuture, Answer::Cut].into_iter().collect();
     assert_eq!(ended(home.pair(&ward, Some(400))).await.unwrap(), Ended::Delivered);
@@ -162,7 +162,7 @@ async fn an_acknowledgement_of_the_future_deletes_nothing() {
 }
 
 #[tokio::test]
-async fn another_gateway_at_the_address_is_sent_nothing_and_ends_nothing() {
+async fn wrong_gateway_gets_no_data_and_device_continues() {
     let (ward, home) = (Ward::open().await, Home::new());
     let address = ward.address;
     let mut device = home.pair(&ward, None);
@@ -171,7 +171,7 @@ async fn another_gateway_at_the_address_is_sent_nothing_and_ends_nothing() {
     let mut other = Ward::open_at(address).await;
     let reason = event(&mut device, refused).await;
     assert!(reason.starts_with(STRANGER), "{reason}");
-    // It goes on sampling, and shows why it sends nothing.
+    // The device keeps sampling and shows why it is not sending.
     let state = device.state.wait_for(|state| state.waiting >= 256).await.unwrap().clone();
     assert_eq!(state.refusal, Some(reason));
     other.wait_until(|memory| memory.refused.contains(&Fault::DeniedOtherGateway)).await;
@@ -189,7 +189,7 @@ async fn another_gateway_at_the_address_is_sent_nothing_and_ends_nothing() {
 }
 
 #[tokio::test]
-async fn samples_are_kept_for_the_gateway_that_it_is_paired_with_again() {
+async fn samples_survive_pairing_with_another_gateway() {
     let (ward, home) = (Ward::open().await, Home::new());
     assert_eq!(ended(home.pair(&ward, Some(3))).await.unwrap(), Ended::Delivered);
     let address = ward.address;
@@ -204,7 +204,7 @@ async fn samples_are_kept_for_the_gateway_that_it_is_paired_with_again() {
 }
 
 #[tokio::test]
-async fn forged_words_before_a_login_end_nothing_and_lose_nothing() {
+async fn forged_login_replies_cause_no_exit_or_data_loss() {
     let (ward, home) = (Ward::open().await, Home::new());
     assert_eq!(ended(home.pair(&ward, Some(1))).await.unwrap(), Ended::Delivered);
     let faults = [Fault::DeniedUnknown, Fault::DeniedOtherGateway, clock_fault(), Fault::PeerVersion(9)];
@@ -230,7 +230,7 @@ async fn forged_words_before_a_login_end_nothing_and_lose_nothing() {
 }
 
 #[tokio::test]
-async fn a_forged_refusal_of_the_clock_takes_no_time_away() {
+async fn forged_clock_error_does_not_affect_timestamps() {
     let (mut ward, home) = (Ward::open().await, Home::new());
     let mut device = home.pair(&ward, None);
     event(&mut device, |event| matches!(event, Event::Acknowledged(_)).then_some(())).await;
@@ -243,7 +243,7 @@ async fn a_forged_refusal_of_the_clock_takes_no_time_away() {
     assert!(said.contains("1970-01-01 00:00:00 UTC") && said.contains("30 s are allowed"), "{said}");
     let taken = device.state.wait_for(|state| state.waiting >= 256).await.unwrap().taken;
     device.order(Act::Retry).await;
-    assert!(!event(&mut device, resumed).await, "the ticket was spent on the forger");
+    assert!(!event(&mut device, resumed).await, "the ticket was consumed by the forged connection");
     ward.wait_until(|memory| memory.stored.last().is_some_and(|sample| sample.seq > taken)).await;
     stop(device).await;
     let memory = ward.memory();
@@ -254,7 +254,7 @@ async fn a_forged_refusal_of_the_clock_takes_no_time_away() {
 }
 
 #[tokio::test]
-async fn a_gateway_whose_clock_was_set_teaches_the_device_at_the_next_login() {
+async fn device_adopts_gateway_time_at_next_login() {
     let (mut ward, home) = (Ward::open().await, Home::new());
     let mut device = home.pair(&ward, None);
     event(&mut device, |event| matches!(event, Event::Acknowledged(_)).then_some(())).await;
@@ -272,20 +272,20 @@ async fn a_gateway_whose_clock_was_set_teaches_the_device_at_the_next_login() {
 }
 
 #[tokio::test]
-async fn a_revoked_device_stops_and_says_what_to_do() {
+async fn revoked_device_stops_with_pairing_advice() {
     let (ward, home) = (Ward::open().await, Home::new());
     ward.memory().script = [Answer::Revoke].into_iter().collect();
     let revoked = ended(home.pair(&ward, Some(3))).await.unwrap_err();
     assert!(matches!(revoked, DeviceError::Revoked) && revoked.to_string().contains("--pair CODE"));
     assert_eq!(revoked.exit().code(), 78);
     assert!(ward.numbers().is_empty());
-    // What it took is still there.
+    // Samples taken before the revocation are still stored.
     assert_eq!(ended(home.pair(&ward, Some(1))).await.unwrap(), Ended::Delivered);
     assert_eq!(ward.numbers(), [1, 2, 3, 4]);
 }
 
 #[tokio::test]
-async fn a_full_flash_gives_up_the_oldest_and_reports_it() {
+async fn full_flash_drops_oldest_samples_and_reports_gap() {
     let (ward, home) = (Ward::open().await, Home::new());
     let flash = FlashSize { samples: 3, thinned: 3, durable: Durable::Program };
     let code: PairingCode = CODE.parse().unwrap();
@@ -307,7 +307,7 @@ async fn a_full_flash_gives_up_the_oldest_and_reports_it() {
 }
 
 #[tokio::test]
-async fn one_folder_serves_one_device_at_a_time() {
+async fn data_directory_is_locked_to_one_device() {
     let (ward, home) = (Ward::open().await, Home::new());
     let device = home.pair(&ward, None);
     let second = agent::start(home.config(&ward)).unwrap_err();

@@ -1,4 +1,4 @@
-//! A device in somebody's hands: its button, its power, its wire, its clock.
+//! Tests of the device's button, and of power, network and clock faults.
 
 use protocol::id::Seq;
 use wearable::agent::{self, DeviceConfig, Speed};
@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn a_power_cut_in_the_middle_of_any_write_loses_at_most_what_was_being_written() {
+async fn power_cut_loses_at_most_the_interrupted_write() {
     let (mut ward, home) = (Ward::open().await, Home::new());
     let mut device = attended(&ward, &home).await;
     for write in 1..=6 {
@@ -24,11 +24,11 @@ async fn a_power_cut_in_the_middle_of_any_write_loses_at_most_what_was_being_wri
     ward.wait_until(|memory| memory.stored.last().is_some_and(|sample| sample.seq > taken)).await;
     stop(device).await;
     let memory = ward.memory();
-    assert!(memory.stored.windows(2).all(|pair| pair[0].seq < pair[1].seq), "no number twice");
+    assert!(memory.stored.windows(2).all(|pair| pair[0].seq < pair[1].seq), "sequence numbers must not repeat");
     let skipped: u64 = memory.stored.windows(2).map(|pair| pair[1].seq.0 - pair[0].seq.0 - 1).sum();
     assert!(skipped <= 12, "{skipped}");
     let boots: Vec<_> = memory.stored.iter().map(|sample| sample.boot).collect();
-    assert!(boots.iter().collect::<std::collections::HashSet<_>>().len() >= 4, "it was off and on again");
+    assert!(boots.iter().collect::<std::collections::HashSet<_>>().len() >= 4, "the device must have rebooted");
 }
 
 #[tokio::test]
@@ -41,7 +41,7 @@ async fn a_reboot_loses_memory_and_keeps_flash() {
     does(&device, "reboot").await.unwrap();
     assert!(device.state.borrow().taken >= before);
     does(&device, "network on").await.unwrap();
-    assert!(!event(&mut device, resumed).await, "the ticket was in memory");
+    assert!(!event(&mut device, resumed).await, "the resumption ticket must not survive a reboot");
     ward.wait_until(|memory| memory.stored.last().is_some_and(|sample| sample.seq > before)).await;
     stop(device).await;
     let numbers = ward.numbers();
@@ -49,7 +49,7 @@ async fn a_reboot_loses_memory_and_keeps_flash() {
 }
 
 #[tokio::test]
-async fn a_stranger_a_late_wire_a_wrong_bit_and_a_wrong_clock_lose_nothing() {
+async fn network_and_clock_faults_lose_no_samples() {
     let (mut ward, home) = (Ward::open().await, Home::new());
     let mut device = attended(&ward, &home).await;
     does(&device, "gateway wrong").await.unwrap();
@@ -70,12 +70,12 @@ async fn a_stranger_a_late_wire_a_wrong_bit_and_a_wrong_clock_lose_nothing() {
 }
 
 #[tokio::test]
-async fn the_button_opens_a_window_and_a_long_press_asks_for_the_reset() {
+async fn button_holds_start_pairing_and_factory_reset() {
     let (ward, home) = (Ward::open().await, Home::new());
     let config = DeviceConfig { attended: true, speed: Speed::REAL, ..home.config(&ward) };
     let mut device = agent::start(config).unwrap();
     assert_eq!(device.state.borrow().mode, Mode::Unprovisioned);
-    // A press too short opens nothing; a code without a window is refused.
+    // A short press does not open the pairing window, so the code is rejected.
     does(&device, "button press").await.unwrap();
     event(&mut device, refused).await;
     does(&device, &format!("code {CODE}")).await.unwrap();
@@ -96,25 +96,25 @@ async fn the_button_opens_a_window_and_a_long_press_asks_for_the_reset() {
 }
 
 #[tokio::test]
-async fn whoever_holds_the_button_is_answered_whatever_else_is_done() {
+async fn interrupted_button_hold_still_gets_a_reply() {
     let (ward, home) = (Ward::open().await, Home::new());
     let device = agent::start(DeviceConfig { attended: true, ..home.config(&ward) }).unwrap();
     let held = ordered(&device, "button hold 60").await;
     let second = does(&device, "button press").await.unwrap_err();
-    assert!(second.contains("down already"), "{second}");
+    assert!(second.contains("already held"), "{second}");
     does(&device, "reboot").await.unwrap();
     let held = held.await.unwrap().unwrap_err();
-    assert!(held.contains("went off (reboot) while its button was down"), "{held}");
+    assert!(held.contains("restarted (reboot) while its button was held"), "{held}");
     does(&device, "button press").await.unwrap();
     stop(device).await;
 }
 
 #[tokio::test]
-async fn the_battery_falls_with_the_time_and_not_with_the_samples() {
+async fn battery_drains_with_time_even_without_samples() {
     let (ward, home) = (Ward::open().await, Home::new());
     let speed = Speed::new(1_000.0).unwrap();
     let mut device = agent::start(DeviceConfig { attended: true, speed, ..home.config(&ward) }).unwrap();
-    // Nobody paired it: it takes no samples.
+    // The device is unpaired, so it takes no samples.
     let state = device.state.wait_for(|state| state.battery < 100).await.unwrap().clone();
     assert_eq!((state.battery, state.taken), (99, Seq(0)));
     assert!((599..1_199).contains(&state.step.unwrap().second), "one percent in ten minutes");

@@ -1,4 +1,4 @@
-//! A device in a folder of its own, what is done to it, and what it tells.
+//! Helpers that start a device in a temporary directory, send it commands and wait for its events.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::ward::{PATIENCE, Ward};
 pub(crate) const CODE: &str = "ABC-DEF-GH2";
 pub(crate) const STRANGER: &str = "This is NOT the gateway that you paired with. Nothing was sent.";
 
-/// A place for one device, which may be started again and again.
+/// A temporary data directory that outlives restarts of a device.
 pub(crate) struct Home {
     _parent: tempfile::TempDir,
     pub(crate) folder: PathBuf,
@@ -33,7 +33,7 @@ impl Home {
         DeviceConfig { speed: Speed::UNLIMITED, ..base }
     }
 
-    /// Starts with a pairing on a code that the gateway shows.
+    /// Starts the device and pairs it using the gateway's code.
     pub(crate) fn pair(&self, ward: &Ward, samples: Option<u64>) -> Device {
         let code: PairingCode = CODE.parse().unwrap();
         ward.memory().offers.push(code);
@@ -47,10 +47,10 @@ impl Home {
 }
 
 pub(crate) async fn ended(device: Device) -> Result<Ended, DeviceError> {
-    tokio::time::timeout(PATIENCE, device.task).await.expect("the device goes on").unwrap()
+    tokio::time::timeout(PATIENCE, device.task).await.expect("the device did not stop in time").unwrap()
 }
 
-/// The first event that `wanted` knows.
+/// Waits for the first event for which `wanted` returns a value.
 pub(crate) async fn event<T>(device: &mut Device, wanted: impl Fn(&Event) -> Option<T>) -> T {
     let mut seen = vec![];
     let waiting = async {
@@ -67,7 +67,7 @@ pub(crate) async fn event<T>(device: &mut Device, wanted: impl Fn(&Event) -> Opt
         }
     };
     let came = tokio::time::timeout(PATIENCE, waiting).await;
-    came.unwrap_or_else(|_| panic!("the event did not come, but: {seen:#?}"))
+    came.unwrap_or_else(|_| panic!("timed out waiting for the event; received: {seen:#?}"))
 }
 
 pub(crate) fn resumed(event: &Event) -> Option<bool> {
@@ -89,23 +89,23 @@ pub(crate) async fn stop(device: Device) {
     assert_eq!(ended(device).await.unwrap(), Ended::Stopped);
 }
 
-/// Ends it in the middle of anything, without a farewell and without giving numbers back.
+/// Simulates a crash by aborting the device's task without a clean shutdown.
 pub(crate) async fn kill(device: Device, home: &Home) {
     device.task.abort();
     assert!(device.task.await.unwrap_err().is_cancelled());
-    // A write that was under way holds the folder until it is done, like a kernel that finishes a system call.
+    // A write in progress holds the data directory's lock until it completes.
     while host::datadir::DataDir::open(&home.folder).is_err() {
         tokio::task::yield_now().await;
     }
 }
 
-/// Does something and waits until it is done.
+/// Sends a command to the device and waits for its result.
 pub(crate) async fn does(device: &Device, words: &str) -> Result<(), String> {
     let outcome = ordered(device, words).await;
-    tokio::time::timeout(PATIENCE, outcome).await.expect(words).expect("everybody is answered")
+    tokio::time::timeout(PATIENCE, outcome).await.expect(words).expect("every command gets a reply")
 }
 
-/// Does something; the answer comes when it is done.
+/// Sends a command to the device and returns a receiver for its result.
 pub(crate) async fn ordered(device: &Device, words: &str) -> oneshot::Receiver<Result<(), String>> {
     let (done, outcome) = oneshot::channel();
     let order = Order { act: words.parse().unwrap(), done: Some(done) };
@@ -113,7 +113,7 @@ pub(crate) async fn ordered(device: &Device, words: &str) -> oneshot::Receiver<R
     outcome
 }
 
-/// A device that is online, with somebody beside it.
+/// Starts a paired device in interactive mode and waits until it is online.
 pub(crate) async fn attended(ward: &Ward, home: &Home) -> Device {
     assert_eq!(ended(home.pair(ward, Some(1))).await.unwrap(), Ended::Delivered);
     let config = DeviceConfig { attended: true, speed: Speed::new(50.0).unwrap(), ..home.config(ward) };

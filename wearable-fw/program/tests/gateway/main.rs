@@ -1,9 +1,9 @@
-//! The device and the program against a gateway over sockets.
+//! Tests of the simulator and the `wearable` program against a mock gateway over TCP.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's own machinery may stop the test"
+    reason = "test helpers may panic"
 )]
 
 mod device;

@@ -1,4 +1,4 @@
-//! The program `wearable` as scripts run it.
+//! Tests of the `wearable` program in headless mode, as scripts use it.
 
 use std::{
     io::{BufRead, BufReader},
@@ -34,7 +34,7 @@ fn json(line: &[u8]) -> Value {
     serde_json::from_slice(line).unwrap()
 }
 
-/// A running program whose lines are read one by one.
+/// A child process whose output is read line by line.
 struct Running(Child, BufReader<ChildStdout>);
 
 impl Running {
@@ -44,12 +44,12 @@ impl Running {
         Self(child, lines)
     }
 
-    /// Reads on to a line with this event.
+    /// Reads output lines until one has the given event type.
     async fn line(mut self, event: &'static str) -> (Self, Value) {
         let reading = tokio::task::spawn_blocking(move || {
             loop {
                 let mut line = String::new();
-                assert!(self.1.read_line(&mut line).unwrap() > 0, "it ended before {event}");
+                assert!(self.1.read_line(&mut line).unwrap() > 0, "the program exited before {event}");
                 let value: Value = serde_json::from_str(&line).unwrap();
                 if value["event"] == event {
                     return (self, value);
@@ -68,7 +68,7 @@ impl Drop for Running {
 }
 
 #[tokio::test]
-async fn an_unpaired_device_without_a_terminal_ends_with_78_and_the_sentence() {
+async fn unpaired_headless_device_exits_78_with_advice() {
     let home = tempfile::tempdir().unwrap();
     let output = output(wearable(home.path(), "--headless")).await;
     assert_eq!(output.status.code(), Some(78));
@@ -78,7 +78,7 @@ async fn an_unpaired_device_without_a_terminal_ends_with_78_and_the_sentence() {
 }
 
 #[tokio::test]
-async fn a_wrong_line_ends_with_64_and_an_unknown_name_with_the_known_ones() {
+async fn invalid_arguments_and_unknown_names_exit_64() {
     let home = tempfile::tempdir().unwrap();
     for line in ["--speed fast", "--pair ABC", "--nonsense"] {
         assert_eq!(output(wearable(home.path(), line)).await.status.code(), Some(64), "{line}");
@@ -92,7 +92,7 @@ async fn a_wrong_line_ends_with_64_and_an_unknown_name_with_the_known_ones() {
 }
 
 #[tokio::test]
-async fn a_script_sees_pairing_session_and_acknowledgements() {
+async fn events_report_pairing_session_and_acknowledgements() {
     let (ward, home) = (Ward::open().await, tempfile::tempdir().unwrap());
     ward.memory().offers.push(CODE.parse().unwrap());
     let line = format!("--gateway {} --pair {CODE} --speed 0 --samples 100 --headless", ward.address);
@@ -115,7 +115,7 @@ async fn a_script_sees_pairing_session_and_acknowledgements() {
 }
 
 #[tokio::test]
-async fn a_device_shows_its_code_to_scripts() {
+async fn pairing_code_is_printed_as_an_event() {
     let (ward, home) = (Ward::open().await, tempfile::tempdir().unwrap());
     let line = format!("--gateway {} --show-code --speed 0 --headless", ward.address);
     let (device, shown) = Running::start(wearable(home.path(), &line)).line("code").await;
@@ -124,7 +124,7 @@ async fn a_device_shows_its_code_to_scripts() {
 }
 
 #[tokio::test]
-async fn killed_again_and_again_it_loses_nothing_it_took_and_neither_repeats_nor_leaves_out_a_number() {
+async fn repeated_kills_neither_lose_nor_duplicate_samples() {
     let (mut ward, home) = (Ward::open().await, tempfile::tempdir().unwrap());
     ward.memory().offers.push(CODE.parse().unwrap());
     let plain = format!("--gateway {} --speed 0 --headless", ward.address);
@@ -135,7 +135,7 @@ async fn killed_again_and_again_it_loses_nothing_it_took_and_neither_repeats_nor
         enough += 50;
         ward.wait_until(|memory| memory.stored.len() > enough).await;
         enough = ward.memory().stored.len();
-        drop(device); // SIGKILL
+        drop(device); // Sends SIGKILL.
         arguments.clone_from(&plain);
     }
     let output = output(wearable(home.path(), &format!("{plain} --samples 10"))).await;
@@ -149,6 +149,6 @@ async fn killed_again_and_again_it_loses_nothing_it_took_and_neither_repeats_nor
             boots.push(after.boot);
         }
     }
-    // What waits from earlier runs goes first, so a run may end before it takes a sample.
+    // The backlog from earlier runs is sent first, so a run may be killed before it takes a sample.
     assert!(boots.len() >= 2 && memory.unchained == 0, "{boots:?}");
 }

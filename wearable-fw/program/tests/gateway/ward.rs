@@ -1,5 +1,5 @@
-//! A small gateway in memory, over real sockets: enough of a ward to pair a wearable, log it in and take its vitals, and
-//! to fail in the ways that the tests ask for.
+//! An in-memory mock gateway on real sockets. It pairs wearables, logs them in, receives vitals and injects scripted
+//! failures.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -34,32 +34,32 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Longest wait for anything.
+/// Timeout for every wait in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What the gateway does with a batch.
+/// How the mock gateway responds to a batch of samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// Stores and acknowledges it.
+    /// Stores and acknowledges the batch.
     Acknowledge,
-    /// Stores it, and the connection breaks before the acknowledgement.
+    /// Stores the batch, then disconnects without acknowledging it.
     StoreAndCut,
-    /// The connection breaks before it is stored.
+    /// Disconnects without storing the batch.
     Cut,
-    /// Acknowledges what nobody sent.
+    /// Acknowledges a sequence number that the device has not sent yet.
     AcknowledgeTheFuture,
     /// Revokes the device.
     Revoke,
 }
 
-/// What somebody says who answers in the gateway's place, with nothing but a socket.
+/// A reply from an impostor that does not have the gateway's keys.
 #[derive(Debug)]
 pub(crate) enum Forged {
-    /// An ERROR frame that tells this fault.
+    /// An ERROR frame that reports this fault.
     Refusal(Fault),
-    /// A HELLO_REPLY with a share of its own and a proof that is none.
+    /// A `HELLO_REPLY` with the impostor's key share and an invalid proof.
     HelloReply,
-    /// A HELLO_REPLY without a meaning.
+    /// A malformed `HELLO_REPLY`.
     Garbage,
 }
 
@@ -73,7 +73,7 @@ impl Forged {
                 return std::iter::from_fn(|| endpoint.poll_transmit()).flatten().collect();
             }
             Self::HelloReply => {
-                // Suite 2, nonce, share (the base point), time, a ciphertext that is none.
+                // Fields: suite 2, nonce, key share (the base point), time, invalid ciphertext.
                 body.push(2);
                 body.extend([7; 32]);
                 body.extend([32, 9]);
@@ -87,57 +87,57 @@ impl Forged {
     }
 }
 
-/// What somebody heard who answered in the gateway's place.
+/// The traffic that an impostor received from the device.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Overheard {
     /// The opcode of the first frame.
     pub(crate) opcode: u8,
-    /// How many bytes came after what was answered.
+    /// Number of bytes received after the forged reply.
     pub(crate) bytes_after: usize,
 }
 
-/// All that the gateway remembers.
+/// The mock gateway's state.
 #[derive(Debug)]
 pub(crate) struct Memory {
     identity: GatewayIdentity,
-    /// Codes that are open.
+    /// Pairing codes that are currently valid.
     pub(crate) offers: Vec<PairingCode>,
     roster: HashMap<ClientId, PinnedClient>,
     tokens: HashMap<[u8; 32], ResumeRecord>,
-    /// Each sample once.
+    /// Received samples, without duplicates.
     pub(crate) stored: Vec<Sample>,
-    /// Batches that brought something new.
+    /// Batches that contained at least one new sample.
     pub(crate) batches: Vec<VitalsBatch>,
-    /// Hashes that a batch may name as its predecessor: of what came, and of what that named.
+    /// Valid predecessor hashes for a batch: those of received batches and of their predecessors.
     chain: HashSet<[u8; 32]>,
-    /// Batches that named another one.
+    /// Number of batches with an unknown predecessor hash.
     pub(crate) unchained: usize,
-    /// Sessions so far; whether each was resumed.
+    /// One entry per session, true if it was resumed.
     pub(crate) sessions: Vec<bool>,
     pub(crate) statuses: Vec<DeviceStatus>,
-    /// What to do with the next batches; afterwards they are acknowledged.
+    /// Scripted responses to the next batches. Once empty, every batch is acknowledged.
     pub(crate) script: VecDeque<Answer>,
     /// Logins and pairings that were refused.
     pub(crate) refused: Vec<Fault>,
-    /// Who answers the next connections in the gateway's place, and what was said to them.
+    /// Forged replies for the next connections. `overheard` records what the device sent on them.
     pub(crate) forged: VecDeque<Forged>,
     pub(crate) overheard: Vec<Overheard>,
-    /// How far the gateway's clock is ahead of everybody's.
+    /// How far the gateway's clock is ahead of real time.
     pub(crate) ahead: Duration,
 }
 
 impl Memory {
-    /// What the gateway's clock says.
+    /// Returns the gateway's time, including its offset.
     fn now(&self, clock: Clock) -> Now {
         let now = clock.now();
         Now { wall: now.wall + self.ahead, ..now }
     }
 }
 
-/// A gateway out of service.
+/// The saved state of a stopped mock gateway.
 pub(crate) struct Closed(Arc<Mutex<Memory>>);
 
-/// A gateway in service.
+/// A running mock gateway.
 pub(crate) struct Ward {
     pub(crate) address: SocketAddr,
     memory: Arc<Mutex<Memory>>,
@@ -152,12 +152,12 @@ struct Desk {
 }
 
 impl Ward {
-    /// A gateway of its own.
+    /// Starts a gateway with a new identity on a free port.
     pub(crate) async fn open() -> Self {
         Self::open_at("127.0.0.1:0".parse().unwrap()).await
     }
 
-    /// A gateway of its own at an address that another one left.
+    /// Starts a gateway with a new identity at `address`.
     pub(crate) async fn open_at(address: SocketAddr) -> Self {
         let identity = GatewayIdentity::generate("D001".parse().unwrap(), [3; 32], &mut system_rng());
         let memory = Arc::new(Mutex::new(Memory {
@@ -180,7 +180,7 @@ impl Ward {
         Self::serve_at(address, memory).await
     }
 
-    /// The gateway that was closed, at an address that another one left.
+    /// Restarts a stopped gateway at `address`.
     pub(crate) async fn reopen_at(address: SocketAddr, closed: Closed) -> Self {
         Self::serve_at(address, closed.0).await
     }
@@ -201,28 +201,28 @@ impl Ward {
         Self { address, memory, changed, tasks }
     }
 
-    /// What it remembers. Do not hold it across an await.
+    /// Locks the gateway's state. Do not hold the guard across an await.
     pub(crate) fn memory(&self) -> MutexGuard<'_, Memory> {
         self.memory.lock().unwrap()
     }
 
-    /// Waits until its memory is as `wanted`.
+    /// Waits until the gateway's state satisfies `wanted`.
     pub(crate) async fn wait_until(&mut self, wanted: impl Fn(&Memory) -> bool) {
         let waiting = async {
             while !wanted(&self.memory.lock().unwrap()) {
                 self.changed.changed().await.unwrap();
             }
         };
-        tokio::time::timeout(PATIENCE, waiting).await.expect("the gateway waited too long");
+        tokio::time::timeout(PATIENCE, waiting).await.expect("timed out waiting for the mock gateway's state");
     }
 
-    /// Goes away; its address is free when this returns.
+    /// Stops the gateway and frees its address.
     pub(crate) async fn close(mut self) -> Closed {
         self.tasks.shutdown().await;
         Closed(self.memory)
     }
 
-    /// The numbers of the stored samples.
+    /// Returns the sequence numbers of the stored samples.
     pub(crate) fn numbers(&self) -> Vec<u64> {
         self.memory().stored.iter().map(|sample| sample.seq.0).collect()
     }
@@ -251,7 +251,8 @@ async fn serve(mut stream: TcpStream, desk: Arc<Desk>) {
         if cut {
             return;
         }
-        // In one piece: a connection that is cut resets, and what its client has not read by then is gone.
+        // Send all frames in one write, because a later connection reset discards data that the client has not yet
+        // read.
         let bytes: Vec<u8> = std::iter::from_fn(|| endpoint.poll_transmit()).flatten().collect();
         if stream.write_all(&bytes).await.is_err() {
             return;
@@ -266,20 +267,20 @@ async fn serve(mut stream: TcpStream, desk: Arc<Desk>) {
     }
 }
 
-/// Answers the first frame and listens until the other side goes.
+/// Replies to the first frame with forged bytes, then reads until the device disconnects.
 async fn forge(mut stream: TcpStream, answer: &[u8]) -> Overheard {
     let length = usize::try_from(stream.read_u32().await.unwrap()).unwrap();
     let mut heard = vec![0; length];
     stream.read_exact(&mut heard).await.unwrap();
     stream.write_all(answer).await.unwrap();
     let mut after = vec![];
-    // A reset ends it as well as a close.
+    // Treat a connection reset like a normal close.
     stream.read_to_end(&mut after).await.ok();
     Overheard { opcode: heard[0], bytes_after: after.len() }
 }
 
 impl Desk {
-    /// Whether the connection breaks now.
+    /// Handles a protocol event and returns whether to drop the connection.
     fn handle(&self, event: Event, endpoint: &mut GatewayEndpoint, client: &mut Option<ClientId>) -> bool {
         let mut memory = self.memory.lock().unwrap();
         let now = memory.now(self.clock);
@@ -290,7 +291,7 @@ impl Desk {
                     endpoint.refuse(fault, now);
                 }
             }
-            // What was said before the goodbye was heard.
+            // Ignore batches that the device sent before it saw the session close.
             Event::Vitals(_) if endpoint.is_closed() => {}
             Event::Vitals(batch) => {
                 let answer = memory.script.pop_front().unwrap_or(Answer::Acknowledge);
@@ -386,8 +387,8 @@ fn establish(
     endpoint.welcome(token, now.wall + TOKEN_LIFETIME, now).unwrap();
 }
 
-/// Each sample once, in order. A batch names one that came before, or the one that such a batch named: a device that lost
-/// its memory cuts what it sends again in another way.
+/// Stores a batch's new samples in order and checks the hash chain. A batch may share its predecessor with an earlier
+/// batch, because a restarted device regroups the samples that it resends.
 fn store(memory: &mut Memory, batch: VitalsBatch) {
     memory.unchained += usize::from(!memory.chain.contains(&batch.previous));
     memory.chain.extend([batch.previous, batch.hash()]);
