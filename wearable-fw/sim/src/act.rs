@@ -1,8 +1,6 @@
-//! Everything that can be done to a simulated wearable, in one grammar of words: scenario files, the control socket, the
-//! command line and the menu all speak it, so whatever one of them can do, the others can.
+//! The simulator's command language, shared by scenario files, the control socket, the command line and the menu.
 //!
-//! Owns the words and their ranges. Knows nothing of who carries an act out: the patient, the sensors, the cable, the
-//! flash or the device.
+//! This module defines the syntax and value ranges. Other modules execute the commands.
 
 use std::{borrow::Cow, fmt, str::FromStr};
 
@@ -12,91 +10,91 @@ use provision::device::Action;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// The words, as a person is told them.
+/// Help text that lists the simulator commands.
 pub const WORDS: &str = "\
-temperature +0.5 | -0.5 | 39.5 [over SECONDS] | usual [over SECONDS]   the patient's, C
-mcu +0.5 | -0.5            mpu +0.5 | -0.5            temperatures of the device, C
-x +0.1 | y -0.1 | z +0.1   the accelerometer, g
+temperature +0.5 | -0.5 | 39.5 [over SECONDS] | usual [over SECONDS]   body temperature, C
+mcu +0.5 | -0.5            mpu +0.5 | -0.5            device temperatures, C
+x +0.1 | y -0.1 | z +0.1   acceleration, g
 spo2 -2 | 84 [over SECONDS] | usual [over SECONDS]    %
-heart-rate +10 | 150 | usual    in % of the recorded one, 50 to 200
+heart-rate +10 | 150 | usual    % of the recorded rate, 50 to 200
 heart stop | beat          shake on | off             finger on | off          leads on | off
-heart vf | vt | af | p-waves | sinus RATE             a synthetic rhythm, until: heart beat
-nack optical | motion | temperature | ecg on | off    a sensor stops answering
-bus stuck | free           light, motion and temperature cannot be read
-reads late | prompt        once a second only, so that FIFOs overflow
+heart vf | vt | af | p-waves | sinus RATE             a synthetic rhythm; end it with: heart beat
+nack optical | motion | temperature | ecg on | off    a sensor stops responding
+bus stuck | free           block the optical, motion and temperature sensors
+reads late | prompt        read sensors only once per second, so that FIFOs overflow
 button press | twice (calls for help) | hold [SECONDS]   slide working | configuration
-code ABC-DEF-GH2           confirm                    a code of the gateway's; a factory reset
-hotspot                    the setup button: a phone tells the device its Wi-Fi network
+code ABC-DEF-GH2           confirm                    enter a pairing code; confirm a factory reset
+hotspot                    open the hotspot for Wi-Fi setup from a phone
 provision show | start | regenerate | cancel          the QR code for a technician
 network on | off | delay MILLISECONDS | corrupt       gateway wrong | right
-flash flip [BIT]           power-cut N                one bit changes; the N-th write from now is torn and power lost
+flash flip [BIT]           power-cut N                flip one bit; cut power during the Nth write from now
 clock skew SECONDS (ahead)   reboot                     battery PERCENT
 scenario NAME              retry                      finish | stop";
 
-/// One thing that is done.
+/// A simulator command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Act {
-    /// To the simulated patient.
+    /// Changes the simulated patient.
     Body(Body),
-    /// A sensor stops answering, or answers again.
+    /// Makes a sensor stop or resume responding.
     Nack {
         sensor: Sensor,
-        /// Whether it is mute.
+        /// Whether the sensor stops responding.
         on: bool,
     },
-    /// A line of the bus that light, motion and temperature share is held low, or let go.
+    /// Blocks or releases the I2C bus shared by the optical, motion and temperature sensors.
     Bus {
-        /// Whether it is held.
+        /// Whether a bus line is held low.
         stuck: bool,
     },
-    /// The firmware reads its sensors too seldom, or in time again.
+    /// Makes the firmware read its sensors too slowly, or at the normal rate again.
     Reads {
-        /// Whether it is too late.
+        /// Whether sensor reads are delayed.
         late: bool,
     },
-    /// By the person who wears the device or stands beside it.
+    /// Simulates user input on the device.
     Person(Person),
-    /// To the way between device and gateway.
+    /// Changes the network between device and gateway.
     Wire(Wire),
-    /// To the device itself.
+    /// Simulates a hardware event or fault.
     Board(Board),
-    /// Another course begins.
+    /// Starts another scenario.
     Scenario(Name),
-    /// The setup button.
+    /// Presses the Wi-Fi setup button.
     Hotspot,
-    /// To its provisioning.
+    /// Performs a provisioning action.
     Provision(Action),
-    /// Connect now.
+    /// Retries the connection immediately.
     Retry,
-    /// Measure no more, and end when everything is acknowledged.
+    /// Stops sampling, and exits once all samples are acknowledged.
     Finish,
-    /// End the program.
+    /// Exits the program.
     Stop,
 }
 
-/// To the simulated patient.
+/// A change to the simulated patient or sensor inputs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Body {
-    /// Body temperature, 0.01 C.
+    /// Body temperature, in units of 0.01 C.
     Temperature(Change),
-    /// The microcontroller's, 0.01 C.
+    /// Microcontroller temperature, in units of 0.01 C.
     Mcu(Change),
-    /// The motion sensor's, 0.01 C.
+    /// Motion sensor temperature, in units of 0.01 C.
     Imu(Change),
-    /// Added to the accelerometer's axis 0 to 2, mg.
+    /// Offset in mg for one accelerometer axis (0 to 2).
     Acceleration(usize, Change),
-    /// True saturation, 0.1 %.
+    /// True oxygen saturation, in units of 0.1 %.
     Spo2(Change),
-    /// How fast the recorded heart beats, % of recorded.
+    /// Heart rate, as a percentage of the recorded rate.
     HeartRate(Change),
-    /// Whether it beats.
+    /// Whether the heart is beating.
     Heart(bool),
     /// Whether the arm shakes.
     Shake(bool),
-    /// Whether a finger is on the light.
+    /// Whether a finger is on the SpO2 sensor.
     Finger(bool),
-    /// Whether the electrodes are on.
+    /// Whether the ECG electrodes are attached.
     Leads(bool),
     /// A synthetic rhythm replaces the recorded ECG and pulse, until [`Self::Heart`].
     Rhythm(Rhythm),
@@ -106,7 +104,7 @@ pub enum Body {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rhythm {
-    /// Regular, at this rate per minute.
+    /// Regular sinus rhythm at this rate per minute.
     Sinus(u32),
     /// Irregular at about 85 /min, without P waves.
     AtrialFibrillation,
@@ -118,73 +116,73 @@ pub enum Rhythm {
     PWavesOnly,
 }
 
-/// How a number changes.
+/// A change to a simulated value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
-    /// By so much, at once.
+    /// Adds this amount immediately.
     By(i32),
-    /// To that, evenly over so many seconds.
+    /// Ramps linearly to a target (first field) over a number of seconds (second field).
     To(i32, u32),
-    /// Back to the patient's own, evenly over so many seconds.
+    /// Ramps linearly back to the patient's baseline over this many seconds.
     Usual(u32),
 }
 
 /// A sensor of the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Sensor {
-    /// MAX30102.
+    /// The MAX30102 pulse oximeter.
     Optical,
-    /// MPU6050.
+    /// The MPU6050 motion sensor.
     Motion,
-    /// TMP10x.
+    /// The `TMP10x` temperature sensor.
     Temperature,
-    /// The ECG's converter.
+    /// The ECG's analogue-to-digital converter.
     Ecg,
 }
 
-/// By a person.
+/// User input on the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Person {
-    /// The button for so many milliseconds.
+    /// Holds the button for this many milliseconds.
     Press(u32),
-    /// The button twice, shortly: a call for help.
+    /// Double-presses the button, which calls for help.
     Twice,
-    /// The slide switch; whether to Configuration.
+    /// Moves the slide switch.
     Slide {
-        /// Else to Working.
+        /// True for the Configuration position, false for Working.
         configuration: bool,
     },
-    /// A code that the gateway showed.
+    /// Enters a pairing code issued by the gateway.
     Code(PairingCode),
-    /// Yes, reset to the state of the factory.
+    /// Confirms a factory reset.
     Confirm,
 }
 
-/// Between device and gateway.
+/// A simulated network condition between device and gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wire {
-    /// Plugged in, or pulled out without a goodbye.
+    /// Connects the network, or cuts it without closing the session.
     Network(bool),
-    /// Bytes arrive so many milliseconds late, both ways.
+    /// Delays traffic in both directions by this many milliseconds.
     Delay(u32),
-    /// One bit of the next bytes to the gateway is wrong.
+    /// Flips one bit in the next data sent to the gateway.
     Corrupt,
-    /// Somebody else answers in the gateway's place.
+    /// Whether an impostor responds instead of the paired gateway.
     WrongGateway(bool),
 }
 
-/// To the device itself.
+/// A simulated hardware event or fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Board {
-    /// A bit of the flash changes: this one, or one by chance.
+    /// Flips the given flash bit, or a random one for `None`.
     Flip(Option<u32>),
-    /// The n-th write to the flash from now is torn, and the power is gone; it comes back at once.
+    /// Cuts power during the nth flash write from now, then restarts immediately.
     PowerCut(u32),
-    /// The clock jumps ahead by so many seconds.
+    /// Moves the device's clock forward by this many seconds.
     ClockSkew(u32),
-    /// Off and on again: memory gone, flash kept.
+    /// Power-cycles the device, which clears RAM and preserves flash.
     Reboot,
-    /// Charge in percent.
+    /// Sets the battery charge in percent.
     Battery(u8),
 }
 
@@ -193,7 +191,7 @@ pub enum Board {
 pub struct Name(Cow<'static, str>);
 
 impl Name {
-    /// A name of the program's own.
+    /// Wraps a built-in scenario name without validating it.
     pub(crate) const fn of(name: &'static str) -> Self {
         Self(Cow::Borrowed(name))
     }
@@ -217,9 +215,9 @@ impl FromStr for Name {
     }
 }
 
-/// Words that mean nothing.
+/// Error for text that is not a valid simulator command.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{0:?} is no word that it knows; `wearable ctl words` lists them")]
+#[error("{0:?} is not a valid command; `wearable ctl words` lists them")]
 pub struct Unclear(String);
 
 impl FromStr for Act {
@@ -294,7 +292,7 @@ fn parse(words: &[&str]) -> Option<Act> {
 }
 
 const PRESS_MS: u32 = 200;
-/// Long enough to open a pairing.
+/// Default button hold, long enough to open the pairing window.
 const HOLD_MS: u32 = 2_500;
 
 fn either(word: &str, yes: &str, no: &str) -> Option<bool> {
@@ -305,13 +303,13 @@ fn on(word: &str) -> Option<bool> {
     either(word, "on", "off")
 }
 
-/// `text` as a number of 10^-`digits`, in range.
+/// Parses a decimal as an integer scaled by 10^`digits`, and checks that it is within `range`.
 fn number(text: &str, digits: usize, range: std::ops::RangeInclusive<u32>) -> Option<u32> {
     let scaled = u32::try_from(fixed(text, digits)?).ok()?;
     range.contains(&scaled).then_some(scaled)
 }
 
-/// Decimal without a float: the same text is the same number everywhere.
+/// Parses a fixed-point decimal without floating point, so the result is the same on every platform.
 fn fixed(text: &str, digits: usize) -> Option<i32> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     if part.len() > digits || whole.len() > 6 || !part.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -340,7 +338,7 @@ fn change(words: &[&str], digits: usize, range: std::ops::RangeInclusive<i32>) -
 impl Sensor {
     pub const ALL: [Self; 4] = [Self::Optical, Self::Motion, Self::Temperature, Self::Ecg];
 
-    /// Its word.
+    /// Returns the sensor's name in simulator commands.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -356,7 +354,7 @@ impl Sensor {
     }
 }
 
-/// A number of 10^-`digits` as it is typed.
+/// Formats an integer scaled by 10^`digits` as a decimal.
 fn decimal(size: i32, digits: usize) -> String {
     let sign = if size < 0 { "-" } else { "" };
     let digits_of = format!("{:0>1$}", size.unsigned_abs(), digits + 1);
@@ -376,7 +374,7 @@ impl fmt::Display for Worded {
             Change::By(size) => {
                 return write!(f, "{}{}", if size < 0 { "" } else { "+" }, decimal(size, digits));
             }
-            // Only `over` tells a negative place from a step down.
+            // A negative target always needs `over`, or it would be parsed as a decrement.
             Change::To(size, over) => {
                 f.write_str(&decimal(size, digits))?;
                 (over > 0 || size < 0).then_some(over)
@@ -462,7 +460,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_done_reads_as_it_is_written() {
+    fn commands_round_trip_through_text() {
         let written = [
             ("temperature +0.5", Act::Body(Body::Temperature(Change::By(50)))),
             ("temperature 39.5 over 360", Act::Body(Body::Temperature(Change::To(3_950, 360)))),
@@ -498,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_and_numbers_out_of_range_are_refused() {
+    fn malformed_and_out_of_range_commands_are_rejected() {
         for text in [
             "",
             "temperature",
@@ -529,7 +527,7 @@ mod tests {
     }
 
     #[test]
-    fn every_word_that_people_are_told_is_understood() {
+    fn commands_listed_in_help_parse() {
         for verb in
             ["temperature usual", "mcu +0.5", "x +0.1", "retry", "finish", "stop", "confirm", "flash flip"]
         {
@@ -541,7 +539,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic_and_what_was_read_reads_back(
+        fn generated_commands_round_trip_without_panic(
             text in "(temperature|mcu|x|spo2|heart-rate|button hold|clock skew|battery|flash flip) [-+]?[0-9]{0,4}\\.?[0-9]{0,3}( over [0-9]{1,6})?"
         ) {
             if let Ok(act) = text.parse::<Act>() {

@@ -1,5 +1,5 @@
-//! The way between device and gateway: a TCP connection, or somebody who answers in the gateway's place, slow, wrong or
-//! pulled out as it is told. Owns the socket, the dialling and the delay; knows nothing of what goes through it.
+//! The TCP connection from device to gateway, with fault injection: delay, corruption, disconnection and an impostor
+//! gateway. It does not interpret the data.
 
 use std::{collections::VecDeque, io, pin::Pin, time::Duration};
 
@@ -20,27 +20,27 @@ use tokio::{
 use crate::act::Wire;
 
 const DIAL_LIMIT: Duration = Duration::from_secs(10);
-/// Longest wait for a farewell to leave this machine.
+/// Timeout for flushing outgoing data when closing a connection.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
-/// Read at once, bytes.
+/// Read buffer size in bytes.
 const CHUNK: usize = 16 * 1_024;
-/// Pieces that are late on their way in; beyond, nothing more is read.
+/// Maximum number of delayed incoming chunks. Reading pauses at this limit.
 const MOST_LATE: usize = 64;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 type BoxedStream = Box<dyn Stream>;
-/// The connection, and where it leads to.
+/// A pending connection attempt, which yields the stream and the peer's address.
 type Dial = Pin<Box<dyn Future<Output = io::Result<(BoxedStream, String)>> + Send>>;
 
-/// What came.
+/// An event on the gateway connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Arrival {
     Connected,
-    /// Bytes.
+    /// Data was received.
     Bytes(Vec<u8>),
-    /// It is gone, or there is none: why.
+    /// The connection closed or could not be established, for this reason.
     Closed(String),
 }
 
@@ -50,14 +50,14 @@ enum State {
     Up(Connection),
 }
 
-/// How the way is.
+/// The simulated network conditions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Condition {
-    /// Whether it is plugged in.
+    /// Whether the network is up.
     pub plugged: bool,
-    /// How late bytes are, both ways.
+    /// The delay added in each direction.
     pub delay: Duration,
-    /// Whether somebody else answers.
+    /// Whether an impostor responds instead of the gateway.
     pub wrong_gateway: bool,
 }
 
@@ -65,25 +65,25 @@ impl Condition {
     pub(crate) const GOOD: Self = Self { plugged: true, delay: Duration::ZERO, wrong_gateway: false };
 }
 
-/// The cable.
+/// The device's network connection to its gateway.
 pub(crate) struct Cable {
     address: String,
-    /// Where the gateway was last, as far as this program has seen: it may have moved.
+    /// The address of the last session, which differs from the configured one if the gateway has moved.
     reached: String,
-    /// Where the connection leads to, to whomever.
+    /// The current connection's peer address. The peer may not be authenticated yet.
     leads_to: String,
-    /// When the network was last asked where the gateway is.
+    /// When gateway discovery was last attempted.
     asked: Option<Instant>,
-    /// Who took the last connection gave no session: a gateway that hangs, or an old copy of it.
+    /// Whether the last connection opened but produced no session, as with a hung gateway or a superseded primary.
     was_in_vain: bool,
-    /// There was one since the last dialling.
+    /// Whether the last connection attempt led to a session.
     had_session: bool,
     condition: Condition,
     corrupt: bool,
     state: State,
 }
 
-/// Bytes that are due at a time.
+/// Queued chunks of data, each with its delivery time.
 type Late = VecDeque<(Instant, Vec<u8>)>;
 
 struct Connection {
@@ -91,7 +91,7 @@ struct Connection {
     writer: WriteHalf<BoxedStream>,
     outgoing: Late,
     incoming: Late,
-    /// Nothing more comes in; why.
+    /// Why the incoming stream ended, if it has.
     ended: Option<String>,
     buffer: Box<[u8; CHUNK]>,
 }
@@ -112,7 +112,7 @@ impl Cable {
         }
     }
 
-    /// So many pieces came a second ago and wait to be heard.
+    /// Creates a connection with `pieces` incoming chunks ready for delivery.
     #[cfg(test)]
     pub(crate) fn flooded(pieces: usize) -> Self {
         let mut connection = Connection::new(Box::new(tokio::io::duplex(1).0));
@@ -125,7 +125,7 @@ impl Cable {
         self.condition
     }
 
-    /// Something is done to it. Pulled out, or led to somebody else, it breaks.
+    /// Applies a simulated network condition. Turning the network off or switching the gateway drops the connection.
     pub(crate) fn act(&mut self, wire: Wire) {
         match wire {
             Wire::Network(plugged) => self.condition.plugged = plugged,
@@ -143,24 +143,25 @@ impl Cable {
         }
     }
 
-    /// It was the right gateway: it is looked for there first, for as long as this program runs. Where it was said to be.
+    /// Records that the current peer is the paired gateway, so its address is tried first from now on. Returns the
+    /// configured address.
     pub(crate) fn is_right(&mut self) -> &str {
         self.reached.clone_from(&self.leads_to);
         (self.was_in_vain, self.had_session) = (false, true);
         &self.address
     }
 
-    /// Where the gateway is said to be.
+    /// Returns the configured gateway address.
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
-    /// The gateway is there from now on.
+    /// Changes the configured gateway address.
     pub(crate) fn move_to(&mut self, address: &str) {
         (self.address, self.reached) = (address.to_owned(), address.to_owned());
     }
 
-    /// Connects to this address, for once, when the network is there.
+    /// Connects to `address` once `network` is ready, without changing the configured address.
     pub(crate) fn dial_at(&mut self, address: &str, network: impl Future<Output = ()> + Send + 'static) {
         self.dial_among(address.to_owned(), address.to_owned(), None);
         if let State::Dialing(dial) = std::mem::replace(&mut self.state, State::Idle) {
@@ -171,7 +172,8 @@ impl Cable {
         }
     }
 
-    /// Connects; [`Arrival::Connected`] or [`Arrival::Closed`] follows. Where nobody answers, `pinned` may have moved.
+    /// Starts connecting; [`Arrival::Connected`] or [`Arrival::Closed`] follows. If the known addresses fail, searches
+    /// the local network for the `pinned` gateway.
     pub(crate) fn dial(&mut self, pinned: Option<GatewayId>) {
         self.dial_among(self.address.clone(), self.reached.clone(), pinned);
     }
@@ -180,7 +182,8 @@ impl Cable {
         let was_asked = self.asked.is_some_and(|asked| asked.elapsed() < SEARCH_AGAIN);
         let pinned = pinned.filter(|_| !was_asked && !nearby::is_this_machine(&address));
         let asks_first = self.was_in_vain;
-        // After a session the usual place is tried, and the network is still to be asked if that is in vain.
+        // The first reconnect after a session does not count against the discovery rate limit, so discovery can still
+        // run if it fails.
         if pinned.is_some() && (asks_first || !self.had_session) {
             self.asked = Some(Instant::now());
         }
@@ -210,17 +213,17 @@ impl Cable {
         });
     }
 
-    /// Pulls the plug, as when power goes: nobody says goodbye.
+    /// Drops the connection without flushing, as in a power cut.
     pub(crate) fn cut(&mut self) {
         self.state = State::Idle;
     }
 
-    /// Hangs up once everything is sent, at most two seconds later.
+    /// Flushes outgoing data and closes the connection, waiting at most two seconds.
     pub(crate) fn hang_up(&mut self) -> impl Future<Output = ()> + Send + 'static {
         let state = std::mem::replace(&mut self.state, State::Idle);
         async move {
             if let State::Up(mut connection) = state {
-                // Whoever went away hears no farewell.
+                // Ignore errors, because the peer may already have disconnected.
                 timeout(CLOSE_LIMIT, connection.flush()).await.ok();
             }
         }
@@ -237,7 +240,7 @@ impl Cable {
         connection.outgoing.push_back((Instant::now() + self.condition.delay, bytes));
     }
 
-    /// Waits for what comes. May be cancelled.
+    /// Waits for the next connection event. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Arrival {
         match &mut self.state {
             State::Idle => std::future::pending().await,
@@ -263,7 +266,7 @@ impl Cable {
     }
 }
 
-/// A connection to where the network says that this gateway is.
+/// Discovers the paired gateway on the local network and connects to it.
 async fn elsewhere(pinned: Option<GatewayId>) -> Option<(BoxedStream, String)> {
     for place in nearby::search(ClientKind::Wearable, Some(pinned?), SEARCH).await {
         if let Ok(found) = connect(&place.to_string()).await {
@@ -322,7 +325,7 @@ impl Connection {
                 biased;
                 written = write => match written {
                     Ok(count) => sent(outgoing, count),
-                    // What the other end said before it left is still to be heard.
+                    // Keep reading after a write error, to receive what the peer sent before it closed.
                     Err(_) => outgoing.clear(),
                 },
                 () = arrive => {
@@ -363,7 +366,7 @@ fn broke(error: &io::Error) -> String {
     format!("the connection broke: {error}")
 }
 
-/// A gateway that is not the pinned one, and says so to the first frame, whatever it is.
+/// Simulates a gateway other than the paired one. It answers the first frame with a wrong-gateway error.
 async fn stranger(mut stream: tokio::io::DuplexStream) {
     let now = Clock::start().now();
     let mut endpoint = GatewayEndpoint::new(ClientKind::Wearable, Channel::Plain, now);
@@ -371,7 +374,7 @@ async fn stranger(mut stream: tokio::io::DuplexStream) {
     if stream.read(&mut first).await.is_ok_and(|count| count > 0) {
         endpoint.refuse(Fault::DeniedOtherGateway, now);
         while let Some(bytes) = endpoint.poll_transmit() {
-            // The other end may be gone; it will not be missed.
+            // Ignore errors, because the device may have disconnected.
             stream.write_all(&bytes).await.ok();
         }
         stream.read_to_end(&mut Vec::new()).await.ok();
@@ -393,7 +396,7 @@ mod tests {
         (cable, accepted.unwrap().0)
     }
 
-    /// What the far end reads while the near end turns.
+    /// Reads `count` bytes on the gateway side while polling the device side.
     async fn heard(cable: &mut Cable, far: &mut TcpStream, count: usize) -> Vec<u8> {
         let mut bytes = vec![0; count];
         tokio::select! {
@@ -403,7 +406,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_go_both_ways_and_one_bit_is_wrong_once() {
+    async fn data_flows_both_ways_and_corruption_flips_one_bit() {
         let (mut cable, mut far) = connected().await;
         cable.act(Wire::Corrupt);
         cable.send(b"abc".to_vec());
@@ -416,7 +419,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_other_end_said_before_it_left_is_heard_though_nothing_can_be_sent_any_more() {
+    async fn pending_data_is_received_after_write_failure() {
         let (mut cable, mut far) = connected().await;
         far.write_all(b"goodbye").await.unwrap();
         far.set_zero_linger().unwrap();
@@ -429,7 +432,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn late_bytes_are_late_and_in_order() {
+    async fn delay_applies_in_both_directions() {
         let (mut cable, mut far) = connected().await;
         cable.act(Wire::Delay(30));
         let start = Instant::now();
@@ -442,7 +445,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_said_last_leaves_before_the_cable_hangs_up() {
+    async fn outgoing_data_is_flushed_before_closing() {
         let (mut cable, mut far) = connected().await;
         cable.send(b"goodbye".to_vec());
         cable.hang_up().await;
@@ -452,7 +455,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cable_that_is_pulled_out_breaks_and_cannot_dial() {
+    async fn network_off_drops_and_blocks_connections() {
         let (mut cable, _far) = connected().await;
         cable.act(Wire::Network(false));
         assert!(matches!(cable.next().await, Arrival::Closed(why) if why.contains("was switched off")));
@@ -461,7 +464,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stranger_answers_in_the_gateways_place() {
+    async fn impostor_responds_instead_of_gateway() {
         let mut cable = Cable::new("127.0.0.1:1".into());
         cable.act(Wire::WrongGateway(true));
         cable.dial(None);

@@ -1,10 +1,10 @@
-//! The control socket of a running wearable: whatever the menu can do, a script can do, in the same words.
+//! The control socket of a running wearable, which gives scripts the same commands as the menu.
 //!
 //! ```text
-//! {"verb":"do","what":"button hold 2.5"}   {"done":null}, when it is done (the button is up again)
+//! {"verb":"do","what":"button hold 2.5"}   {"done":null}, once the button is released
 //! {"verb":"status"}                        {"done":{...}}
 //! {"verb":"provisioning"}                  {"done":{"provisioningState":...}}
-//! {"verb":"watch"}                         from now on the device's event lines
+//! {"verb":"watch"}                         a stream of the device's event lines
 //! ```
 
 use std::sync::Arc;
@@ -26,24 +26,24 @@ use crate::{
     agent::{DeviceState, Order},
 };
 
-/// What can be asked of a running wearable.
+/// A request on a wearable's control socket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verb", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Request {
-    /// Do it; answered when it is done.
+    /// Executes a command and responds when it completes.
     Do {
-        /// In the words of [`crate::act`].
+        /// The command, in the syntax of [`crate::act`].
         what: Act,
     },
-    /// How things stand.
+    /// Returns the device's status.
     Status {},
-    /// How its provisioning stands.
+    /// Returns the provisioning status.
     Provisioning {},
-    /// From now on every event line, until the connection closes.
+    /// Streams event lines until the connection closes.
     Watch {},
 }
 
-/// What a kind of device tells a script of itself.
+/// Device state that can be reported as JSON on the control socket.
 pub(crate) trait Status: Send + Sync + 'static {
     fn status(&self) -> Value;
 
@@ -62,7 +62,7 @@ impl Status for DeviceState {
     }
 }
 
-/// Who answers.
+/// Handles control socket requests.
 #[derive(Debug)]
 pub(crate) struct Counter<S> {
     orders: mpsc::WeakSender<Order>,
@@ -100,7 +100,7 @@ impl<S: Status> Desk for Counter<S> {
             Request::Provisioning {} => return Ok(self.state.borrow().provisioning()),
             Request::Watch {} => return Ok(Value::Null),
         };
-        let ended = || Stop::new(Exit::Unavailable, "the wearable has ended");
+        let ended = || Stop::new(Exit::Unavailable, "the wearable has stopped");
         let stops = act == Act::Stop;
         let (done, outcome) = oneshot::channel();
         let orders = self.orders.upgrade().ok_or_else(ended)?;
@@ -114,7 +114,7 @@ impl<S: Status> Desk for Counter<S> {
     }
 }
 
-/// How things stand, as a script reads it.
+/// Returns the device's status as JSON.
 pub(crate) fn status(state: &DeviceState) -> Value {
     json!({
         "simulated": true,
@@ -153,13 +153,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_what_scripts_write() {
+    fn requests_parse_from_json() {
         let read = |text: &str| serde_json::from_str::<Request>(text);
         let what = "button hold 3".parse().unwrap();
         assert_eq!(read(r#"{"verb":"do","what":"button hold 3"}"#).unwrap(), Request::Do { what });
         assert_eq!(read(r#"{"verb":"status"}"#).unwrap(), Request::Status {});
         assert!(
-            read(r#"{"verb":"do","what":"fly"}"#).unwrap_err().to_string().contains("no word that it knows")
+            read(r#"{"verb":"do","what":"fly"}"#).unwrap_err().to_string().contains("not a valid command")
         );
         assert!(read(r#"{"verb":"do"}"#).is_err() && read(r#"{"verb":"status","now":1}"#).is_err());
     }

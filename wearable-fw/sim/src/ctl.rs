@@ -1,4 +1,4 @@
-//! `wearable ctl`: a person's or script's end of the control socket.
+//! `wearable ctl`: the command-line client of the control socket.
 
 use std::{io::Write, path::PathBuf, time::Duration};
 
@@ -18,20 +18,20 @@ use crate::{
     control::Request,
 };
 
-/// Which running wearable is meant.
+/// Selects a running wearable.
 #[derive(Debug, Clone, Arguments)]
 pub struct Target {
-    /// What people call it [default: W001; where there is none, the only one that runs]
+    /// Device name [default: W001 if it exists, otherwise the only running wearable]
     #[arg(long, value_name = "NAME")]
     pub name: Option<WearableName>,
 
-    /// Its data folder
+    /// The wearable's data directory
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 }
 
 impl Target {
-    /// The wearable's data folder.
+    /// Returns the wearable's data directory.
     ///
     /// # Errors
     /// [`Stop`] if it cannot be determined.
@@ -41,7 +41,7 @@ impl Target {
         Ok(datadir::resolve("wearable", name, self.data_dir.as_deref(), false)?)
     }
 
-    /// Its end of the control socket.
+    /// Connects to the selected wearable's control socket.
     async fn connect(&self) -> Result<Caller, Stop> {
         let usual = self.name.as_ref().map_or(FIRST, WearableName::as_str);
         let (name, folder) = match &self.data_dir {
@@ -62,7 +62,7 @@ impl Target {
             }
         };
         Caller::connect("wearable", &folder).await.map_err(|_| {
-            let said = format!("no wearable {name} runs here; start one with: wearable --name {name}");
+            let said = format!("wearable {name} is not running here; start it with: wearable --name {name}");
             Stop::new(Exit::Unavailable, said)
         })
     }
@@ -71,10 +71,10 @@ impl Target {
 /// The name of the first wearable on a machine.
 pub const FIRST: &str = "W001";
 
-/// Who is meant without `--name`.
+/// Chooses the wearable to control when `--name` is omitted.
 fn unnamed(running: &[String], kept: &[String]) -> Result<String, Stop> {
     match (running, kept) {
-        // Scripts mean W001, also when it is switched off.
+        // Scripts rely on W001 being the default whenever it exists, even if it is not running.
         ([only], _) | ([], [only]) if !kept.iter().any(|name| name == FIRST) => Ok(only.clone()),
         _ => among(FIRST, kept),
     }
@@ -86,35 +86,35 @@ fn among(name: &str, kept: &[String]) -> Result<String, Stop> {
     }
     Err(Stop::new(
         Exit::Usage,
-        format!("there is no {name} here; say which with --name: {}", kept.join(", ")),
+        format!("there is no {name} here; choose a wearable with --name: {}", kept.join(", ")),
     ))
 }
 
-/// What a person typed behind `ctl`.
+/// Arguments of `wearable ctl`.
 #[derive(Debug, Clone, Arguments)]
 #[command(after_help = format!("WORDS:\n  status | watch | words\n{}", act::WORDS))]
 pub struct CtlArgs {
-    /// Which one
+    /// The wearable to control
     #[command(flatten)]
     pub target: Target,
 
-    /// `status` or `provision` as one JSON object
+    /// Print the result of `status` or `provision` as JSON
     #[arg(long)]
     pub json: bool,
 
-    /// What to do, such as: finger off
+    /// The command to run, such as: finger off
     #[arg(value_name = "WORDS", required = true, allow_negative_numbers = true)]
     pub words: Vec<String>,
 }
 
-/// What a person typed behind `press`.
+/// Arguments of `wearable press`.
 #[derive(Debug, Clone, Arguments)]
 pub struct PressArgs {
-    /// Which one
+    /// The wearable to control
     #[command(flatten)]
     pub target: Target,
 
-    /// Hold it for so many seconds: 2 open a pairing window, 10 ask for the factory reset
+    /// Seconds to hold the button: 2 opens a pairing window, 10 requests a factory reset
     #[arg(long, value_name = "SECONDS")]
     pub hold: Option<String>,
 }
@@ -126,10 +126,10 @@ impl From<PressArgs> for CtlArgs {
     }
 }
 
-/// Does what the words say to a running wearable: an act, `status`, `watch` or `words`.
+/// Runs a simulator command, `status`, `watch` or `words`.
 ///
 /// # Errors
-/// A [`Stop`]: words that mean nothing, no such wearable running, or what the wearable refused.
+/// A [`Stop`] if the command is invalid, the wearable is not running, or it rejects the command.
 pub async fn run(args: &CtlArgs, out: &mut (impl Write + Send)) -> anyhow::Result<()> {
     let request = match args.words.join(" ").as_str() {
         "words" => return Ok(writeln!(out, "status | watch | words\n{}", act::WORDS)?),
@@ -144,7 +144,7 @@ pub async fn run(args: &CtlArgs, out: &mut (impl Write + Send)) -> anyhow::Resul
     let mut wearable = args.target.connect().await?;
     let takes = match request {
         Request::Watch {} => {
-            wearable.send(&request).await.context("the wearable went away")?;
+            wearable.send(&request).await.context("lost the connection to the wearable")?;
             while let Some(line) = wearable.next_event::<Value>().await {
                 writeln!(out, "{line}")?;
                 out.flush()?;
@@ -158,7 +158,7 @@ pub async fn run(args: &CtlArgs, out: &mut (impl Write + Send)) -> anyhow::Resul
     Ok(out.write_all(answer.await?.as_bytes())?)
 }
 
-/// What a person reads when it is answered or done.
+/// Sends a request and returns the text to print.
 async fn ask(wearable: &mut Caller, request: &Request, json: bool) -> Result<String, Stop> {
     if let Request::Status {} = request {
         let status: Value = wearable.request(request).await?;
@@ -166,7 +166,7 @@ async fn ask(wearable: &mut Caller, request: &Request, json: bool) -> Result<Str
     }
     let done = wearable.request::<()>(request).await;
     if let Request::Do { what: Act::Stop } = request {
-        // Its answer, or the end of the connection before it: what matters is that it has ended when this returns.
+        // The wearable may exit before it replies. Either way, wait until it has closed the connection.
         return match done {
             Err(refused) if Stop::exit_of(&refused) != Exit::Unavailable => Err(refused),
             _ => {
@@ -180,14 +180,14 @@ async fn ask(wearable: &mut Caller, request: &Request, json: bool) -> Result<Str
         let view: View = wearable.request(&Request::Provisioning {}).await?;
         return Ok(if json { json!(view).to_string() } else { view.printed() } + "\n");
     }
-    // It is done; after `finish` nobody may be there to tell more.
+    // The command succeeded. The status is optional, because the wearable may have exited after `finish`.
     let status: Option<Value> = wearable.request(&Request::Status {}).await.ok();
     let code = status.as_ref().and_then(|status| status.get("code")).and_then(Value::as_str);
     let window = code.map(|code| format!("; a pairing window is open, enter at the gateway: {code}"));
     Ok(format!("done{}\n", window.unwrap_or_default()))
 }
 
-/// One line for each thing that is known.
+/// Formats a status as one line per non-empty field.
 fn text(status: &Value) -> String {
     let fields = status
         .as_object()
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_is_asked_for_before_or_behind_the_words_and_less_is_a_word() {
+    fn flags_and_negative_numbers_mix_with_command_words() {
         #[derive(clap::Parser)]
         struct Line {
             #[command(flatten)]
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_name_it_is_w001_or_else_the_only_one_that_runs() {
+    fn default_target_is_w001_or_the_only_running_device() {
         let all = ["SN-1", "SN-2", "W001"].map(String::from);
         assert_eq!(unnamed(&all[1..2], &all).unwrap(), "W001");
         assert_eq!(unnamed(&all[1..2], &all[..2]).unwrap(), "SN-2");
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_act_that_ends_the_wearable_is_done() {
+    async fn command_that_stops_the_wearable_succeeds() {
         let folder = tempfile::tempdir().unwrap();
         let listener = UnixListener::bind(folder.path().join("control.sock")).unwrap();
         let target = Target { name: None, data_dir: Some(folder.path().to_owned()) };

@@ -1,4 +1,4 @@
-//! `wearable factory`: makes one device's identity, its manifest and its label.
+//! `wearable factory`: creates a device's identity, manifest and label.
 
 use std::{
     fs::{self, File},
@@ -31,45 +31,45 @@ pub use crate::{
     identity::{DEVICE_ID, FLASH, MAKER, STORAGE_KEY},
 };
 
-/// What a person typed behind `factory`.
+/// Arguments of `wearable factory`.
 #[derive(Debug, Clone, Arguments)]
 #[command(
     override_usage = "maker factory [OPTIONS] --serial <SN-...> --key <FILE> --label <FILE.svg>\n       \
                       maker factory [OPTIONS] --check <FILE.json> --key <FILE>",
-    after_help = "The device's folder is --data-dir, else $VITALWARD_HOME or ~/.local/share/vitalward, wearable-SN-...; start the \
-                  device with --name SN-... (or its --data-dir). Without --hardware it is a SIMULATED device, and marked so. \
-                  It takes firmware that is signed with this key; a simulated device that was not made here takes none."
+    after_help = "The device is stored in --data-dir, by default wearable-SN-... in $VITALWARD_HOME or ~/.local/share/vitalward. \
+                  Start it with --name SN-... (or its --data-dir). Without --hardware, the device is SIMULATED and marked as such. \
+                  It accepts firmware signed with --key. Simulated devices created in any other way accept no firmware updates."
 )]
 pub struct FactoryArgs {
     /// The serial number: SN- and up to 24 of A-Z 0-9 -
     #[arg(long, value_name = "SN-...", required_unless_present = "check")]
     pub serial: Option<Serial>,
 
-    /// The maker's private key; with --check, the public one
+    /// The manufacturer's private key, or the public key with --check
     #[arg(long, value_name = "FILE")]
     pub key: PathBuf,
 
-    /// Where to write the label (SVG, 62 x 29 mm), which has the hotspot's passphrase; it must not exist
+    /// Output file for the label (SVG, 62 x 29 mm), which includes the hotspot passphrase; must not exist
     #[arg(long, value_name = "FILE.svg", required_unless_present = "check")]
     pub label: Option<PathBuf>,
 
-    /// Where to write the signed manifest; it must not exist
+    /// Output file for the signed manifest; must not exist
     #[arg(long, value_name = "FILE.json")]
     pub manifest: Option<PathBuf>,
 
-    /// What the device is
+    /// The device's hardware ID
     #[arg(long, value_name = "ID", default_value = HARDWARE)]
     pub hardware: HardwareId,
 
-    /// The device's folder
+    /// The device's data directory
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
-    /// Make nothing; check this manifest's signature and show it
+    /// Verify and show this manifest instead of creating a device
     #[arg(long, value_name = "FILE.json", conflicts_with_all = ["serial", "label", "manifest", "data_dir"])]
     pub check: Option<PathBuf>,
 
-    /// One JSON object in place of a sentence
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -84,13 +84,13 @@ fn described(manifest: &Manifest) -> String {
     )
 }
 
-/// Makes a device, or checks a manifest, and says so.
+/// Creates a device or verifies a manifest, and prints the result.
 ///
 /// # Errors
-/// [`Stop`]: files that cannot be used, or a manifest that is refused.
+/// [`Stop`] if a file is unusable or the manifest is invalid.
 pub fn run(args: &FactoryArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let (manifest, places) = match (&args.check, &args.serial, &args.label) {
-        (Some(path), ..) => (check(path, &args.key)?, "its maker signed that\n".into()),
+        (Some(path), ..) => (check(path, &args.key)?, "the manufacturer's signature is valid\n".into()),
         (None, Some(serial), Some(label)) => {
             let Made { manifest, folder } = make(args, serial, label)?;
             (manifest, places(args, serial, label, &folder))
@@ -111,7 +111,7 @@ pub fn run(args: &FactoryArgs, out: &mut impl Write) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where everything is, and what to do next.
+/// Lists the created files and the command that starts the device.
 fn places(args: &FactoryArgs, serial: &Serial, label: &Path, folder: &Path) -> String {
     let label = format!("label     {}\n", label.display());
     let manifest =
@@ -132,13 +132,13 @@ fn places(args: &FactoryArgs, serial: &Serial, label: &Path, folder: &Path) -> S
 
 fn check(path: &Path, key: &Path) -> anyhow::Result<Manifest> {
     let bytes = key::read_bounded(path, LONGEST)?;
-    // What is no text is no manifest either.
+    // Treat a binary file as empty, so that it is reported as an invalid manifest.
     let text = file::text(&bytes).unwrap_or_default();
     Manifest::verify(text.as_bytes(), &key::read_public(key)?)
         .map_err(|why| Stop::new(Exit::Failed, format!("{} {why}", path.display())).into())
 }
 
-/// A device that was just made.
+/// A newly created device.
 struct Made {
     manifest: Manifest,
     folder: PathBuf,
@@ -146,12 +146,12 @@ struct Made {
 
 fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Result<Made> {
     let key = key::read_secret(&args.key)?;
-    // By components: behind a slash at the end, the workbench's name would be one inside of it.
+    // Strip any trailing slash, or the staging directory would be created inside the target directory.
     let given = datadir::resolve("wearable", serial.as_str(), args.data_dir.as_deref(), true)?;
     let folder: PathBuf = given.components().collect();
     if folder.file_name().is_none() {
         let said = format!(
-            "{} has no name of its own; give --data-dir a folder that is to be made",
+            "{} does not end in a directory name; set --data-dir to the directory to create",
             given.display()
         );
         return Err(Stop::new(Exit::Usage, said).into());
@@ -162,10 +162,10 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         }
     }
     if fs::read_dir(&folder).is_ok_and(|mut files| files.next().is_some()) {
-        let said = format!("{} is a device already; give another --serial or --data-dir", folder.display());
+        let said = format!("{} already contains a device; use another --serial or --data-dir", folder.display());
         return Err(Stop::new(Exit::Usage, said).into());
     }
-    // Nothing is a device before all of it is there: it is made beside its place and moved there last.
+    // Build the device in a staging directory and rename that last, so that creation is atomic.
     let dir = workbench(&folder)?;
     let mut random = [0; 16];
     system_rng().fill_bytes(&mut random);
@@ -202,14 +202,14 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         .try_for_each(|(path, bytes, mode)| key::create(path, bytes, mode).map(|()| written.push(path)))
         .and_then(|()| place(dir.path(), &folder));
     if let Err(stop) = placed {
-        // Papers of a device that is not there would only be in the way of the next try.
+        // Remove the label and manifest, which would otherwise block a retry.
         written.into_iter().for_each(|path| drop(fs::remove_file(path)));
         return Err(stop.into());
     }
     Ok(Made { manifest, folder })
 }
 
-/// Where the device is made. What a making that was cut off left there is cleared away.
+/// Opens the staging directory and removes leftovers from an interrupted run.
 fn workbench(folder: &Path) -> Result<DataDir, Stop> {
     let mut name = folder.as_os_str().to_owned();
     name.push(".making");
@@ -226,7 +226,7 @@ fn workbench(folder: &Path) -> Result<DataDir, Stop> {
     Ok(dir)
 }
 
-/// The last step, whole or not at all.
+/// Atomically moves the staging directory to its final path.
 fn place(workbench: &Path, folder: &Path) -> Result<(), Stop> {
     let parent =
         folder.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
@@ -235,12 +235,11 @@ fn place(workbench: &Path, folder: &Path) -> Result<(), Stop> {
     })
 }
 
-/// The simulator's own program stands in its flash as a signed image of version 1, so that updates have something to come
-/// after and to fall back to.
+/// Installs a signed placeholder image as version 1, so that updates have a version to replace and roll back to.
 fn install_program(dir: &DataDir, key: &SigningKey, hardware: &HardwareId) -> anyhow::Result<()> {
     let body = concat!("SIMULATED firmware, vitalward-sim ", env!("CARGO_PKG_VERSION")).as_bytes();
     let header = Header::sign(body, hardware, 1, key)?;
     let image = [header.bytes().as_slice(), body].concat();
-    agent::install_first(dir, key.verifying_key(), &image).context("cannot write the flash's file")??;
+    agent::install_first(dir, key.verifying_key(), &image).context("cannot write the flash file")??;
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! `wearable firmware`: what a maker does with an image before a gateway publishes it. The format is
-//! [`protocol::image`]; this only reads and writes files.
+//! `wearable firmware`: generates keys, and signs and verifies firmware images before a gateway publishes them.
+//! [`protocol::image`] defines the format.
 
 use std::{io::Write, path::PathBuf};
 
@@ -20,58 +20,58 @@ fn parse_version(text: &str) -> Result<u32, &'static str> {
     text.parse().ok().filter(|version| *version > 0).ok_or("a version is a whole number from 1, such as 7")
 }
 
-/// What a person typed behind `firmware`.
+/// Arguments of `wearable firmware`.
 #[derive(Debug, Clone, Arguments)]
 pub struct FirmwareArgs {
-    /// What to do
+    /// The command to run
     #[command(subcommand)]
     pub verb: FirmwareVerb,
 
-    /// One JSON object in place of a sentence
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
-/// What can be done with images.
+/// The firmware subcommands.
 #[derive(Debug, Clone, Subcommand)]
 pub enum FirmwareVerb {
-    /// Make a maker's key: FILE stays secret, FILE.pub goes into devices and to gateways
+    /// Generate a manufacturer key pair: keep FILE secret, and install FILE.pub on devices and gateways
     Keygen {
-        /// The private key's file; it must not exist
+        /// Output file for the private key; must not exist
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Put a signed header in front of a built image
+    /// Sign a firmware image
     Sign {
-        /// The image as it was built, at most 1 MiB
+        /// The unsigned firmware image, at most 1 MiB
         image: PathBuf,
-        /// The maker's private key
+        /// The manufacturer's private key
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
-        /// The hardware it was built for
+        /// ID of the hardware that the image was built for
         #[arg(long, value_name = "ID")]
         hardware: HardwareId,
-        /// Higher than that of every image before, from 1
+        /// Firmware version, starting at 1; must be higher than all earlier versions
         #[arg(long, value_name = "N", value_parser = parse_version)]
         version: u32,
-        /// The signed file; it must not exist
+        /// Output file for the signed image; must not exist
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Check a signed image as a device does; ends with 1 if it is refused
+    /// Verify a signed image as a device would; exits with status 1 if it is invalid
     Verify {
-        /// The signed file
+        /// The signed firmware image
         file: PathBuf,
-        /// The maker's public key
+        /// The manufacturer's public key
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
     },
 }
 
-/// Does it and says what was done.
+/// Runs a firmware command and prints the result.
 ///
 /// # Errors
-/// [`Stop`]: files that cannot be used, or an image that is refused.
+/// [`Stop`] if a file is unusable or the image is invalid.
 pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let (fields, sentence) = match &args.verb {
         FirmwareVerb::Keygen { out } => {
@@ -80,7 +80,7 @@ pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
             (
                 json!({ "maker": MakerId::of(&key).to_string(), "secret": secret.to_string(), "public": public.to_string() }),
                 format!(
-                    "{secret} signs firmware: keep it secret, and a copy of it safe; no update can replace it in devices. {public} goes into devices and to gateways."
+                    "{secret} signs firmware: keep it secret and back it up, because no update can change a device's key. Install {public} on devices and gateways."
                 ),
             )
         }

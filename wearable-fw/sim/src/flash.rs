@@ -1,8 +1,7 @@
-//! The device's flash as a file: a NOR flash of the size and pages of a W25Q64 (8 MiB, 4 KiB erased at once), durable
-//! operation by operation, with the troubles that real flash has, on demand.
+//! File-backed NOR flash, modelled on the W25Q64 (8 MiB, 4 KiB erase pages). Each operation is durable, and power cuts
+//! and bit flips can be injected.
 //!
-//! Owns the file and how an operation fails. Knows nothing of what is kept. The file holds the complement of each byte,
-//! so that a new, sparse file is an erased flash.
+//! The file stores the complement of each byte, so that a new sparse file reads as erased flash.
 
 use std::{
     fs::{File, OpenOptions},
@@ -18,25 +17,25 @@ use embedded_storage::nor_flash::{
 };
 use thiserror::Error;
 
-/// Erased at once, bytes.
+/// Erase page size in bytes.
 pub const PAGE: u32 = 4_096;
-/// Read and written at once, bytes.
+/// Read and write granularity in bytes.
 const WORD: usize = 4;
 
-/// An operation that was not done.
+/// Why a flash operation failed.
 #[derive(Debug, Error)]
 pub enum FlashError {
-    /// A fault of this program.
-    #[error("outside the flash or not aligned: {0}")]
+    /// An access was out of bounds or misaligned, which is a bug.
+    #[error("flash access is out of bounds or misaligned: {0}")]
     Address(NorFlashErrorKind),
-    /// A fault of this program: only an erase sets bits.
+    /// A write tried to set cleared bits, which only an erase can do. This is a bug.
     #[error("a write at {0:#x} would set bits that are cleared")]
     BitsNotErased(u32),
-    /// Power failed, as it was told to. It is back when the flash is opened again.
-    #[error("the power is gone")]
+    /// A simulated power cut occurred. Reopening the flash restores power.
+    #[error("the flash has lost power")]
     NoPower,
-    /// The disk of this computer.
-    #[error("the flash's file cannot be used: {0}")]
+    /// An I/O error on the backing file.
+    #[error("cannot use the flash file: {0}")]
     File(#[from] io::Error),
 }
 
@@ -49,12 +48,12 @@ impl NorFlashError for FlashError {
     }
 }
 
-/// How safely operations are kept.
+/// The durability of flash writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durable {
-    /// They survive a power cut of this computer.
+    /// Writes are synced to disk and survive a power cut on the host.
     Disk,
-    /// They survive the end of this program; for many devices at once.
+    /// Writes survive a process exit but are not synced, which is faster for large fleets.
     Program,
 }
 
@@ -64,11 +63,11 @@ pub struct FileFlash {
     capacity: u32,
     durable: Durable,
     trouble: Trouble,
-    /// The file and size of a second chip behind this one.
+    /// The file and size of a second flash chip, addressed after the first.
     second: Option<(PathBuf, u32)>,
 }
 
-/// The hand that makes trouble; it stays when the device is off.
+/// Injects flash faults. It stays valid across device reboots.
 #[derive(Debug, Clone)]
 pub struct Trouble {
     file: Arc<File>,
@@ -78,28 +77,28 @@ pub struct Trouble {
 
 #[derive(Debug, Default)]
 struct Power {
-    /// Fails in the middle of the n-th write or erase from now, 1 the next.
+    /// Cut power during the nth write or erase from now, where 1 is the next.
     cut_in: Option<u32>,
     is_off: bool,
 }
 
 impl FileFlash {
-    /// Opens a flash (mode 0600), making an erased one if there is none. `capacity` is a multiple of [`PAGE`].
+    /// Opens a flash file, creating an erased one with mode 0600 if needed. `capacity` must be a multiple of [`PAGE`].
     ///
     /// # Errors
-    /// The file system's; a file of another size is no flash of this device.
+    /// Fails on an I/O error, or if the existing file has a different size.
     pub fn open(path: &Path, capacity: u32, durable: Durable) -> io::Result<Self> {
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)?;
         match file.metadata()?.len() {
-            // None yet, or a making that was cut off.
+            // The file is new, or its creation was interrupted.
             0 => {
                 file.set_len(capacity.into())?;
                 file.sync_all()?;
             }
             length if length != u64::from(capacity) => {
                 let said = format!(
-                    "it has {length} bytes and this device's flash {capacity}; restore it, or start a new device with another --name"
+                    "the file has {length} bytes instead of {capacity}; restore it, or start a new device with another --name"
                 );
                 return Err(io::Error::new(io::ErrorKind::InvalidData, said));
             }
@@ -110,7 +109,7 @@ impl FileFlash {
         Ok(Self { file, capacity, durable, trouble, second: None })
     }
 
-    /// The same flash with power again, after its device was dropped.
+    /// Restores power and reopens the flash for a reboot.
     #[must_use]
     pub fn power_on(trouble: &Trouble, durable: Durable) -> Self {
         *trouble.power() = Power::default();
@@ -118,13 +117,14 @@ impl FileFlash {
         Self { file: Arc::clone(file), capacity: *capacity, durable, trouble: trouble.clone(), second: None }
     }
 
-    /// Adds a second chip behind this one, on the same power supply.
+    /// Adds a second flash chip, addressed after the first and subject to the same power cuts.
     pub(crate) fn with_second(self, path: PathBuf, capacity: u32) -> io::Result<Self> {
         Self::open(&path, capacity, self.durable)?;
         Ok(Self { second: Some((path, capacity)), ..self })
     }
 
-    /// The file and position of an address. The second chip is opened on demand, which saves a fleet many descriptors.
+    /// Maps a flash address to a file and offset. The second chip's file is opened on demand to save file descriptors
+    /// in a fleet.
     fn locate(&self, offset: u32) -> io::Result<(Arc<File>, u64)> {
         Ok(match self.second.as_ref().zip(offset.checked_sub(self.capacity)) {
             Some(((path, _), at)) => {
@@ -134,13 +134,13 @@ impl FileFlash {
         })
     }
 
-    /// The hand that makes trouble.
+    /// Returns the fault injector for this flash.
     #[must_use]
     pub fn trouble(&self) -> Trouble {
         self.trouble.clone()
     }
 
-    /// How many of `length` bytes are done before power goes.
+    /// Returns how many of `length` bytes get written: all of them, or half if a scheduled power cut occurs now.
     fn allowed(&self, length: usize) -> Result<usize, FlashError> {
         let mut power = self.trouble.power();
         if power.is_off {
@@ -176,7 +176,7 @@ impl Trouble {
         self.power.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Power fails in the middle of the `n`-th write or erase from now, 1 the next.
+    /// Schedules a power cut during the `n`th write or erase from now, where 1 is the next.
     pub fn cut_at(&self, n: u32) {
         self.power().cut_in = Some(n.max(1));
     }
@@ -187,16 +187,16 @@ impl Trouble {
         self.power().is_off
     }
 
-    /// How many bits there are.
+    /// Returns the flash capacity in bits.
     #[must_use]
     pub const fn bits(&self) -> u32 {
         self.capacity * 8
     }
 
-    /// Turns one bit over, as radiation or wear would.
+    /// Flips one bit, as radiation or wear would.
     ///
     /// # Errors
-    /// The file system's.
+    /// Fails on an I/O error.
     pub fn flip(&self, bit: u32) -> io::Result<()> {
         let (place, mut byte) = (u64::from(bit % self.bits() / 8), [0]);
         self.file.read_exact_at(&mut byte, place)?;
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_a_nor_flash_and_stays_when_the_program_ends() {
+    fn flash_has_nor_semantics_and_persists() {
         let (folder, mut flash) = flash();
         assert_eq!(read(&mut flash, 4 * PAGE - 4), [0xff; 4]);
         flash.write(8, &[0xf0, 1, 2, 3]).unwrap();
@@ -286,19 +286,19 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_another_size_is_refused_and_stays_as_it_is() {
+    fn file_of_wrong_size_is_rejected_unchanged() {
         let (folder, flash) = flash();
         drop(flash);
         let path = folder.path().join("flash");
         for capacity in [3 * PAGE, 5 * PAGE] {
             let refused = FileFlash::open(&path, capacity, Durable::Disk).unwrap_err().to_string();
-            assert!(refused.contains("it has 16384 bytes"), "{refused}");
+            assert!(refused.contains("the file has 16384 bytes"), "{refused}");
         }
         assert_eq!(path.metadata().unwrap().len(), u64::from(4 * PAGE));
     }
 
     #[test]
-    fn power_is_cut_in_the_middle_of_the_write_it_was_told_and_nothing_works_until_it_is_back() {
+    fn power_cut_tears_the_write_and_blocks_access() {
         let (_folder, mut flash) = flash();
         let trouble = flash.trouble();
         trouble.cut_at(2);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bit_flips() {
+    fn flip_inverts_one_bit() {
         let (_folder, mut flash) = flash();
         flash.trouble().flip(8 * 5 + 1).unwrap();
         assert_eq!(read(&mut flash, 4), [0xff, 0xfd, 0xff, 0xff]);

@@ -1,8 +1,7 @@
-//! Many wearables in one process, for load: each is a whole device with keys, flash and connection of its own, below one
-//! folder, so that a second run needs no codes.
+//! Runs many wearables in one process for load testing. Each has its own keys, flash and connection. They persist under
+//! one directory, so later runs need no pairing codes.
 //!
-//! Owns the codes, the count and the summary. What a device does is [`agent`]'s; here it only is started,
-//! listened to and ended.
+//! This module hands out the codes and collects statistics. [`agent`] runs each device.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -40,73 +39,73 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Pairings at once: each costs the gateway more than a login.
+/// Maximum concurrent pairings. A pairing costs the gateway more than a login.
 const PAIRINGS: usize = 8;
-/// Longest wait for a pairing.
+/// Timeout for pairing one device.
 const PAIRING_LIMIT: Duration = Duration::from_secs(120);
-/// Longest wait for the last samples to be acknowledged.
+/// Timeout for the final acknowledgements at shutdown.
 const DRAIN_LIMIT: Duration = Duration::from_secs(20);
-/// Between two words about the progress.
+/// Interval between progress reports.
 const PROGRESS: Duration = Duration::from_secs(1);
-/// Longest text with codes, bytes.
+/// Maximum size of the pairing code list in bytes.
 const MOST_CODES: usize = 1 << 20;
-/// Acknowledgement times from here on count as this long.
+/// Upper limit of the acknowledgement latency histogram. Higher latencies are clamped to it.
 const SLOWEST_MS: usize = 60_000;
-/// Hours of samples, and little room for a thousand of them.
+/// Flash size per device: enough for hours of samples, yet small enough for a thousand devices.
 const FLASH: FlashSize = FlashSize { samples: 48, thinned: 8, durable: Durable::Program };
 
-/// What a person typed behind `fleet`.
+/// Arguments of `wearable fleet`.
 #[derive(Debug, Clone, Arguments)]
-#[command(after_help = "Codes come from: gateway pair --wearable P001 --count N\n\
-                  They take no firmware and no `wearable ctl`; for that, make each with: maker factory\n\
-                  Ends with 0 if all samples are acknowledged, else with 3.")]
+#[command(after_help = "Create codes with: gateway pair --wearable P001 --count N\n\
+                  For firmware updates or `wearable ctl`, create single devices instead with: maker factory\n\
+                  Exits with status 0 if all samples are acknowledged, otherwise 3.")]
 pub struct FleetArgs {
-    /// How many wearables
+    /// Number of wearables
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9_999))]
     pub count: u16,
 
-    /// Where the gateway takes wearables [default: as they were provisioned, else 127.0.0.1:7301]
+    /// The gateway's address for wearables [default: the provisioned address, or 127.0.0.1:7301]
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
     pub gateway: Option<String>,
 
-    /// Codes for those that are not paired yet, one in a line; "-" reads standard input
+    /// File of pairing codes for unpaired devices, one per line; "-" reads standard input
     #[arg(long, value_name = "FILE|-", conflicts_with = "provision")]
     pub codes: Option<PathBuf>,
 
-    /// Or they show their own, in event lines.
+    /// Provisioning options, with which devices print their own codes as events.
     #[command(flatten)]
     pub provision: Flags,
 
-    /// Where to keep their keys
+    /// Directory for the devices' keys and samples
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
-    /// Seconds of record time in a second: 0.1 to 1000
+    /// Playback speed: 0.1 to 1000 times real time
     #[arg(long, value_name = "FACTOR", default_value = "1")]
     pub speed: Speed,
 
-    /// What happens to the simulated patients
+    /// Scenario to simulate: a built-in name or a file
     #[arg(long, value_name = "NAME|FILE", default_value = "normal")]
     pub scenario: String,
 
-    /// Which simulated patient the first one is
+    /// Base random seed for the simulated patients
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
 
-    /// End so many seconds after all are there [default: when told to]
+    /// Stop N seconds after all devices have started [default: run until interrupted]
     #[arg(long, value_name = "N")]
     pub seconds: Option<u64>,
 
-    /// One JSON object in place of the summary
+    /// Print the summary as JSON
     #[arg(long)]
     pub json: bool,
 }
 
 impl FleetArgs {
-    /// What the fleet is started with.
+    /// Builds the fleet's configuration.
     ///
     /// # Errors
-    /// [`Stop`] for codes or a scenario that cannot be read, or no place for data.
+    /// [`Stop`] if the codes or scenario cannot be read, or no data directory is available.
     pub fn into_config(self, stdin: &mut impl Read) -> Result<FleetConfig, Stop> {
         let codes = self.codes.map(|path| {
             let wrong = |why: String| Stop::new(Exit::Usage, format!("--codes {}: {why}", path.display()));
@@ -117,7 +116,7 @@ impl FleetArgs {
             let text = read.and_then(|bytes| file::text(&bytes)).map_err(|error| wrong(error.to_string()))?;
             let codes = read_codes(&text);
             if codes.is_empty() {
-                Err(wrong("there is no code in it, such as ABC-DEF-GH2".into()))
+                Err(wrong("no code found; expected pairing codes such as ABC-DEF-GH2".into()))
             } else {
                 Ok(codes)
             }
@@ -140,29 +139,29 @@ impl FleetArgs {
     }
 }
 
-/// What a fleet is started with.
+/// Start-up configuration of a fleet.
 #[derive(Debug)]
 pub struct FleetConfig {
     pub count: usize,
-    /// `HOST:PORT` of the gateway's port for wearables, if a person said it.
+    /// The gateway's `HOST:PORT` for wearables, if the user specified it.
     pub gateway: Option<String>,
-    /// Codes of the gateway's, for devices that are not paired yet.
+    /// Pairing codes from the gateway, for devices that are not paired yet.
     pub codes: VecDeque<PairingCode>,
-    /// Or they show their own.
+    /// Provisioning options, as an alternative to `codes`.
     pub provision: Flags,
-    /// The folder of all.
+    /// The parent of all the devices' data directories.
     pub folder: PathBuf,
     pub speed: Speed,
-    /// What happens to each patient.
+    /// The scenario that every patient follows.
     pub scenario: Scenario,
-    /// The first device's patient; each has another.
+    /// Base random seed. Each device adds its own number.
     pub seed: u64,
-    /// How long, from when all are paired; until somebody ends it.
+    /// How long to run once all devices are paired, or `None` to run until interrupted.
     pub seconds: Option<u64>,
 }
 
-/// Codes in a text, each once, however often it is there: the first word of each line that is one, or the `code` of objects in
-/// JSON, in a list or not.
+/// Extracts the unique pairing codes from plain text (the first code on each line) or from JSON (the `code` field of
+/// objects, optionally in arrays).
 #[must_use]
 pub fn read_codes(text: &str) -> VecDeque<PairingCode> {
     let as_json: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(text).into_iter().collect();
@@ -188,22 +187,22 @@ fn code_of(offer: &Value) -> Option<PairingCode> {
     offer.as_str().or_else(|| offer.get("code")?.as_str())?.parse().ok()
 }
 
-/// What became of it all.
+/// Statistics of a fleet run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tally {
-    /// Devices that are paired.
+    /// Number of paired devices.
     pub paired: usize,
     pub sessions: u64,
-    /// Connections lost, or not had.
+    /// Number of lost or failed connections.
     pub disconnected: u64,
     pub taken: u64,
-    /// Of them, acknowledged.
+    /// Number of acknowledged samples.
     pub acknowledged: u64,
-    /// Given up or not stored.
+    /// Number of samples that were dropped or could not be stored.
     pub lost: u64,
-    /// Of each millisecond, how many acknowledgements took so long.
+    /// Histogram of acknowledgement latency, with one bucket per millisecond.
     times: Vec<u64>,
-    /// What went wrong first.
+    /// The first error that occurred.
     pub trouble: Option<String>,
 }
 
@@ -231,7 +230,7 @@ impl Tally {
         }
     }
 
-    /// So many of 100 acknowledgements took at most so many milliseconds, since their samples were taken.
+    /// Returns a percentile of the latency from sampling to acknowledgement, in milliseconds.
     #[must_use]
     pub fn percentile(&self, percent: u64) -> Option<usize> {
         let wanted = (self.acknowledged * percent).div_ceil(100).max(1);
@@ -247,24 +246,24 @@ impl Tally {
     }
 }
 
-/// What the devices tell, and when it was heard.
+/// A device's event with the time it was received.
 struct Heard {
     device: usize,
     at: Instant,
     event: DeviceEvent,
 }
 
-/// Runs a fleet to its end, telling the progress to `progress`.
+/// Runs a fleet to completion and writes status lines to `progress`.
 ///
 /// # Errors
-/// The first device that cannot be started; no codes for those that need one; nobody paired.
+/// Fails if the data directory is unusable, a start-up task panics, or no device can be paired.
 pub async fn run(
     config: FleetConfig,
     progress: &mut (impl Write + Send),
 ) -> anyhow::Result<(Tally, Duration)> {
     let FleetConfig { count, gateway, codes, provision, folder, speed, scenario, seed, seconds } = config;
     let mut signals = Signals::listen(false).context("cannot wait for signals")?;
-    // One fleet at a time.
+    // Lock the directory so that only one fleet uses it.
     let _lock = DataDir::open(&folder)?;
     let (news, mut heard) = mpsc::channel(65_536);
     let permits = Arc::new(Semaphore::new(PAIRINGS));
@@ -312,7 +311,7 @@ pub async fn run(
             }
             Some(news) = heard.recv() => match &news.event {
                 DeviceEvent::Provisioning(view) if provision.provision => {
-                    // Who has read the codes may go.
+                    // Ignore write errors, because the reader may close the pipe once it has the codes.
                     writeln!(io::stdout(), "{}", headless::provisioning(view, Some(&name_of(news.device)))).ok();
                 }
                 _ => hear(&mut tally, &mut waiting, news),
@@ -332,7 +331,7 @@ pub async fn run(
     };
     let ran = started.elapsed();
     starting.abort_all();
-    // No more samples; what was taken still goes out, and each device ends when it has.
+    // Stop sampling and let each device deliver its backlog, then stop any that remain.
     for act in [Act::Finish, Act::Stop] {
         for orders in &members {
             orders.try_send(act.clone().into()).ok();
@@ -352,7 +351,7 @@ fn name_of(number: usize) -> String {
     format!("F{number:04}")
 }
 
-/// Starts a device and passes on what it tells; returns when it is paired.
+/// Starts a device and forwards its events. Returns once it is paired.
 async fn start(
     number: usize,
     config: DeviceConfig,
@@ -372,7 +371,8 @@ async fn start(
         Err(error) => return Err(anyhow::Error::new(error).context(called)),
     }
     if config.provision.provision {
-        // Its code has a time of its own, and the gateway decides how many it calls at once.
+        // Provisioning needs no timeout or permit here: the code expires by itself, and the gateway limits
+        // concurrency.
         let provisioned = until_paired(number, config, news).await;
         return provisioned.with_context(|| format!("{called} could not be provisioned"));
     }
@@ -404,7 +404,7 @@ async fn until_paired(
         }
     }
     task.await??;
-    bail!("it ended")
+    bail!("the device stopped before it was paired")
 }
 
 async fn pass_on(device: usize, mut events: mpsc::Receiver<DeviceEvent>, news: mpsc::Sender<Heard>) {
@@ -438,7 +438,7 @@ fn hear(tally: &mut Tally, waiting: &mut [VecDeque<(Seq, Instant)>], Heard { dev
             tally.lost += 1;
             tally.complain(why);
         }
-        DeviceEvent::Missed(events) => tally.complain(format!("{events} events of a device went by unread")),
+        DeviceEvent::Missed(events) => tally.complain(format!("{events} device events were dropped because the queue was full")),
         _ => {}
     }
 }
@@ -456,12 +456,12 @@ fn tell(progress: &mut impl Write, tally: &Tally, count: usize, after: Duration,
         "SIMULATED fleet, {:>4} s: {paired} of {count} paired, {taken} samples, {acknowledged} acknowledged, {lost} lost",
         after.as_secs()
     );
-    // A progress that cannot be shown stops nothing.
+    // A failure to print progress must not stop the fleet.
     if over { write!(progress, "\r{said}") } else { writeln!(progress, "{said}") }.ok();
     progress.flush().ok();
 }
 
-/// The summary, as a person or a script reads it.
+/// Formats the run's summary as text or JSON.
 #[must_use]
 pub fn summary(count: usize, tally: &Tally, ran: Duration, as_json: bool) -> String {
     let Tally { paired, sessions, disconnected, taken, acknowledged, lost, trouble, .. } = tally;
@@ -490,12 +490,12 @@ pub fn summary(count: usize, tally: &Tally, ran: Duration, as_json: bool) -> Str
         taken.saturating_sub(*acknowledged + lost),
     );
     if let Some(trouble) = trouble {
-        said += &format!("first trouble          {trouble}\n");
+        said += &format!("first error            {trouble}\n");
     }
     said
 }
 
-/// How the program ends.
+/// Returns the exit status: success only if every device paired and every sample was acknowledged.
 #[must_use]
 pub fn exit_of(count: usize, tally: &Tally) -> Exit {
     let all = tally.paired == count && tally.lost == 0 && tally.acknowledged >= tally.taken;
@@ -507,7 +507,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_read_as_the_gateway_prints_them() {
+    fn codes_parse_from_gateway_output() {
         let expected: VecDeque<PairingCode> =
             ["ABC-DEF-GH2", "ABC-DEF-GH3"].map(|code| code.parse().unwrap()).into();
         for text in [
@@ -528,7 +528,7 @@ mod tests {
     }
 
     #[test]
-    fn half_and_95_of_100_are_of_all_acknowledgements() {
+    fn percentiles_cover_all_acknowledgements() {
         let mut tally = Tally::default();
         assert_eq!(tally.percentile(50), None);
         (1..=100).for_each(|millis| tally.acknowledge(Duration::from_millis(millis)));
@@ -540,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_counts_all_samples_up_to_it_once() {
+    fn cumulative_acknowledgement_counts_each_sample_once() {
         let (mut tally, mut waiting) = (Tally::default(), vec![VecDeque::new(); 2]);
         let start = Instant::now();
         let mut heard = |at, event| {

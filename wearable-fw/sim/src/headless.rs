@@ -1,4 +1,4 @@
-//! The device's events as lines for scripts: one JSON object each. Everything else goes to the log on standard error.
+//! Formats device events as JSON lines for scripts. All other output goes to the log on standard error.
 
 use protocol::id::{DeviceId, WearableName};
 use provision::view::View;
@@ -11,13 +11,13 @@ use wearable_core::{
 
 use crate::agent::DeviceEvent;
 
-/// The first line.
+/// Returns the `started` event, which is printed first.
 #[must_use]
 pub fn started(name: &WearableName, id: DeviceId, is_new: bool) -> Value {
     json!({"event": "started", "name": name.as_str(), "device": id.to_string(), "new": is_new, "simulated": true})
 }
 
-/// The lines of an event; most have one.
+/// Converts an event to JSON lines, usually one.
 #[must_use]
 pub fn lines(event: &DeviceEvent) -> Vec<Value> {
     match event {
@@ -30,7 +30,7 @@ pub fn lines(event: &DeviceEvent) -> Vec<Value> {
             std::iter::once(boot).chain(found(report)).collect()
         }
         DeviceEvent::Hotspot(view) => vec![json!(view)],
-        // A device takes one a second; its number comes with the acknowledgement.
+        // Samples are too frequent to print. The acknowledgement event carries their sequence number.
         DeviceEvent::Taken(..) => vec![],
         DeviceEvent::NotStored(reason) => {
             vec![json!({"event": "gap", "reason": "storage", "lost": 1, "error": reason})]
@@ -41,7 +41,7 @@ pub fn lines(event: &DeviceEvent) -> Vec<Value> {
     }
 }
 
-/// The line of a sample that is kept, for who asks for it: its values as they are sent, null where there is none.
+/// Returns the optional `taken` line for a stored sample. Values appear as transmitted, with null for missing ones.
 #[must_use]
 pub fn taken(event: &DeviceEvent) -> Option<Value> {
     let DeviceEvent::Taken(seq, quantities) = event else { return None };
@@ -49,7 +49,7 @@ pub fn taken(event: &DeviceEvent) -> Option<Value> {
     Some(json!({"event": "taken", "seq": seq.0, "values": values.collect::<Vec<_>>()}))
 }
 
-/// The line of a view; with a name where several devices speak.
+/// Formats a provisioning status as an event line. `name` identifies the device within a fleet.
 pub(crate) fn provisioning(view: &View, name: Option<&str>) -> Value {
     let mut line = json!(view);
     if let Some(fields) = line.as_object_mut() {
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_what_scripts_expect() {
+    fn event_lines_have_a_stable_format() {
         let doctor = || "D001".parse().unwrap();
         let session = SessionId::from_bytes([1; 16]);
         let lines = [

@@ -1,5 +1,5 @@
-//! What the maker gives a device, for life: its UUID and the key that seals its configuration. Files of mode 0600 in the
-//! data folder stand for the board's own key store. Knows no gateway.
+//! A device's permanent identity: its UUID and the key that encrypts its configuration. Files with mode 0600 in the
+//! data directory stand in for a hardware key store.
 
 use std::{fs, path::Path};
 
@@ -16,48 +16,50 @@ use rand_core::Rng;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// In the device's folder: its UUID, as text.
+/// Name of the file that holds the device's UUID as text.
 pub const DEVICE_ID: &str = "device-id";
-/// In the device's folder: 32 bytes that seal its configuration; once it is provisioned, sealed to the machine.
+/// Name of the file that holds the 32-byte key encrypting the configuration. It is sealed to the machine after
+/// provisioning.
 pub const STORAGE_KEY: &str = "storage-key";
-/// In the device's folder: whose firmware it takes.
+/// Name of the file that holds the manufacturer's public key for verifying firmware.
 pub const MAKER: &str = "maker.pub";
-/// In the device's folder: where its gateway was last.
+/// Name of the file that holds the last gateway address.
 const GATEWAY: &str = "gateway";
-/// In the device's folder: its flash.
+/// Name of the file that backs the simulated flash.
 pub const FLASH: &str = "flash";
 
-/// An identity that cannot be read or kept.
+/// Why a device identity cannot be read or stored.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// The data folder refused.
+    /// The data directory cannot be accessed.
     #[error(transparent)]
     Folder(#[from] DataDirError),
-    /// This is not its machine.
+    /// The storage key cannot be sealed or unsealed on this machine.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// A file is not what this program wrote.
-    #[error("{0} in the data folder is damaged; restore it, or start a new device with another --name")]
+    /// The named identity file is malformed.
+    #[error("{0} in the data directory is damaged; restore it, or start a new device with another --name")]
     Damaged(&'static str),
-    /// A device without it is another one: what it keeps could not be read, or would be sent as somebody else's.
+    /// The named identity file is missing. It is not regenerated, because stored data would become unreadable or be
+    /// attributed to another device.
     #[error(
-        "{0} is missing in the data folder of a device that was made already; restore it, or start a new device with \
-         another --name. What this one keeps is of no use without it."
+        "{0} is missing from this device's data directory; restore it, or start a new device with \
+         another --name. The stored data is unusable without that file."
     )]
     Missing(&'static str),
 }
 
-/// Who the device is.
+/// A device's permanent ID and storage key.
 #[derive(Debug)]
 pub struct Identity {
     pub device: DeviceId,
-    /// Seals its configuration.
+    /// The key that encrypts the device's configuration.
     pub storage_key: Secret<StorageKey>,
 }
 
 impl Identity {
-    /// The identity in a folder, made if there is no device yet. Before the flash is: where that is, or a maker's key, both
-    /// halves of an identity were.
+    /// Loads the identity from a data directory, or creates one for a new device. If a flash or manufacturer key file
+    /// exists, the device is not new, and a missing identity file is an error.
     ///
     /// # Errors
     /// [`IdentityError`].
@@ -97,7 +99,7 @@ impl Identity {
     }
 }
 
-/// Seals the storage key, and with it all keys, to this machine, unless it is.
+/// Seals the storage key, which protects all other keys, to this machine. Does nothing if it is already sealed.
 pub(crate) fn seal_keys(dir: &DataDir) -> Result<(), IdentityError> {
     if let Some(bare) = dir.read(STORAGE_KEY)?.map(Zeroizing::new).filter(|key| key.len() == 32) {
         dir.write(STORAGE_KEY, &MachineKey::own()?.seal(&bare)?)?;
@@ -105,29 +107,29 @@ pub(crate) fn seal_keys(dir: &DataDir) -> Result<(), IdentityError> {
     Ok(())
 }
 
-/// Where the gateway of the device in this folder was when it last answered.
+/// Returns the gateway address saved at the device's last session.
 #[must_use]
 pub fn last_gateway(data_dir: &Path) -> Option<String> {
     let kept = fs::read_to_string(data_dir.join(GATEWAY)).ok()?;
     parse_address(kept.trim()).ok()
 }
 
-/// Keeps it, if it is another one.
+/// Saves the gateway address if it has changed.
 pub(crate) fn keep_gateway(dir: &DataDir, address: &str) {
     if last_gateway(dir.path()).as_deref() != Some(address)
         && let Err(error) = dir.write(GATEWAY, format!("{address}\n").as_bytes())
     {
-        tracing::warn!(%error, "the gateway's address could not be kept");
+        tracing::warn!(%error, "cannot save the gateway's address");
     }
 }
 
-/// Forgets it.
+/// Deletes the saved gateway address.
 pub(crate) fn forget_gateway(dir: &DataDir) {
-    // There may be none, and it is no secret.
+    // Ignore errors: the file may not exist, and the address is not secret.
     fs::remove_file(dir.path().join(GATEWAY)).ok();
 }
 
-/// A maker's public key as its file has it: 64 hex digits.
+/// Parses a manufacturer's public key file, which holds 64 hex digits.
 #[must_use]
 pub fn parse_maker(text: &[u8]) -> Option<VerifyingKey> {
     let mut bytes = [0; 32];
@@ -140,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_making_that_was_cut_off_goes_on_and_a_storage_key_that_is_lost_is_never_replaced() {
+    fn creation_resumes_but_never_replaces_a_lost_key() {
         let parent = tempfile::tempdir().unwrap();
         let dir = DataDir::open(&parent.path().join("w")).unwrap();
         let made = Identity::open(&dir).unwrap();
@@ -162,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_is_made_once_and_never_replaced() {
+    fn identity_is_created_once_and_never_replaced() {
         let parent = tempfile::tempdir().unwrap();
         let dir = DataDir::open(&parent.path().join("w")).unwrap();
         let made = Identity::open(&dir).unwrap();

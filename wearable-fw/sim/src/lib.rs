@@ -1,18 +1,17 @@
-//! The wearable on a host: replays recordings through the firmware core and sends vitals to a gateway. A simulator: it
-//! marks every sample as simulated.
+//! The wearable simulator. It replays recordings through the firmware core and sends vitals to a gateway, marking every
+//! sample as simulated.
 //!
-//! A sample's way: [`patient`] and [`scenario`] play one second of [`recording`]s -> [`sampling`] measures it as the firmware
-//! does -> the core's device, which [`agent`] carries, numbers it, dates it, keeps it on [`flash`] and sends it through the
-//! cable -> the gateway's acknowledgement lets it go.
+//! [`patient`] and [`scenario`] produce one second of signals from [`recording`]s, and [`sampling`] measures them as
+//! the firmware does. The firmware core, run by [`agent`], numbers and timestamps the sample, sends it, and stores it
+//! in [`flash`] until the gateway acknowledges it.
 //!
-//! Whatever can be done to a device or its patient is an [`act`], and comes from a scenario, the menu on the [`screen`],
-//! or the [`control`] socket.
+//! The commands in [`act`] change the device or patient. They come from a scenario, the [`screen`] menu or the
+//! [`control`] socket.
 //!
-//! Start a device with [`agent::start`]; [`headless`] and [`screen`] show it. [`fleet`] is many of them at once. The program
-//! `wearable` is a package of its own, so that the demo does not wait for its verbs.
+//! Start a device with [`agent::start`], and display it with [`headless`] or [`screen`]. [`fleet`] runs many devices.
+//! The `wearable` program is a separate package, so that the demo builds without its subcommands.
 //!
-//! [`pico_box`] is another device with the same acts: an old box that speaks its own protocol. [`bedside`] is a hospital's devices,
-//! which publish on MQTT.
+//! [`pico_box`] simulates a legacy device with the same commands, and [`bedside`] simulates MQTT monitors.
 
 pub mod act;
 pub mod agent;

@@ -1,8 +1,7 @@
-//! A maker's key as two files: `KEY` (private, 0600) signs firmware and manifests, `KEY.pub` goes into devices and to gateways.
-//! Knows nothing of what is signed.
+//! A manufacturer's key files: `KEY` (private, mode 0600) signs firmware and manifests, and `KEY.pub` is installed on
+//! devices and gateways.
 //!
-//! The private file is one line, `secret` and 64 hex digits; the public one is 64 hex digits. So neither passes for the
-//! other.
+//! Each holds 64 hex digits. The private file has the prefix `secret`, so that the two cannot be confused.
 
 use std::{
     fs::{self, OpenOptions},
@@ -26,7 +25,7 @@ use crate::identity::parse_maker;
 
 const SECRET: &str = "secret ";
 
-/// Makes a key and writes both files. Gives the public half and its file.
+/// Generates a key pair and writes both files. Returns the public key and its path.
 ///
 /// # Errors
 /// [`Stop`] if one of the files exists, or cannot be written.
@@ -42,7 +41,7 @@ pub fn generate(path: &Path, rng: &mut impl CryptoRng) -> Result<(VerifyingKey, 
     let public = key.verifying_key();
     let digits = format!("{}\n", hex::encode(public.to_bytes()));
     create(&public_path, digits.as_bytes(), 0o644).inspect_err(|_| {
-        // No key without its other half: else a second try would find the name taken.
+        // Remove the private key file, which would otherwise block a retry.
         fs::remove_file(path).ok();
     })?;
     Ok((public, public_path))
@@ -51,16 +50,16 @@ pub fn generate(path: &Path, rng: &mut impl CryptoRng) -> Result<(VerifyingKey, 
 /// Reads a private key.
 ///
 /// # Errors
-/// [`Stop`]: no such file, readable by others, or no private key.
+/// [`Stop`] if the file is missing, accessible to other users, or not a private key.
 pub fn read_secret(path: &Path) -> Result<SigningKey, Stop> {
     let text = Zeroizing::new(read_text(path)?);
     if parse_maker(text.as_bytes()).is_some() {
         let public = path.display().to_string();
-        let secret = public.strip_suffix(".pub").unwrap_or("its private half");
+        let secret = public.strip_suffix(".pub").unwrap_or("the private key");
         return Err(Stop::new(Exit::Usage, format!("{public} is the public key; sign with {secret}")));
     }
     let mode =
-        fs::metadata(path).map_err(|error| cannot("look at", path, &error))?.permissions().mode() & 0o777;
+        fs::metadata(path).map_err(|error| cannot("check the permissions of", path, &error))?.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {
         let path = path.display();
         let said = format!("{path} can be read by others (mode {mode:o}); run: chmod go-rwx {path}");
@@ -73,7 +72,7 @@ pub fn read_secret(path: &Path) -> Result<SigningKey, Stop> {
         .map(|()| SigningKey::from_secret(&Secret::new(*seed)))
         .ok_or_else(|| {
             let said = format!(
-                "{} is no maker's private key; make one with wearable firmware keygen --out KEY",
+                "{} is not a manufacturer's private key; create one with wearable firmware keygen --out KEY",
                 path.display()
             );
             Stop::new(Exit::Usage, said)
@@ -83,16 +82,16 @@ pub fn read_secret(path: &Path) -> Result<SigningKey, Stop> {
 /// Reads a public key.
 ///
 /// # Errors
-/// [`Stop`]: no such file, or no public key.
+/// [`Stop`] if the file is missing or is not a public key.
 pub fn read_public(path: &Path) -> Result<VerifyingKey, Stop> {
     let text = Zeroizing::new(read_text(path)?);
     if text.starts_with(SECRET) {
-        let said = format!("{0} is a private key; here belongs its public half, {0}.pub", path.display());
+        let said = format!("{0} is a private key; use the public key, {0}.pub", path.display());
         return Err(Stop::new(Exit::Usage, said));
     }
     parse_maker(text.as_bytes()).ok_or_else(|| {
         let said =
-            format!("{} is no maker's public key (64 hex digits); use the maker's KEY.pub", path.display());
+            format!("{} is not a public key (64 hex digits); use the manufacturer's KEY.pub", path.display());
         Stop::new(Exit::Usage, said)
     })
 }
@@ -120,7 +119,7 @@ pub fn read_bounded(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
 /// Writes a file that must not exist yet.
 ///
 /// # Errors
-/// [`Stop`] if it exists, or cannot be written; then nothing is left of it.
+/// [`Stop`] if the file exists or cannot be written. A partly written file is removed.
 pub fn create(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Stop> {
     let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
     let mut file = opened.map_err(|error| match error.kind() {
@@ -128,7 +127,7 @@ pub fn create(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Stop> {
         _ => cannot("write", path, &error),
     })?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(|error| {
-        // Half a file is worse than none.
+        // Do not leave a partly written file behind.
         fs::remove_file(path).ok();
         cannot("write", path, &error)
     })
@@ -145,10 +144,10 @@ fn public_path(path: &Path) -> PathBuf {
     name.into()
 }
 
-/// A file that must not exist and does.
+/// Returns the error for an output file that already exists.
 pub(crate) fn exists(path: &Path) -> Stop {
     let said =
-        format!("{} exists; it is not written over. Choose another name, or move it away", path.display());
+        format!("{} exists and will not be overwritten; choose another name, or move the file", path.display());
     Stop::new(Exit::Usage, said)
 }
 

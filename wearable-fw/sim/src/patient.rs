@@ -1,4 +1,4 @@
-//! The simulated patient: a replay and a scenario that goes on with it second by second.
+//! The simulated patient: replays recordings and applies a scenario, one second at a time.
 
 use crate::{
     act::{Act, Body},
@@ -6,12 +6,12 @@ use crate::{
     scenario::Scenario,
 };
 
-/// One second of a patient.
+/// One second of output from the simulated patient.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Second {
-    /// What the scenario does to everything else than the patient, at its start.
+    /// Scenario commands for the device or network that are due at the start of this second.
     pub acts: Vec<Act>,
-    /// What sensors would feel.
+    /// The raw signals at the sensors.
     pub signals: Signals,
 }
 
@@ -26,8 +26,8 @@ pub struct Patient {
 }
 
 impl Patient {
-    /// A patient of the shipped recordings, but for those that the scenario names and `own`. `seed` is of more weight than
-    /// the scenario's.
+    /// Creates a patient from the bundled recordings, overridden by the scenario's and then by `own`. `seed` overrides
+    /// the scenario's seed.
     ///
     /// # Errors
     /// [`ReplayError`].
@@ -40,49 +40,49 @@ impl Patient {
         Ok(Self { recordings, seed, worn: 0, scenario, replay }.worn_for(worn))
     }
 
-    /// The same patient `seconds` later, and so after every [`Self::set_scenario`]: as if the device had been on for so
-    /// long.
+    /// Adds `seconds` of warm-up, as if the device had already been worn that long. Also applies after each
+    /// [`Self::set_scenario`].
     #[must_use]
     pub fn worn_for(mut self, seconds: u32) -> Self {
         self.worn += seconds;
         self
     }
 
-    /// The scenario that runs.
+    /// Returns the running scenario.
     #[must_use]
     pub const fn scenario(&self) -> &Scenario {
         &self.scenario
     }
 
-    /// How the body is, and what touches it.
+    /// Returns the patient's heartbeat, movement and sensor contact.
     #[must_use]
     pub const fn contact(&self) -> Contact {
         self.replay.contact()
     }
 
-    /// Rates of the two recordings, Hz: ECG and PPG.
+    /// Returns the sample rates of the ECG and PPG recordings in Hz.
     #[must_use]
     pub fn rates_hz(&self) -> [u16; 2] {
         [self.recordings.ecg.rate_hz(), self.recordings.ppg.rate_hz()]
     }
 
-    /// Starts a scenario from its first second with the recordings and the seed of now.
+    /// Starts a scenario from its beginning, keeping the current recordings and seed.
     ///
     /// # Errors
-    /// [`ReplayError`]; the running scenario then goes on.
+    /// [`ReplayError`], in which case the current scenario continues.
     pub fn set_scenario(&mut self, scenario: Scenario) -> Result<(), ReplayError> {
         self.replay = replay(&self.recordings, &scenario, self.seed)?;
         self.scenario = scenario;
         Ok(())
     }
 
-    /// Seconds to pass before the first one that counts: the signal processing settles in them.
+    /// Returns the remaining warm-up seconds, during which signal processing settles and results are discarded.
     #[must_use]
     pub fn unsettled(&self) -> u32 {
         self.worn.saturating_sub(self.replay.second())
     }
 
-    /// Something is done to the patient now.
+    /// Applies a change to the patient immediately.
     pub fn act(&mut self, body: Body) {
         self.replay.act(body);
     }

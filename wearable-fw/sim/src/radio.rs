@@ -1,4 +1,5 @@
-//! The device's radio: [`provision::hotspot`], kept in step with pairings and the factory reset. Only a connection test waits for it.
+//! Updates the wearable's Wi-Fi radio ([`provision::hotspot`]) after pairing and factory reset. Only the provisioning
+//! connection test waits for the radio.
 
 use std::path::{Path, PathBuf};
 
@@ -11,12 +12,12 @@ pub(crate) struct Radio {
     pub(crate) hotspot: Hotspot,
     folder: Folder,
     granted: Option<NetworkCredentials>,
-    /// That of the last binding which worked.
+    /// The Wi-Fi credentials from the last successful pairing.
     bound: Option<NetworkCredentials>,
 }
 
 impl Radio {
-    /// `granted`, here and below: the network that the device's pairing brought.
+    /// Starts the radio. `granted` is the Wi-Fi network received through pairing.
     pub(crate) fn start(
         data_dir: &Path,
         program: Option<PathBuf>,
@@ -27,7 +28,7 @@ impl Radio {
         Self { hotspot, folder: Folder::within(data_dir), granted: granted.cloned(), bound: granted.cloned() }
     }
 
-    /// The setup button. The device measures on; what comes of it is an event.
+    /// Presses the Wi-Fi setup button without interrupting sampling. The outcome is reported as an event.
     pub(crate) fn press(&self) -> Result<(), String> {
         self.folder.label().map(|_| drop(self.hotspot.press())).map_err(|why| why.to_string())
     }
@@ -41,12 +42,14 @@ impl Radio {
 
     pub(crate) fn hear(&mut self, event: &Event, granted: Option<&NetworkCredentials>) {
         self.follow(granted);
-        // With the same network as before, a binding has worked over the one that was typed since.
+        // Keep the user-entered network if pairing supplied the same credentials as before, because the pairing
+        // succeeded over that network.
         let is_another =
             matches!(event, Event::Bound { .. }) && granted.is_some() && self.bound != self.granted;
         if is_another || *event == Event::ResetDone {
             self.bound = granted.cloned();
-            // At once, for the power may go when the reset is told. The radio tries again, and says what fails.
+            // Delete the file now, in case power is cut right after the reset. The radio task retries and reports any
+            // failure.
             self.folder.forget().ok();
             self.hotspot.forget();
         }

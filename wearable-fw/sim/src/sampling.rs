@@ -1,5 +1,5 @@
-//! A simulated device on its patient: each second of signals through the chips and the firmware that reads them. Owns both;
-//! knows neither numbers nor time of samples.
+//! Passes a simulated patient's signals through the sensor chips and firmware, one second at a time. Samples are
+//! numbered and timestamped elsewhere.
 
 use std::mem;
 
@@ -13,34 +13,34 @@ use crate::{
     scenario::Scenario,
 };
 
-/// What the device makes of one second of its patient.
+/// The device's measurements for one simulated second.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Seconds since the replay began, 0 first; the readings hold at the end of this second.
+    /// Seconds since the replay began, starting at 0. The readings apply to the end of this second.
     pub second: u32,
-    /// As the firmware had it.
+    /// The sensor data as read by the firmware.
     pub sensed: Sensed,
 }
 
 impl Step {
-    /// What the firmware knows of the body.
+    /// Returns the vital signs computed by the firmware.
     #[must_use]
     pub const fn readings(&self) -> &Readings {
         &self.sensed.second.readings
     }
 }
 
-/// A patient and the device that is worn.
+/// A simulated patient together with the wearable's sensors.
 #[derive(Clone, Debug)]
 pub struct Wearer {
     patient: Patient,
     bench: Bench,
-    /// What the scenario did to everything else than the patient before the first second that counts.
+    /// Device and network commands that fell due during warm-up and have not been executed yet.
     before: Vec<Act>,
 }
 
 impl Wearer {
-    /// Puts the device on, for as long as the patient is said to have worn it.
+    /// Attaches the sensors to a patient and runs the warm-up period.
     ///
     /// # Errors
     /// [`ReplayError`].
@@ -55,7 +55,7 @@ impl Wearer {
         let mut before = Vec::new();
         for _ in 0..self.patient.unsettled() {
             for act in self.next_second().0 {
-                // What was done again and again is done once, and where it was done last.
+                // Keep only the last occurrence of a repeated command.
                 before.retain(|earlier| *earlier != act);
                 before.push(act);
             }
@@ -68,11 +68,10 @@ impl Wearer {
         &self.patient
     }
 
-    /// Starts a scenario from its first second, or as many later as the device was worn. The device is switched off and on,
-    /// so that the signal processing starts anew; what is wrong with its sensors stays.
+    /// Starts a scenario and runs its warm-up period. Signal processing restarts, but injected sensor faults remain.
     ///
     /// # Errors
-    /// [`ReplayError`]; the running scenario then goes on.
+    /// [`ReplayError`], in which case the current scenario continues.
     pub fn set_scenario(&mut self, scenario: Scenario) -> Result<(), ReplayError> {
         self.patient.set_scenario(scenario)?;
         self.restart()?;
@@ -80,17 +79,17 @@ impl Wearer {
         Ok(())
     }
 
-    /// Something is done to the patient now.
+    /// Applies a change to the patient immediately.
     pub fn act(&mut self, body: Body) {
         self.patient.act(body);
     }
 
-    /// What is wrong with the sensors, to be changed from now on.
+    /// Returns the injected sensor faults for modification.
     pub const fn faults(&mut self) -> &mut Faults {
         &mut self.bench.faults
     }
 
-    /// The device lost its memory: sensors and signal processing start anew; what is wrong with the sensors stays.
+    /// Resets the sensors and signal processing as a reboot would. Injected sensor faults remain.
     ///
     /// # Errors
     /// [`ReplayError`].
@@ -101,7 +100,7 @@ impl Wearer {
         Ok(())
     }
 
-    /// The next second, and what the scenario does to everything else than the patient, by then or at its start.
+    /// Simulates one second. Returns the scenario's due device and network commands, and the measurements.
     pub fn next_second(&mut self) -> (Vec<Act>, Step) {
         let Second { acts, signals } = self.patient.next_second();
         let acts = mem::take(&mut self.before).into_iter().chain(acts).collect();
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_settled_second_has_every_quantity_in_its_unit() {
+    fn settled_sample_has_all_quantities_and_units() {
         let mut wearer = wearer("normal", 0);
         let seconds = (0..120).map(|_| quantities(&wearer.next_second().1));
         let is_settled = |all: &Vec<Quantity>| {
@@ -167,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_worn_for_a_while_continues_where_it_would_be() {
+    fn warm_up_equals_running_from_the_start() {
         let mut from_start = wearer("desaturation", 0);
         let late = (0..=75).map(|_| from_start.next_second()).last();
         let mut worn = wearer("normal", 75);
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_scenario_does_before_the_device_was_worn_so_long_is_done_at_the_start() {
+    fn commands_due_during_warm_up_run_at_the_start() {
         let text = "format = \"vitalward-scenario 1\"\ntitle = \"t\"\nworn = 75\n\
                     [[timeline]]\nat = 10\ndo = \"battery 30\"\n\
                     [[timeline]]\nat = 5\nevery = 20\ndo = \"reboot\"\n\
@@ -190,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_says_why() {
+    fn missing_measurements_have_a_reason() {
         let mut wearer = wearer("finger-off", 0);
         let first = quantities(&wearer.next_second().1);
         (0..39).for_each(|_| drop(wearer.next_second()));
@@ -201,6 +200,6 @@ mod tests {
         for known in [KnownQuantity::PULSE_RATE, KnownQuantity::SPO2, KnownQuantity::PPG_QUALITY] {
             assert_eq!(of(&uncovered, known).reading, Err(Reason::FINGER_OFF));
         }
-        assert_eq!(first.len(), uncovered.len(), "nothing is silently left out");
+        assert_eq!(first.len(), uncovered.len(), "unmeasured quantities must still be listed");
     }
 }

@@ -1,8 +1,7 @@
-//! Scenarios: who is simulated and what is done when, as a file that can be written, read and repeated.
+//! Scenario files, which define a simulated patient and a timeline of commands, and the built-in scenarios.
 //!
-//! Owns the format and the scenarios that come with the program. Whatever can be typed can be scheduled
-//! ([`act`](crate::act)), but for the end of the program; this file carries none of it out. The same file, recordings and seed give the same signals.
-//! The format is described in docs/simulator.md.
+//! Any command in [`act`](crate::act) except `stop` can be scheduled. The same file, recordings and seed give the same
+//! signals. The format is described in docs/simulator.md.
 
 use std::{
     error::Error as _,
@@ -21,18 +20,18 @@ use crate::{
     recording::{BadFile, Hints, Kind, Recording},
 };
 
-/// The usual scenario's name.
+/// The default scenario's name.
 const NORMAL: &str = "normal";
-/// The first key of every file.
+/// The required value of a scenario file's `format` key.
 pub const FORMAT: &str = "vitalward-scenario 1";
-/// Longest file, bytes.
+/// Maximum size of a scenario file in bytes.
 const MAX_FILE: usize = 64 * 1_024;
-/// Most lines of a timeline.
+/// Maximum number of timeline entries.
 const MAX_EVENTS: usize = 1_000;
-/// Farthest second that can be named: a week.
+/// Maximum time value in a scenario: one week, in seconds.
 const MAX_SECOND: u32 = 7 * 86_400;
 
-/// Those that come with the program, beside the usual one.
+/// The built-in scenarios other than the default.
 const BUILT_IN: [(&str, &str); 15] = [
     ("desaturation", include_str!("../scenarios/desaturation.toml")),
     ("hypoxia", include_str!("../scenarios/hypoxia.toml")),
@@ -51,42 +50,42 @@ const BUILT_IN: [(&str, &str); 15] = [
     ("af", include_str!("../scenarios/af.toml")),
 ];
 
-/// A scenario that cannot be used.
+/// Why a scenario cannot be loaded.
 #[derive(Debug, Error)]
 pub enum ScenarioError {
-    /// No built-in name and no file.
-    #[error("there is no scenario {0:?}; there is: {all}; or name a file (.toml)", all = names())]
+    /// The name is neither a built-in scenario nor a file path.
+    #[error("there is no scenario {0:?}; choose from: {all}; or name a file (.toml)", all = names())]
     Unknown(String),
-    /// The file cannot be read, or is longer than any sensible one.
+    /// The file is unreadable or too large.
     #[error("cannot read {path}")]
     Unreadable { path: PathBuf, source: std::io::Error },
-    /// Not TOML, an unknown key, or a value out of range; the sentence names it.
+    /// The file has invalid TOML, an unknown key or an out-of-range value.
     #[error("{what}: {reason}")]
     Wrong {
-        /// Which scenario.
+        /// Identifies the scenario in the error message.
         what: String,
         reason: String,
     },
-    /// A recording that it names.
+    /// A recording referenced by the scenario is unusable.
     #[error(transparent)]
     Recording(#[from] BadFile),
 }
 
 impl From<ScenarioError> for Stop {
-    /// The answer to `--scenario`.
+    /// Reports the error as a usage error of `--scenario`.
     fn from(error: ScenarioError) -> Self {
         let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
         Self::new(Exit::Usage, format!("--scenario: {error}{cause}"))
     }
 }
 
-/// One line of a timeline.
+/// A command scheduled in a scenario's timeline.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Event {
-    /// Second of the replay, 0 first.
+    /// When the command first runs, in seconds from the start.
     at: u32,
-    /// Again and again after so many seconds.
+    /// Repeat interval in seconds.
     #[serde(default)]
     every: Option<u32>,
     #[serde(rename = "do")]
@@ -124,29 +123,31 @@ struct Document {
     timeline: Vec<Event>,
 }
 
-/// A scenario, read and checked.
+/// A parsed and validated scenario.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Scenario {
-    /// What people call it.
+    /// The scenario's name.
     pub name: Name,
-    /// One sentence.
+    /// A one-sentence description.
     pub title: String,
-    /// Which patient, unless the command line says.
+    /// The simulated patient's random seed, unless overridden by `--seed`.
     pub seed: Option<u64>,
-    /// Seconds of record time in a second, unless the command line says.
+    /// The simulation speed, unless overridden by `--speed`.
     pub speed: Option<f64>,
-    /// Seconds for which the device has been worn when it starts.
+    /// Warm-up time in seconds, as if the device had already been worn that long.
     pub worn: u32,
-    /// Second of the recordings to start with; else 0, or for the shipped ones a second that the seed chooses.
+    /// Start offset into the recordings, in seconds. Defaults to 0, or for bundled recordings to a position chosen by
+    /// the seed.
     pub start: Option<u32>,
-    /// Seconds of the recordings to play in a circle; else all. With neither this nor `start`, a calm stretch of the shipped ones.
+    /// Seconds of the recordings to loop, by default all. Without this or `start`, bundled recordings play a clean
+    /// excerpt.
     pub length: Option<u32>,
-    /// Recordings in place of the shipped ones.
+    /// Recordings that replace the bundled ones.
     pub recordings: Vec<Recording>,
     timeline: Vec<Event>,
 }
 
-/// The built-in scenarios, the usual one first.
+/// Returns the built-in scenarios, starting with the default.
 pub fn built_in() -> impl Iterator<Item = Scenario> {
     let others = BUILT_IN.into_iter().filter_map(|(name, _)| Scenario::load(name).ok());
     std::iter::once(Scenario::default()).chain(others)
@@ -157,11 +158,11 @@ fn names() -> String {
 }
 
 impl Default for Scenario {
-    /// The usual patient, to whom nothing happens.
+    /// A patient at rest, with an empty timeline.
     fn default() -> Self {
         Self {
             name: Name::of(NORMAL),
-            title: "At rest: SpO2 96 to 98 %, 36.4 to 37.0 C, 14 to 18 breaths (all by seed)".into(),
+            title: "At rest: SpO2 96 to 98 %, 36.4 to 37.0 C, 14 to 18 breaths/min (set by --seed)".into(),
             seed: None,
             speed: None,
             worn: 0,
@@ -174,7 +175,7 @@ impl Default for Scenario {
 }
 
 impl Scenario {
-    /// A built-in scenario.
+    /// Looks up a built-in scenario by name.
     ///
     /// # Errors
     /// [`ScenarioError::Unknown`].
@@ -187,7 +188,7 @@ impl Scenario {
         Self::parse(name.clone(), text, Path::new("."))
     }
 
-    /// A built-in scenario by name, or a file: a word with a dot or a slash.
+    /// Loads a scenario file if `text` contains a dot or slash, and otherwise a built-in scenario.
     ///
     /// # Errors
     /// [`ScenarioError`].
@@ -206,7 +207,7 @@ impl Scenario {
         Self::parse(name, &content, path.parent().unwrap_or_else(|| Path::new(".")))
     }
 
-    /// Reads a scenario; recordings that it names lie in `folder`.
+    /// Parses a scenario. Recording paths are relative to `folder`.
     ///
     /// # Errors
     /// [`ScenarioError`].
@@ -219,15 +220,15 @@ impl Scenario {
             return Err(wrong(format!("format is {format:?}; this program reads {FORMAT:?}")));
         }
         if timeline.len() > MAX_EVENTS {
-            return Err(wrong(format!("more than {MAX_EVENTS} lines in the timeline")));
+            return Err(wrong(format!("the timeline has more than {MAX_EVENTS} entries")));
         }
         let seconds = timeline.iter().flat_map(|event| [Some(event.at), event.every]);
         let seconds = seconds.chain([worn, start, length]).flatten();
         if let Some(far) = seconds.into_iter().find(|second| *second > MAX_SECOND) {
-            return Err(wrong(format!("second {far} is beyond a week")));
+            return Err(wrong(format!("{far} seconds exceeds the limit of one week")));
         }
         if timeline.iter().any(|event| event.every == Some(0)) || length == Some(0) {
-            return Err(wrong("every and length are 1 or more".into()));
+            return Err(wrong("`every` and `length` must be 1 or more".into()));
         }
         if timeline.iter().any(|event| event.act == Act::Stop) {
             return Err(wrong(
@@ -236,14 +237,14 @@ impl Scenario {
             ));
         }
         if let Some(speed) = speed.filter(|speed| crate::agent::Speed::new(*speed).is_none()) {
-            return Err(wrong(format!("speed is {speed}; it is 0.1 to 1000, or 0")));
+            return Err(wrong(format!("speed is {speed}; it must be 0.1 to 1000, or 0")));
         }
         let mut recordings = Vec::new();
         for (given, kind, name) in [(channels.ecg, Kind::Ecg, "ecg"), (channels.ppg, Kind::Ppg, "ppg")] {
             let Some(path) = given.map(|path| folder.join(path)) else { continue };
             let recording = Recording::open(&path, &Hints { signal: Some(name.into()), rate_hz: None })?;
             if recording.kind() != kind {
-                return Err(wrong(format!("{} is no recording of kind {kind:?}", path.display())));
+                return Err(wrong(format!("{} is not a recording of kind {kind:?}", path.display())));
             }
             recordings.push(recording);
         }
@@ -251,7 +252,7 @@ impl Scenario {
         Ok(Self { name, title, seed, speed, worn, start, length, recordings, timeline })
     }
 
-    /// What is done at the start of `second`, in the order of the file.
+    /// Returns the commands due at the start of `second`, in file order.
     pub fn due(&self, second: u32) -> impl Iterator<Item = Act> {
         self.timeline.iter().filter(move |event| event.is_due(second)).map(|event| event.act.clone())
     }
@@ -268,7 +269,7 @@ mod tests {
     const HEAD: &str = "format = \"vitalward-scenario 1\"\ntitle = \"t\"\n";
 
     #[test]
-    fn every_built_in_scenario_is_good_and_says_what_it_is() {
+    fn built_in_scenarios_parse_and_have_titles() {
         let all: Vec<Scenario> = built_in().collect();
         assert_eq!(all.len(), BUILT_IN.len() + 1);
         assert!(all.iter().all(|scenario| scenario.title.len() > 10));
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeline_is_due_at_its_seconds() {
+    fn timeline_commands_are_due_on_schedule() {
         let finger = Scenario::load("finger-off").unwrap();
         let due = |second| finger.due(second).map(|act| act.to_string()).collect::<Vec<_>>();
         assert_eq!((due(29), due(30), due(90)), (vec![], vec!["finger off".to_owned()], due(30)));
@@ -287,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_all_that_there_is_to_say() {
+    fn all_scenario_fields_are_loaded() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("night 1.toml");
         let shipped = concat!(env!("CARGO_MANIFEST_DIR"), "/recordings/mitdb-208.rec");
@@ -303,17 +304,17 @@ mod tests {
         std::fs::write(&path, text.replace("ecg =", "ppg =")).unwrap();
         std::fs::write(&path, [HEAD, &text.replace("ecg =", "ppg =")].concat()).unwrap();
         let refused = Scenario::load(path.to_str().unwrap()).unwrap_err().to_string();
-        assert!(refused.contains("no recording of kind Ppg"), "{refused}");
+        assert!(refused.contains("not a recording of kind Ppg"), "{refused}");
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn invalid_scenarios_report_the_cause() {
         let event = |line: &str| parse(&format!("{HEAD}[[timeline]]\nat = 1\n{line}\n")).unwrap_err();
-        assert!(event("do = \"fly\"").contains("\"fly\" is no word that it knows"));
+        assert!(event("do = \"fly\"").contains("\"fly\" is not a valid command"));
         assert!(event("do = \"stop\"").contains("\"finish\" ends it"));
         assert!(event("do = \"reboot\"\nevery = 0").contains("1 or more"));
         assert!(event("do = \"reboot\"\nthen = 3").contains("then"));
-        assert!(event("do = \"reboot\"\nevery = 700000").contains("beyond a week"));
+        assert!(event("do = \"reboot\"\nevery = 700000").contains("exceeds the limit of one week"));
         assert!(
             parse("format = \"vitalward-scenario 2\"\ntitle = \"t\"")
                 .unwrap_err()

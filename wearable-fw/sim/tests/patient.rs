@@ -1,6 +1,6 @@
-//! Simulated patients through the firmware's signal processing: what was put in comes out, and what cannot be measured
-//! is not told.
-#![expect(clippy::unwrap_used, reason = "a test's own machinery may stop the test")]
+//! Runs simulated patients through the firmware's signal processing. It must recover the input values and withhold
+//! readings that cannot be measured.
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,7 @@ fn patient(seed: u64, scenario: &str, start: Option<u32>, seconds: usize) -> Vec
     std::iter::repeat_with(|| wearer.next_second().1).take(seconds).collect()
 }
 
-/// What saturation was put into the light, 0.1 %.
+/// Returns the true SpO2 for each second, in units of 0.1 %.
 fn put_in(seed: u64, scenario: &str, seconds: usize) -> Vec<i32> {
     let scenario = Scenario::load(scenario).unwrap();
     let mut patient = Patient::new(None, scenario, Some(seed)).unwrap();
@@ -47,7 +47,7 @@ fn mean(values: &[f64]) -> f64 {
 }
 
 #[test]
-fn heart_rate_of_the_shipped_ecg_is_that_of_record_208() {
+fn bundled_ecg_heart_rate_matches_record_208() {
     // 508 reference beats in 300 s are 101.4 bpm over the excerpt.
     let rates: Vec<f64> = patient(0, "normal", Some(0), 300).iter().filter_map(heart_rate).collect();
     assert!(rates.len() >= 230, "{} of 300 s", rates.len());
@@ -72,7 +72,7 @@ fn heart_rate_follows_the_reference_beats() {
         text.lines().skip(1).map(|line| line.split(',').nth(1).unwrap().parse().unwrap()).collect();
     let mut errors = Vec::new();
     for step in patient(0, "normal", Some(0), 298) {
-        // A beat settles up to 0.5 s late, so the window ends before the reading.
+        // Beats are detected up to 0.5 s late, so the reference window ends that much before the reading.
         let end = f64::from(step.second) + 0.5;
         let window: Vec<f64> = beats.iter().copied().filter(|at| (end - 10.0..end).contains(at)).collect();
         if let Some(rate) = heart_rate(&step) {
@@ -85,15 +85,15 @@ fn heart_rate_follows_the_reference_beats() {
 }
 
 #[test]
-fn pulse_rate_of_the_shipped_ppg() {
+fn bundled_ppg_pulse_rate_matches_reference() {
     let steps = patient(0, "normal", Some(0), 684);
     let rates: Vec<f64> = steps.iter().filter_map(pulse_rate).collect();
     println!("shipped PPG: pulse rate in {} of 684 s, mean {:.1} bpm", rates.len(), mean(&rates));
-    assert!(rates.len() >= 380, "second waves and artefacts cost two fifths: {} of 684 s", rates.len());
-    // Reference: peaks counted in floating point by other code, 91..104 in clean stretches of 10 s, 97 on average.
+    assert!(rates.len() >= 380, "too few readings, even allowing for artefacts: {} of 684 s", rates.len());
+    // An independent floating-point peak detector finds 91 to 104 /min in clean 10 s segments, and 97 on average.
     assert!((mean(&rates) - 97.0).abs() < 2.0, "{}", mean(&rates));
     assert!(rates.iter().all(|rate| (80.0..112.0).contains(rate)));
-    // The reference counts over 10 s, the firmware over 19 s, and the pulse varies.
+    // Allow some tolerance: the pulse varies, and the reference averages over 10 s but the firmware over 19 s.
     for (second, expected) in [(30, 102.7), (70, 96.5), (90, 96.4), (290, 99.8), (370, 95.0), (650, 102.8)] {
         let rate = pulse_rate(&steps[second - 1]).unwrap();
         assert!((rate - expected).abs() < 5.0, "second {second}: {rate}, expected {expected}");
@@ -101,8 +101,9 @@ fn pulse_rate_of_the_shipped_ppg() {
 }
 
 #[test]
-fn the_usual_patients_are_calm_and_breathe_for_several_rounds_of_their_recordings() {
-    // Those of the demo's first beds; 1 is also that of `wearable`. A round takes about two minutes.
+fn default_patients_stay_in_range_over_several_loops() {
+    // These seeds are the demo's first beds, and 1 is the default of `wearable`. One loop of the recordings takes
+    // about two minutes.
     for seed in 1..=5 {
         let steps = patient(seed, "normal", None, 660);
         let settled = &steps[60..];
@@ -111,7 +112,8 @@ fn the_usual_patients_are_calm_and_breathe_for_several_rounds_of_their_recording
         }
         let breaths = |step: &Step| Some(f64::from(step.readings().respiration.ok()?.value.tenths()) / 10.0);
         let put_in = (14 + seed % 5) as f64;
-        // Within the limits of the gateway's standard rules, in so many of 100 seconds.
+        // Asserts that a vital sign stays within the gateway's default alarm limits and is available at least
+        // `percent` of the time.
         let is = |name, sign: &dyn Fn(&Step) -> Option<f64>, low, high, percent: usize| {
             let wrong: Vec<f64> =
                 steps.iter().filter_map(sign).filter(|it| !(low..=high).contains(it)).collect();
@@ -128,7 +130,7 @@ fn the_usual_patients_are_calm_and_breathe_for_several_rounds_of_their_recording
 }
 
 #[test]
-fn saturation_put_in_comes_out() {
+fn measured_spo2_matches_simulated_spo2() {
     for seed in 0..5 {
         let steps = patient(seed, "normal", None, 200);
         let truth = put_in(seed, "normal", 1);
@@ -139,11 +141,11 @@ fn saturation_put_in_comes_out() {
 }
 
 #[test]
-fn a_desaturation_is_seen_go_and_come_back() {
+fn desaturation_and_recovery_are_tracked() {
     for seed in 0..5 {
         let steps = patient(seed, "desaturation", None, 300);
         let truth = put_in(seed, "desaturation", 300);
-        // The window looks back 10 s; the course falls 0.2 % a second.
+        // SpO2 is measured over the last 10 s, during which the true value falls by 0.2 % per second.
         for step in &steps {
             let Some(value) = spo2(step) else { continue };
             let past = &truth[step.second.saturating_sub(10) as usize..=step.second as usize];
@@ -169,7 +171,7 @@ fn finger_off_has_no_reading_within_a_second() {
 }
 
 #[test]
-fn shaking_withholds_the_saturation_and_the_pulse_is_followed() {
+fn shaking_withholds_spo2_but_pulse_is_tracked() {
     let shaken = |step: &Step| step.second % 60 >= 32 && step.second % 60 < 50;
     let steps: Vec<Step> =
         (0..10).flat_map(|seed| patient(seed, "motion", Some(20), 180)).filter(shaken).collect();
@@ -180,12 +182,12 @@ fn shaking_withholds_the_saturation_and_the_pulse_is_followed() {
     let rates: Vec<f64> = steps.iter().filter_map(pulse_rate).collect();
     let wrong = rates.iter().filter(|rate| !(80.0..112.0).contains(*rate)).count();
     println!("shaking: {} pulse rates in {} s, {wrong} wrong", rates.len(), steps.len());
-    // Artefacts of up to 6 % in a broad band are more than most pulses here.
+    // Allow 20 % wrong rates, because the broadband artefacts (up to 6 %) exceed most pulses in this recording.
     assert!(wrong * 5 <= rates.len(), "{wrong} of {}: {rates:?}", rates.len());
 }
 
 #[test]
-fn a_stopped_heart_is_no_beat_and_no_pulse() {
+fn asystole_reports_no_beat_and_no_pulse() {
     for seed in 0..3 {
         let steps = patient(seed, "asystole", None, 120);
         assert!(steps[30..60].iter().any(|step| heart_rate(step).is_some()), "seed {seed}");
@@ -197,14 +199,14 @@ fn a_stopped_heart_is_no_beat_and_no_pulse() {
 }
 
 #[test]
-fn an_electrode_that_is_off_is_no_asystole() {
+fn lead_off_is_not_reported_as_asystole() {
     let steps = patient(3, "lead-off", None, 60);
     assert!(steps[32..45].iter().all(|step| step.readings().heart_rate == Err(Reason::LeadOff)));
 }
 
 #[test]
-fn a_faster_heart_is_measured_as_such() {
-    // The same 120 s of the record.
+fn faster_playback_raises_measured_heart_rate() {
+    // Both runs cover the same 120 s of the recording.
     let rate = |percent, seconds| {
         let mut wearer = wearer(0, "normal", Some(0));
         wearer.act(Body::HeartRate(Change::To(percent, 0)));

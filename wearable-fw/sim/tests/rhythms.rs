@@ -1,5 +1,5 @@
-//! What the firmware's rhythm analysis finds in the shipped scenarios, and which pulse accompanies a recorded ECG.
-#![expect(clippy::unwrap_used, reason = "a test's helpers may stop the test")]
+//! Tests the firmware's rhythm analysis on the built-in scenarios, and the pulse synthesised for a recorded ECG.
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use protocol::rhythm::Rhythm;
 use wearable::{
@@ -33,7 +33,7 @@ fn finding(step: &Step) -> Option<Rhythm> {
     Rhythm::of(&quantities(&step.sensed.second)).unwrap().ok().filter(|rhythm| *rhythm != Rhythm::NO_FINDING)
 }
 
-/// Scenario, finding, the second from which it holds, and whether there is a pulse.
+/// Abnormal scenarios: name, expected rhythm, the second from which it must be detected, and whether there is a pulse.
 const ABNORMAL: [(&str, Rhythm, usize, bool); 4] = [
     ("asystole", Rhythm::ASYSTOLE, 69, false),
     ("vf", Rhythm::VENTRICULAR_FIBRILLATION, 69, false),
@@ -42,7 +42,7 @@ const ABNORMAL: [(&str, Rhythm, usize, bool); 4] = [
 ];
 
 #[test]
-fn each_rhythm_scenario_gives_its_finding_and_a_fitting_pulse() {
+fn rhythm_scenarios_give_expected_finding_and_pulse() {
     for (name, rhythm, from, has_pulse) in ABNORMAL {
         for seed in 1..=3 {
             let steps = play(None, name, seed, 180);
@@ -72,7 +72,7 @@ fn no_other_scenario_gives_a_false_finding() {
 }
 
 #[test]
-fn an_ecg_alone_gets_no_pulse_that_contradicts_its_arrest() {
+fn synthesised_pulse_stops_during_recorded_arrest() {
     let shipped = Recording::shipped_ecg().unwrap();
     let values = shipped.values().take(150 * 360).chain([0; 60 * 360]);
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -1,5 +1,5 @@
-//! The same file, recordings and seed make the same batches, byte for byte; another seed makes others.
-#![expect(clippy::unwrap_used, reason = "a test's own machinery may stop the test")]
+//! Tests that the same scenario, recordings and seed produce identical batches, and that a different seed does not.
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::path::Path;
 
@@ -56,7 +56,7 @@ at = 85
 do = "heart stop"
 "#;
 
-/// All batches of 100 s, as a device with a fixed clock cuts them.
+/// Returns the encoded batches for 100 s of simulation with deterministic timestamps.
 fn batches(seed: u64) -> Vec<Vec<u8>> {
     let folder = tempfile::tempdir().unwrap();
     let layout = Layout { config: 0..2 * PAGE, samples: 2 * PAGE..34 * PAGE, thinned: 34 * PAGE..38 * PAGE };

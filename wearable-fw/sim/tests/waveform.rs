@@ -1,17 +1,17 @@
-//! How small real signals become on their way: the shipped recordings through the packing of `protocol::waveform`, in
-//! batches of a second. `cargo test -p wearable-sim --test waveform -- --nocapture` prints the figures of docs/protocol.md.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test may stop, and tells its figures")]
+//! Measures how well `protocol::waveform` compresses the bundled recordings in one-second batches.
+//! `cargo test -p wearable-sim --test waveform -- --nocapture` prints the figures in docs/protocol.md.
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "the test may panic and prints its results")]
 
 use protocol::waveform::Packed;
 use wearable::recording::Recording;
 
-/// Bits a sample takes, and what they say against 16 plain ones.
+/// Returns the compressed bits per sample, and prints the ratio to raw 16-bit samples.
 fn bits(name: &str, recording: &Recording) -> f64 {
     let samples: Vec<i32> = recording.values().collect();
     let mut bytes = 0;
     for second in samples.chunks(recording.rate_hz().into()) {
         let (packed, count) = Packed::pack(second);
-        assert_eq!((packed.unpack().as_slice(), count), (second, second.len()), "nothing is lost");
+        assert_eq!((packed.unpack().as_slice(), count), (second, second.len()), "compression must be lossless");
         bytes += packed.packed_len();
     }
     let bits =
@@ -25,7 +25,7 @@ fn bits(name: &str, recording: &Recording) -> f64 {
 }
 
 #[test]
-fn recorded_signals_take_less_than_half_of_their_bits() {
+fn recordings_compress_to_less_than_half() {
     assert!(bits("ECG mitdb-208", &Recording::shipped_ecg().unwrap()) < 7.5);
     assert!(bits("PPG heartpy-data3", &Recording::shipped_ppg().unwrap()) < 7.5);
 }

@@ -1,8 +1,7 @@
-//! The simulated board: the data folder with identity and flash, its bootloader, and how a device starts from them, again
-//! and again. Knows no network and no patient.
+//! The simulated board: its identity and flash in the data directory, and its bootloader.
 //!
-//! A device that a maker made (`wearable factory`) has the maker's key in its folder and images in its flash. Its
-//! bootloader decides as on every board; what the image says is then the version, and the program is the same.
+//! A device created by `wearable factory` has the manufacturer's key in its directory and firmware images in flash. The
+//! real bootloader logic selects an image. The simulator reports that image's version, but always runs the same code.
 
 use std::{io, time::Duration};
 
@@ -28,37 +27,37 @@ use crate::{
     identity::{FLASH, Identity, IdentityError, MAKER, forget_gateway, keep_gateway, parse_maker, seal_keys},
 };
 
-/// What the simulator is, to firmware images.
+/// The simulator's hardware ID in firmware images.
 pub const HARDWARE: &str = "vitalward-sim";
 
-/// The device as this program carries it.
+/// The firmware's device type with the simulator's flash and random number generator.
 pub(super) type Wearable = Device<FileFlash, Label, SystemRng>;
 
-/// Two slots of two pages.
+/// Flash pages for the configuration: two slots of two pages each.
 const CONFIG_PAGES: u32 = 4;
-/// A megabyte for an image, and the head in front of it.
+/// Flash pages per firmware slot: 1 MiB for the image plus a page for its header.
 const SLOT_PAGES: u32 = 257;
 /// The file of the ECG strips. It is separate because earlier releases refuse a flash of another size.
 const STRIPS: &str = "strips";
-/// One for each ECG strip.
+/// Flash pages for ECG strips, one per strip.
 const STRIP_PAGES: u32 = 64;
-/// The rate of the ECG front end.
+/// Sample rate of the ECG front end.
 const ECG_HZ: u16 = 256;
-/// As much as goes into one batch without dwarfing what it costs to seal and commit it.
+/// Batch limits, sized to balance a batch's length against the fixed cost of encrypting and committing it.
 const LIMITS: Limits = Limits { in_flight: 4, samples_per_batch: 64, batch_bytes: 48 * 1_024 };
 
 /// How much flash a device has, in pages of 4 KiB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FlashSize {
-    /// For samples as they were taken, at least 3.
+    /// Pages for full-resolution samples, at least 3.
     pub samples: u32,
-    /// For what is kept of the oldest ones, at least 3.
+    /// Pages for downsampled older samples, at least 3.
     pub thinned: u32,
     pub durable: Durable,
 }
 
 impl Default for FlashSize {
-    /// A chip of 8 MiB, with room left for firmware.
+    /// Fits an 8 MiB flash chip, leaving room for firmware images.
     fn default() -> Self {
         Self { samples: 1_024, thinned: 256, durable: Durable::Disk }
     }
@@ -75,7 +74,7 @@ impl FlashSize {
         }
     }
 
-    /// Behind the samples.
+    /// Returns the layout of the firmware slots, which follow the sample queues in flash.
     const fn images(self) -> update::Layout {
         let first = self.layout().thinned.end;
         let second = first + SLOT_PAGES * PAGE;
@@ -91,24 +90,24 @@ impl FlashSize {
     }
 }
 
-/// Puts a maker's first image into the flash of a new device's folder.
+/// Installs the factory firmware image in a new device's flash.
 ///
 /// # Errors
-/// The file system's, or why the image is not taken.
+/// The outer error is an I/O failure. The inner one is the reason for rejecting the image.
 pub fn install_first(dir: &DataDir, maker: VerifyingKey, image: &[u8]) -> io::Result<Result<u32, Refusal>> {
     let size = FlashSize::default();
     let mut flash = FileFlash::open(&dir.path().join(FLASH), size.capacity(), size.durable)?;
     Ok(update::factory(&mut flash, &size.images(), &Trust { maker, hardware: HARDWARE }, image))
 }
 
-/// What a device starts from.
+/// The simulated hardware, which persists across reboots.
 pub(super) struct Board {
     dir: DataDir,
     made: Made,
     trouble: Trouble,
 }
 
-/// How a device is made and set up.
+/// The fixed settings of a simulated board.
 #[derive(Debug)]
 pub(super) struct Made {
     pub(super) name: WearableName,
@@ -118,41 +117,41 @@ pub(super) struct Made {
 }
 
 impl Board {
-    /// The board of a data folder, with an identity from now on.
+    /// Opens the board in a data directory, creating its identity if needed.
     pub(super) fn open(dir: DataDir, made: Made) -> Result<Self, DeviceError> {
         Identity::open(&dir)?;
         let flash = FileFlash::open(&dir.path().join(FLASH), made.size.capacity(), made.size.durable)?;
         Ok(Self { dir, made, trouble: flash.trouble() })
     }
 
-    /// Keeps where the gateway is.
+    /// Saves the gateway's address.
     pub(super) fn keep_gateway(&self, address: &str) {
         keep_gateway(&self.dir, address);
     }
 
-    /// Forgets that.
+    /// Deletes the saved gateway address.
     pub(super) fn forget_gateway(&self) {
         forget_gateway(&self.dir);
     }
 
-    /// From now on its folder opens on this machine only.
+    /// Encrypts the device's keys so that its data directory works only on this machine.
     pub(super) fn seal(&self) -> Result<(), IdentityError> {
         seal_keys(&self.dir)
     }
 
-    /// The hand that makes trouble with the flash.
+    /// Returns the flash fault injector.
     pub(super) const fn trouble(&self) -> &Trouble {
         &self.trouble
     }
 
-    /// A bit turns over: this one, or one by chance where samples are kept.
+    /// Flips the given flash bit, or a random bit in the sample region.
     pub(super) fn flip(&self, bit: Option<u32>) -> io::Result<()> {
         let samples = self.made.size.layout().samples;
         let by_chance = || samples.start * 8 + system_rng().next_u32() % ((samples.end - samples.start) * 8);
         self.trouble.flip(bit.unwrap_or_else(by_chance))
     }
 
-    /// Switches power on: what is not on flash is gone.
+    /// Boots the device from flash, with no state carried over in RAM.
     pub(super) fn boot(&self, switch: Switch, now: Monotonic) -> Result<(Wearable, BootReport), DeviceError> {
         let Identity { device, storage_key } = Identity::open(&self.dir)?;
         let mut flash = FileFlash::power_on(&self.trouble, self.made.size.durable)
@@ -181,7 +180,8 @@ impl Board {
         Ok((device, report))
     }
 
-    /// The bootloader, on a board with a maker: which image starts, and its version.
+    /// Runs the bootloader and returns the update settings and firmware version, or `None` if the board has no
+    /// manufacturer key.
     fn start_image(&self, flash: &mut FileFlash) -> Result<Option<(UpdateSetup, u32)>, DeviceError> {
         let Some(key) = self.dir.read(MAKER)? else { return Ok(None) };
         let maker = parse_maker(&key).ok_or(IdentityError::Damaged(MAKER))?;
@@ -192,13 +192,13 @@ impl Board {
     }
 }
 
-/// What the device says that it runs.
+/// Returns the firmware details that the device reports to the gateway.
 fn firmware(version: u32) -> Result<Firmware, DeviceError> {
     let hardware = HARDWARE.parse().map_err(DeviceError::Hardware)?;
     Ok(Firmware { name: concat!("vitalward-sim ", env!("CARGO_PKG_VERSION")).into(), version, hardware })
 }
 
-/// The signals that it can show, as its sensors bring them.
+/// Returns the waveforms that the device can stream, at the sensors' native rates.
 fn tracks() -> Vec<Track> {
     let microvolt = Decimal { mantissa: 1, exponent: 0 };
     let counts = microvolt;

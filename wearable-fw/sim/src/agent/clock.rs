@@ -1,11 +1,11 @@
-//! The clock of a simulated board: it counts from its start, and may be made to jump ahead.
+//! The simulated board's clock, which counts from start-up and can be advanced to simulate skew.
 
 use std::time::Duration;
 
 use host::Clock;
 use protocol::time::Monotonic;
 
-/// A clock that only goes forward.
+/// A monotonic clock with an adjustable offset.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BoardClock {
     clock: Clock,
@@ -21,12 +21,12 @@ impl BoardClock {
         self.clock.now().mono + self.ahead
     }
 
-    /// So much time seems to have passed.
+    /// Moves the clock forward.
     pub(super) fn jump(&mut self, by: Duration) {
         self.ahead = self.ahead.saturating_add(by);
     }
 
-    /// From now until then.
+    /// Returns the time remaining until `then`.
     pub(super) fn until(&self, then: Monotonic) -> Duration {
         then.since(self.now())
     }

@@ -1,9 +1,9 @@
-//! A device at work on a host: the core's [`Device`](wearable_core::device::Device) with a file for its flash, a cable for
-//! its network, a recording for its sensors, and a hand that can do to it whatever [`act`](crate::act) has words for.
+//! Runs the firmware's [`Device`](wearable_core::device::Device) on a host computer, with file-backed flash, a TCP
+//! connection, recorded sensor signals and the commands in [`act`](crate::act).
 //!
-//! [`start`] gives a [`Device`]: events (bounded; see [`DeviceEvent::Missed`]), the newest [`DeviceState`], a channel for
-//! orders, and the task. Decisions about connection, pairing and trust are the core's; screen, event lines and control
-//! socket only look on and press buttons.
+//! [`start`] returns a [`Device`] handle with a bounded event queue (see [`DeviceEvent::Missed`]), the latest
+//! [`DeviceState`], a command channel and the task. The firmware core makes all connection, pairing and trust
+//! decisions. Front ends only observe and send commands.
 
 mod board;
 mod clock;
@@ -49,31 +49,31 @@ use crate::{
     scenario::Scenario,
 };
 
-/// The port for wearables of a gateway on this machine.
+/// The default gateway address: the wearable port on this machine.
 pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7301";
-/// Between two tries after a refusal.
+/// Delay before reconnecting after the gateway refuses the device.
 pub const REFUSED_WAIT: Duration = Duration::from_secs(60);
 
 const EVENTS: usize = 1_024;
 const ORDERS: usize = 16;
 
-/// How fast record time passes.
+/// Simulation speed, as a multiple of real time.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Speed(f64);
 
 impl Speed {
-    /// One second a second.
+    /// Real time.
     pub const REAL: Self = Self(1.0);
-    /// As fast as the gateway acknowledges, for tests; without a gateway it stops after a few batches.
+    /// As fast as the gateway acknowledges, for tests. Sampling pauses after a few unacknowledged batches.
     pub const UNLIMITED: Self = Self(0.0);
 
-    /// `factor` seconds a second, 0.1 to 1000, or 0 for [`Self::UNLIMITED`].
+    /// Creates a speed of 0.1 to 1000 times real time, or [`Self::UNLIMITED`] for 0.
     #[must_use]
     pub fn new(factor: f64) -> Option<Self> {
         (factor == 0.0 || (0.1..=1_000.0).contains(&factor)).then_some(Self(factor))
     }
 
-    /// Time between two samples; `None` if it is not time that decides.
+    /// Returns the real time per simulated second, or `None` at unlimited speed.
     #[must_use]
     pub fn interval(self) -> Option<Duration> {
         (self.0 > 0.0).then(|| Duration::from_secs_f64(1.0 / self.0))
@@ -87,61 +87,61 @@ impl FromStr for Speed {
         text.parse()
             .ok()
             .and_then(Self::new)
-            .ok_or_else(|| format!("{text:?} is not 0 and not between 0.1 and 1000"))
+            .ok_or_else(|| format!("{text:?} must be 0, or between 0.1 and 1000"))
     }
 }
 
-/// How a device gets to know its gateway.
+/// How a device pairs with its gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pairing {
-    /// The gateway showed this code.
+    /// Use this code, issued by the gateway.
     Enter(PairingCode),
-    /// The device makes a code and shows it; its person enters it at the gateway.
+    /// The device generates and shows a code, which the user enters at the gateway.
     Show,
 }
 
-/// What a device is started with.
+/// Start-up configuration of a simulated wearable.
 #[derive(Debug, Clone)]
 pub struct DeviceConfig {
-    /// What people call it.
+    /// The device's display name.
     pub name: WearableName,
     /// `HOST:PORT` of the gateway's port for wearables.
     pub gateway: String,
-    /// Whether its person said that: then it goes before the address that it was provisioned with.
+    /// Whether the user specified `gateway`. If so, it overrides the provisioned address.
     pub is_gateway_chosen: bool,
     pub data_dir: PathBuf,
-    /// Pair first, even if it is paired: the buttons are pressed at the start.
+    /// Pair at start-up by simulating the button press, even if already paired.
     pub pairing: Option<Pairing>,
-    /// Whether it shows a QR code at the start; and whenever it does, where it listens and for how long.
+    /// Provisioning options: whether to show a QR code at start-up, the listen address and the code's lifetime.
     pub provision: Flags,
-    /// Whether somebody is there to press buttons: then it goes on without a gateway, and after a pairing that failed.
+    /// Whether a user is present. If so, the device keeps running while unpaired and after a failed pairing.
     pub attended: bool,
-    /// Whether it answers on a control socket in its data folder.
+    /// Whether to serve a control socket in the data directory.
     pub control: bool,
-    /// A recording in place of the shipped one of its kind.
+    /// A recording that replaces the bundled ECG or PPG recording.
     pub recording: Option<Recording>,
-    /// What happens to the simulated patient and the device.
+    /// The scenario to simulate.
     pub scenario: Scenario,
-    /// Which simulated patient, unless the scenario's is right.
+    /// The simulated patient's random seed, overriding the scenario's.
     pub seed: Option<u64>,
-    /// Seconds that the patient has worn it when a scenario starts: the signal processing has settled and the scenario
-    /// is so far along. None of them is sent.
+    /// Warm-up seconds to simulate at the start of a scenario, so that signal processing has settled. Their samples are
+    /// not sent.
     pub worn: u32,
     pub speed: Speed,
-    /// End when so many samples were taken and everything is acknowledged.
+    /// Stop once this many samples have been taken and acknowledged.
     pub samples: Option<u64>,
-    /// The suites that it offers, the preferred first.
+    /// The cipher suites to offer, in order of preference.
     pub suites: Vec<Suite>,
-    /// The program that works its radio; `None`: that is simulated.
+    /// The Wi-Fi radio control program, or `None` for a simulated radio.
     pub radio: Option<PathBuf>,
-    /// How much flash it has.
+    /// The size of the simulated flash.
     pub flash: FlashSize,
-    /// Between two tries after a refusal.
+    /// Delay before reconnecting after the gateway refuses the device.
     pub refused_wait: Duration,
 }
 
 impl DeviceConfig {
-    /// The usual device, not paired.
+    /// Returns the default configuration, which does not start pairing.
     #[must_use]
     pub fn new(name: WearableName, gateway: String, data_dir: PathBuf) -> Self {
         Self {
@@ -167,69 +167,69 @@ impl DeviceConfig {
     }
 }
 
-/// Why a device ended without a fault.
+/// Why a device stopped normally.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
-    /// Its person said so.
+    /// The user stopped the device.
     Stopped,
-    /// All samples asked for are acknowledged.
+    /// All requested samples have been acknowledged.
     Delivered,
 }
 
-/// Why a device cannot go on. Its samples are kept.
+/// An error that stops the device. Stored samples are preserved, except after a factory reset.
 #[derive(Debug, Error)]
 pub enum DeviceError {
-    /// The data folder.
+    /// The data directory cannot be used.
     #[error(transparent)]
     Folder(#[from] DataDirError),
-    /// Its identity.
+    /// The device's identity cannot be read or stored.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// Its flash's file.
-    #[error("the flash's file cannot be used")]
+    /// The flash file cannot be accessed.
+    #[error("cannot use the flash file")]
     Flash(#[source] io::Error),
-    /// A fault of this program.
-    #[error("no hardware has this id: {0}")]
+    /// The built-in hardware ID is invalid, which is a bug.
+    #[error("invalid hardware id: {0}")]
     Hardware(InvalidId),
-    /// What is on its flash.
+    /// The firmware cannot start from the flash contents.
     #[error(transparent)]
     Boot(#[from] BootError),
-    /// Neither slot has an image that verifies.
+    /// Neither firmware slot holds a valid signed image.
     #[error(
-        "no firmware image in this wearable's flash is its maker's; make a new device with wearable factory"
+        "this wearable's flash has no firmware image signed by its manufacturer; create a new device with wearable factory"
     )]
     NoImage,
-    /// The control socket.
+    /// The control socket cannot be opened.
     #[error(transparent)]
     Control(Stop),
-    /// The recording.
+    /// The recording cannot be replayed.
     #[error(transparent)]
     Replay(#[from] ReplayError),
-    /// It was never paired, and nobody is there to press its button.
+    /// The device is unpaired, and no user is present to start pairing.
     #[error(
         "this wearable is not paired yet; ask the clinic for a code and start with --pair CODE, or start with --show-code and enter the code at the gateway, or with --provision for a QR code"
     )]
     Unpaired,
-    /// The gateway revoked this device, and said so in a session.
+    /// The gateway revoked this device in an authenticated session.
     #[error(
-        "the gateway does not take this wearable (any more); ask the clinic for a code and start with --pair CODE, --show-code or --provision. The samples taken so far are kept."
+        "the gateway has revoked this wearable; ask the clinic for a code and start with --pair CODE, --show-code or --provision. The samples taken so far are kept."
     )]
     Revoked,
     /// Pairing was refused.
     #[error("pairing failed: {0}")]
     PairingRefused(String),
-    /// Nobody entered the code, or no gateway answered, in ten minutes; or three wrong guesses were made.
+    /// Pairing timed out after ten minutes, or a wrong code was tried three times.
     #[error(
-        "pairing ended without a gateway: a code is good for ten minutes and three tries; start again with a new code"
+        "pairing did not complete: a code is valid for ten minutes and three tries; start again with a new code"
     )]
     PairingOver,
-    /// It cannot show a code.
+    /// Provisioning could not be started.
     #[error(transparent)]
     Provision(#[from] ActionError),
-    /// Its provisioning failed for good.
+    /// Provisioning failed and cannot be retried with the same code.
     #[error("{0} For a new code, start again with --provision.")]
     NotProvisioned(String),
-    /// A factory reset, and nobody is there to go on.
+    /// The device was factory-reset, and no user is present to set it up again.
     #[error(
         "this wearable was reset: keys, configuration and samples are erased; to use it again, start with --provision"
     )]
@@ -237,7 +237,7 @@ pub enum DeviceError {
 }
 
 impl DeviceError {
-    /// How the program ends for it.
+    /// Returns the exit status for this error.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
@@ -263,29 +263,29 @@ impl DeviceError {
 #[derive(Debug)]
 pub struct Device {
     pub id: DeviceId,
-    /// Whether this start made it.
+    /// Whether the device was created during this start-up.
     pub is_new: bool,
-    /// What happens, in order. When nobody reads, the device goes on and the events are counted, not kept.
+    /// The device's events, in order. If the queue is full, new events are dropped and counted.
     pub events: mpsc::Receiver<DeviceEvent>,
-    /// How things stand now.
+    /// The device's latest state.
     pub state: watch::Receiver<DeviceState>,
-    /// What its person wants. The device ends when nobody holds this any more.
+    /// Sends commands to the device, which stops when all senders are dropped.
     pub orders: mpsc::Sender<Order>,
-    /// Ends when the device ends.
+    /// The task that runs the device.
     pub task: JoinHandle<Result<Ended, DeviceError>>,
 }
 
 impl Device {
-    /// Asks it to do something, without waiting for the outcome. It fails only if the device has ended by itself.
+    /// Sends a command without waiting for its result. Does nothing if the device has stopped.
     pub async fn order(&self, act: Act) {
         self.orders.send(act.into()).await.ok();
     }
 }
 
-/// Opens the device's folder and sets it to work on the current runtime.
+/// Opens the device's data directory and spawns the device on the current runtime.
 ///
 /// # Errors
-/// [`DeviceError`]: a folder that cannot be used, a recording that does not fit, or no pairing.
+/// [`DeviceError`] if the directory or recording is unusable, or an unattended device is unpaired.
 pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
     if config.provision.provision {
         MachineKey::own().map_err(IdentityError::from)?;

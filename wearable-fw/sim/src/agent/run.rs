@@ -1,5 +1,5 @@
-//! The device's loop: what comes goes into the core; what the core wants is carried out. Decides nothing about the
-//! protocol; owns only the passing of time and what people and scenarios do.
+//! The device's event loop. It feeds inputs to the firmware core, performs the core's I/O, advances time and executes
+//! simulator commands. Protocol decisions stay in the core.
 
 mod provisioning;
 
@@ -34,15 +34,15 @@ use crate::{
     scenario::Scenario,
 };
 
-/// An unlimited device stops sampling with so many samples waiting.
+/// At unlimited speed, sampling pauses when this many samples are unacknowledged.
 const UNLIMITED_WAITING: u64 = 256;
-/// Before an unlimited device tries to store again.
+/// Delay after a storage failure at unlimited speed.
 const STORAGE_WAIT: Duration = Duration::from_secs(2);
-/// Seconds of record time for one percent of the simulated battery.
+/// Simulated seconds in which the battery drains by one percent.
 const SECONDS_PER_PERCENT: u64 = 600;
-/// Where the slide switch stands at the start.
+/// The slide switch's initial position.
 pub(super) const SWITCH: Switch = Switch::Working;
-/// Record time that passes in a step.
+/// Simulated time per step.
 const STEP_MS: u32 = 1_000;
 
 pub(super) struct Settings {
@@ -58,7 +58,7 @@ pub(super) struct Settings {
 
 type Done = Option<oneshot::Sender<Result<(), String>>>;
 
-/// A button that is down.
+/// A button press in progress.
 struct Pressed {
     until: Monotonic,
     done: Done,
@@ -70,7 +70,7 @@ pub(super) struct Runner {
     device: Wearable,
     cable: Cable,
     provisioning: Provisioning,
-    /// Why it ends, once its last words are out.
+    /// The error to exit with once pending messages have been sent.
     over: Option<DeviceError>,
     farewells: JoinSet<()>,
     wearer: Wearer,
@@ -79,9 +79,9 @@ pub(super) struct Runner {
     switch: Switch,
     pressed: Option<Pressed>,
     lost_because: Option<String>,
-    /// Record time since the last sample.
+    /// Simulated time since the last sample.
     unsampled_ms: u32,
-    /// Record time since the program began.
+    /// Simulated time since start-up.
     seconds: u64,
     taken: u64,
     not_stored: u64,
@@ -147,7 +147,7 @@ impl Runner {
             }
             let due = self.due().map(|due| self.clock.until(due));
             let sample = self.may_sample().then_some(&mut sampling);
-            // Only the waits are raced; what follows runs to its end.
+            // Handle the wake-up outside `select!`, so that handlers are never cancelled.
             let wake = Wake::next(&mut orders, &mut self.cable, due, sample, self.provisioning.next()).await;
             match wake {
                 Wake::Order(None | Some(Order { act: Act::Stop, .. })) => {
@@ -160,7 +160,7 @@ impl Runner {
                 Wake::TimeOut => self.time_out()?,
                 Wake::SampleDue => {
                     if !self.sample()? && matches!(sampling, Sampling::Unlimited) {
-                        // Time does not slow an unlimited device down.
+                        // At unlimited speed there is no sample timer, so sleep to avoid a busy loop.
                         sleep(STORAGE_WAIT).await;
                     }
                 }
@@ -168,7 +168,7 @@ impl Runner {
         }
     }
 
-    /// The pairing that the program was started with: as if its person had come and pressed the button.
+    /// Starts the pairing requested at start-up by simulating a button hold.
     fn press_to_pair(&mut self) {
         let Some(pairing) = self.settings.pairing else { return };
         self.device.slide(Switch::Configuration, self.clock.now());
@@ -188,7 +188,7 @@ impl Runner {
 
     fn may_sample(&self) -> bool {
         let wanted = self.settings.samples.is_none_or(|samples| self.taken < samples);
-        // Who runs ahead of time waits for somebody to take what it measures.
+        // At unlimited speed, sample only while the device is paired and the gateway keeps up.
         let is_timed = self.settings.speed.interval().is_some();
         wanted
             && (is_timed
@@ -209,9 +209,9 @@ impl Runner {
         Ok(ended)
     }
 
-    // What the core wants.
+    // Firmware core output.
 
-    /// Carries out what the core wants until it wants nothing more.
+    /// Processes the firmware core's events, commands and I/O requests until none remain.
     fn settle(&mut self) -> Result<(), DeviceError> {
         loop {
             if self.board.trouble().is_off() {
@@ -271,7 +271,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Whether it is of no use to go on, with nobody there who could press a button.
+    /// Returns an error if this event leaves an unattended device unable to continue.
     fn end_by(&self, event: &Event) -> Option<DeviceError> {
         if self.settings.attended || self.provisioning.is_open() {
             return None;
@@ -316,11 +316,11 @@ impl Runner {
         Ok(())
     }
 
-    /// Off and on again: memory gone, flash kept.
+    /// Power-cycles the device, which clears RAM and preserves flash.
     fn reboot(&mut self, why: &'static str) -> Result<(), DeviceError> {
         self.cable.cut();
         if let Some(Pressed { done, .. }) = self.pressed.take() {
-            answer(done, Err(format!("the device went off ({why}) while its button was down")));
+            answer(done, Err(format!("the device restarted ({why}) while its button was held")));
         }
         self.lost_because = None;
         let (device, report) = self.board.boot(self.switch, self.clock.now())?;
@@ -334,9 +334,9 @@ impl Runner {
         Ok(())
     }
 
-    // What is measured.
+    // Sampling.
 
-    /// The next second of the patient, and a sample if one is due by now. False: it could not be stored.
+    /// Simulates one second, and records a sample if one is due. Returns false if the sample could not be stored.
     fn sample(&mut self) -> Result<bool, DeviceError> {
         let (acts, step) = self.wearer.next_second();
         for act in acts {
@@ -359,14 +359,15 @@ impl Runner {
         ];
         for (signal, samples) in signals {
             if self.device.is_wanted(signal) {
-                // A piece leaves only when nothing waits before it: else the second signal is seconds late, or lost.
+                // Flush first. A waveform chunk is sent only when the send queue is empty, so the second signal would
+                // otherwise be delayed or lost.
                 self.settle()?;
             }
             self.device.waveform(signal, samples, true, now);
         }
         self.wires.state.send_modify(|state| state.pass(step));
         self.seconds += 1;
-        // A battery that lasts 16 hours and never quite ends.
+        // The simulated battery drains over 16 hours and stops at 5 %.
         if self.seconds.is_multiple_of(SECONDS_PER_PERCENT) && self.battery > 5 {
             self.set_battery(self.battery - 1);
         }
@@ -380,7 +381,8 @@ impl Runner {
                 self.taken += 1;
                 self.wires.tell(DeviceEvent::Taken(self.device.uplink().taken(), measured));
             }
-            // What is measured before a pairing is nobody's. A power cut is told by the start that follows it.
+            // Samples taken before pairing have no patient and are discarded. A power cut is reported by the next
+            // boot.
             Err(RecordError::NotBound) => {}
             Err(_) if self.board.trouble().is_off() => {}
             Err(error) => {
@@ -398,7 +400,7 @@ impl Runner {
         self.device.set_battery(Some(Battery { percent, charging: Some(false) }), self.clock.now());
     }
 
-    // What is done to it.
+    // Simulator commands.
 
     fn carry_out(&mut self, act: Act, done: Done) -> Result<(), DeviceError> {
         if let Act::Provision(action) = act {
@@ -409,7 +411,7 @@ impl Runner {
             let now = self.clock.now();
             if let Some(pressed) = &self.pressed {
                 let left = self.clock.until(pressed.until).as_secs_f32();
-                answer(done, Err(format!("the button is down already; it comes up in {left:.1} s")));
+                answer(done, Err(format!("the button is already held; it will be released in {left:.1} s")));
                 return Ok(());
             }
             self.device.button(true, now);
@@ -427,7 +429,7 @@ impl Runner {
         Ok(())
     }
 
-    /// The inner result is what its person is told.
+    /// Applies a command. The outer error stops the device, and the inner one is reported to the user.
     fn act(&mut self, act: &Act) -> Result<Result<(), String>, DeviceError> {
         let now = self.clock.now();
         match act {
@@ -474,7 +476,7 @@ impl Runner {
         Ok(Ok(()))
     }
 
-    /// Shows how things stand.
+    /// Publishes the device's current state.
     fn publish(&mut self) {
         let provisioning = self.tell_provisioning();
         let faults = *self.wearer.faults();
@@ -504,12 +506,12 @@ impl Runner {
 
 fn answer(done: Done, outcome: Result<(), String>) {
     if let Some(done) = done {
-        // Who asked may have gone.
+        // The requester may no longer be waiting for the reply.
         done.send(outcome).ok();
     }
 }
 
-/// An error with its causes.
+/// Formats an error followed by its causes.
 fn chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source());
     causes.fold(error.to_string(), |said, cause| format!("{said}: {cause}"))

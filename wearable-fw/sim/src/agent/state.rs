@@ -1,4 +1,4 @@
-//! What a device tells and is told.
+//! A simulated device's events, state and commands.
 
 use protocol::{
     cadence::Settings,
@@ -22,78 +22,78 @@ use crate::{
     sampling::Step,
 };
 
-/// Something that happened.
+/// An event from a simulated device.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DeviceEvent {
-    /// In the device.
+    /// An event from the firmware core.
     Device(Event),
-    /// It was switched off and on again: why, and what it found.
+    /// The device rebooted. Includes the reason and the boot report.
     Booted { why: &'static str, report: BootReport },
-    /// What the first start found, if it is worth a word.
+    /// The report from the initial boot.
     Found(BootReport),
-    /// Its radio does something else.
+    /// The Wi-Fi status changed.
     Hotspot(provision::hotspot::View),
-    /// A sample is kept, with what was measured.
+    /// A sample was stored, with this sequence number and these values.
     Taken(Seq, Vec<Quantity>),
-    /// A sample could not be written down and is lost.
+    /// A sample was lost because it could not be stored.
     NotStored(String),
-    /// How its provisioning stands: at the start, and when more than the countdown changes.
+    /// The provisioning status, sent at start-up and whenever anything but the countdown changes.
     Provisioning(Box<View>),
-    /// Somebody did this to it.
+    /// A simulator command was executed.
     Did(Act),
-    /// Nobody read so many events in time.
+    /// This many events were dropped because the queue was full.
     Missed(u64),
 }
 
-/// How much of the ECG is shown, in samples: a heartbeat and a little more.
+/// Number of ECG samples to display, a little more than one heartbeat.
 pub(crate) const TRACE: usize = 400;
 
-/// How things stand.
+/// A snapshot of a simulated device's state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DeviceState {
-    /// What people call it.
+    /// The device's display name.
     pub name: WearableName,
     pub id: DeviceId,
     pub mode: Mode,
-    /// The doctor of the gateway that it is bound to.
+    /// The doctor ID of the paired gateway.
     pub doctor: Option<DoctorId>,
-    /// The code to enter at the gateway, while a window is open.
+    /// The code to enter at the gateway while the pairing window is open.
     pub code: Option<PairingCode>,
-    /// How its provisioning stands, as soon as it runs.
+    /// The provisioning status, or `None` until the device has started.
     pub provisioning: Option<View>,
-    /// How the last try was refused, until a try ends in another way. Nobody vouches for it.
+    /// Why the latest connection attempt was refused, if it was. The reason is unauthenticated.
     pub refusal: Option<String>,
-    /// Why there is no session, when there was one or a try.
+    /// Why the last session or connection attempt ended, while the device is disconnected.
     pub lost_because: Option<String>,
-    /// Where the slide switch stands.
+    /// The slide switch's position.
     pub switch: Switch,
     /// Whether the button is down.
     pub pressed: bool,
-    /// How often it measures and sends.
+    /// The sampling and upload intervals.
     pub settings: Settings,
-    /// The way to the gateway.
+    /// The simulated network conditions.
     pub condition: Condition,
-    /// How the body is, and what touches it.
+    /// The simulated patient's heartbeat, movement and sensor contact.
     pub contact: Contact,
-    /// What is wrong with the sensors.
+    /// The injected sensor faults.
     pub faults: Faults,
-    /// What happens to the simulated patient.
+    /// The name of the running scenario.
     pub scenario: Name,
-    /// How fast record time passes.
+    /// The simulation speed.
     pub speed: Speed,
-    /// The last second.
+    /// The measurements of the latest simulated second.
     pub step: Option<Step>,
-    /// The newest of the ECG, microvolt, at most 400 samples.
+    /// The latest ECG samples in microvolts, at most 400.
     pub trace: Vec<i32>,
-    /// Number of the last sample.
+    /// Sequence number of the latest sample.
     pub taken: Seq,
-    /// Samples that the gateway does not have.
+    /// Number of samples that the gateway has not acknowledged.
     pub waiting: u64,
-    /// The gateway has everything up to here.
+    /// The gateway has acknowledged all samples up to this sequence number.
     pub acknowledged: Seq,
-    /// Samples given up or not stored, ever.
+    /// Total number of samples that were dropped or could not be stored.
     pub lost: u64,
-    /// Simulated charge in percent.
+    /// Simulated battery charge in percent.
     pub battery: u8,
 }
 
@@ -126,7 +126,7 @@ impl DeviceState {
         }
     }
 
-    /// Another second was measured.
+    /// Records one second of measurements and extends the ECG trace.
     pub(crate) fn pass(&mut self, step: Step) {
         self.trace.extend(&step.sensed.ecg);
         self.trace.drain(..self.trace.len().saturating_sub(TRACE));
@@ -134,11 +134,11 @@ impl DeviceState {
     }
 }
 
-/// What a device is told to do.
+/// A command for a device, with an optional reply channel.
 #[derive(Debug)]
 pub struct Order {
     pub act: Act,
-    /// Told when it is done, or why not.
+    /// Receives the result when the command completes.
     pub done: Option<oneshot::Sender<Result<(), String>>>,
 }
 

@@ -1,5 +1,5 @@
-//! What a device wakes up for. Owns the fairness between it: a flood from the network must not keep a device from measuring,
-//! nor measuring from being heard.
+//! The event loop's wake-up sources. They are polled fairly, so that network traffic and sampling cannot starve each
+//! other.
 
 use std::time::Duration;
 
@@ -13,17 +13,17 @@ use super::{Order, Speed};
 use crate::cable::{Arrival, Cable};
 
 pub(super) enum Wake {
-    /// `None`: nobody can give one any more.
+    /// A command, or `None` if all senders have been dropped.
     Order(Option<Order>),
     Network(Arrival),
-    /// `None`: there is only something new to show or do.
+    /// A pushed configuration, or `None` for a status change or pending action.
     Provisioning(Option<Box<Push>>),
     SampleDue,
     TimeOut,
 }
 
 impl Wake {
-    /// The first to come; of several that have come, any. May be cancelled.
+    /// Waits for the next wake-up, choosing randomly if several are ready. Cancel-safe.
     pub(super) async fn next(
         orders: &mut mpsc::Receiver<Order>,
         cable: &mut Cable,
@@ -41,10 +41,10 @@ impl Wake {
     }
 }
 
-/// When the next second is measured.
+/// The schedule for simulating each second.
 pub(super) enum Sampling {
     Timed(Interval),
-    /// At once.
+    /// Sample without any delay.
     Unlimited,
 }
 
@@ -68,7 +68,7 @@ async fn sample_due(sampling: Option<&mut Sampling>) {
 
 async fn timed_out(after: Option<Duration>) {
     match after {
-        // A timer that is made now is never ready at once.
+        // Skip the timer, because even a zero-length sleep is not ready on its first poll.
         Some(Duration::ZERO) => {}
         Some(after) => sleep(after).await,
         None => std::future::pending().await,
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_flood_from_the_gateway_keeps_no_device_from_measuring_and_none_from_hearing_its_person() {
+    async fn network_flood_does_not_starve_sampling_or_commands() {
         const EACH: usize = 200;
         let (give, mut orders) = mpsc::channel(EACH);
         let mut cable = Cable::flooded(EACH);
@@ -101,7 +101,7 @@ mod tests {
                 Wake::SampleDue => 3,
             }] += 1;
         }
-        // A quarter each, but for chance.
+        // Each of the four sources should win about a quarter of the time.
         assert!(seen.iter().all(|times| *times > 10), "{seen:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! What goes out to whoever looks on: events, the newest state, lines for watchers. Never waits for a reader.
+//! Publishes a device's events, state and JSON event lines without ever blocking on a subscriber.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use tokio::sync::{broadcast, mpsc, watch};
 use super::{DeviceEvent, DeviceState, Order};
 use crate::{control::Counter, headless};
 
-/// Lines that may wait for a watcher.
+/// Number of event lines buffered for control socket subscribers.
 const LINES: usize = 256;
 
-/// What goes out to whoever looks on.
+/// The channels that publish a device's events and state.
 pub(super) struct Wires {
     events: mpsc::Sender<DeviceEvent>,
     missed: u64,
@@ -25,7 +25,7 @@ impl Wires {
         Self { events, missed: 0, state, lines: broadcast::channel(LINES).0 }
     }
 
-    /// Who answers on a control socket.
+    /// Creates the request handler for the control socket.
     pub(super) fn counter(
         &self,
         orders: mpsc::WeakSender<Order>,
@@ -34,7 +34,7 @@ impl Wires {
         Counter::new(orders, state, self.lines.clone())
     }
 
-    /// How the radio, which is a task of its own, tells what it does.
+    /// Returns the callback through which the Wi-Fi task publishes its status.
     pub(super) fn for_radio(&self) -> impl Fn(&View) + Send + Sync + use<> {
         let (events, lines) = (self.events.downgrade(), self.lines.clone());
         move |view| {
@@ -45,11 +45,11 @@ impl Wires {
         }
     }
 
-    /// Never waits: a reader that stopped must not stop the device.
+    /// Publishes an event without blocking, so that a stalled subscriber cannot stall the device.
     pub(super) fn tell(&mut self, event: DeviceEvent) {
         if self.lines.receiver_count() > 0 {
             for line in headless::lines(&event) {
-                // The last watcher may just have gone.
+                // Sending fails if the last subscriber has just disconnected.
                 self.lines.send(line).ok();
             }
         }

@@ -1,7 +1,7 @@
-//! The values of a made-up patient over time: plausible, and no model of a body.
+//! Generates synthetic vital signs over time. They are plausible, but not a physiological model.
 
-/// In the order of [`hospital::INPUTS`]: what is usual, how far from that a patient who is well gets, the value in septic shock, and
-/// into how many steps a device divides one unit.
+/// One row per entry of [`hospital::INPUTS`]: baseline, normal variation, value in septic shock, and resolution in
+/// steps per unit.
 const SIGNS: [[f64; 4]; 11] = [
     [76.0, 14.0, 138.0, 1.0],
     [97.6, 1.8, 85.0, 1.0],
@@ -15,10 +15,11 @@ const SIGNS: [[f64; 4]; 11] = [
     [1.1, 0.4, 5.4, 10.0],
     [98.0, 16.0, 190.0, 1.0],
 ];
-/// Seconds from well into shock. That then lasts twice as long, since some alarms wait for a minute.
+/// Seconds to deteriorate from normal into shock. Shock then lasts twice as long, because some alarms have a one-minute
+/// delay.
 const FALL: u32 = 60;
 
-/// Of a patient at a second of the run. One who `deteriorates` does so every five minutes.
+/// Returns a patient's values at the given second. A deteriorating patient goes into shock every five minutes.
 pub(super) fn values(patient: u32, second: u32, deteriorates: bool) -> [Option<f64>; 11] {
     let stage = f64::from(second % (5 * FALL)) / f64::from(FALL);
     let ill = if deteriorates { stage.min(4.0 - stage).clamp(0.0, 1.0) } else { 0.0 };

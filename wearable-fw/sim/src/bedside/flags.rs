@@ -1,4 +1,4 @@
-//! What only a hospital's devices are asked on the command line, and what the folder of a broker says in its place.
+//! Command-line options for simulated MQTT monitors, with defaults from the broker's setup directory.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,54 +15,54 @@ use mqtt::Login;
 
 use crate::agent::Speed;
 
-/// Longest `gateway.toml`, in bytes.
+/// Maximum size of `gateway.toml` in bytes.
 const MAX_SETTINGS: usize = 1 << 20;
 
-/// Which patients, and where their readings go.
+/// Options that select the simulated patients and the MQTT broker.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "With --protocol ascon (also --keys, --samples, --speed)")]
 pub struct BedsideFlags {
-    /// How many patients, each with a device: up to 10000 [default: 1]
+    /// Number of patients, each with one monitor, up to 10000 [default: 1]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000))]
     patients: Option<u32>,
 
-    /// The number of the first [default: 1]
+    /// Start numbering patients at N [default: 1]
     #[arg(long, value_name = "N")]
     first_patient: Option<u16>,
 
-    /// So many of them fall into shock within a minute, recover, and fall again
+    /// Number of patients who go into shock within a minute, recover, and repeat
     #[arg(long, value_name = "N")]
     deteriorate: Option<u32>,
 
-    /// Send values that the broker can read; only a gateway with --profile development takes them
+    /// Send unencrypted payloads; only a gateway with --profile development accepts them
     #[arg(long)]
     unencrypted: bool,
 
-    /// In topics and device ids [default: hospital_1]
+    /// Hospital ID used in topics and device IDs [default: hospital_1]
     #[arg(long, value_name = "ID")]
     hospital: Option<String>,
 
-    /// In topics [default: ward_1]
+    /// Ward ID used in topics [default: ward_1]
     #[arg(long, value_name = "ID")]
     ward: Option<String>,
 
-    /// The folder of `gateway broker setup`, with address, login and keys [default: config/mosquitto]
+    /// Directory created by `gateway broker setup`, with the address, credentials and keys [default: config/mosquitto]
     #[arg(long, value_name = "DIR", conflicts_with = "broker")]
     broker_dir: Option<PathBuf>,
 
-    /// Another broker; nothing is taken from that folder then
+    /// Broker URL to use instead of the settings in --broker-dir
     #[arg(long, value_name = "mqtts://HOST[:PORT]", requires = "keys")]
     broker: Option<String>,
 
-    /// Who signed its certificate [default: an authority of the system]
+    /// CA certificate for verifying the broker [default: the system's trust store]
     #[arg(long, value_name = "FILE", requires = "broker")]
     ca: Option<PathBuf>,
 
-    /// The login there
+    /// User name for the broker
     #[arg(long, value_name = "NAME", requires = "broker")]
     user: Option<String>,
 
-    /// Has the password of --user
+    /// File containing the password for --user
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
 
@@ -70,12 +70,12 @@ pub struct BedsideFlags {
     #[arg(long, value_name = "FILE", requires_all = ["broker", "certificate_key"])]
     certificate: Option<PathBuf>,
 
-    /// Its private key
+    /// Private key for --certificate
     #[arg(long, value_name = "FILE", requires = "certificate")]
     certificate_key: Option<PathBuf>,
 }
 
-/// What the devices are started with.
+/// Start-up configuration of the simulated MQTT monitors.
 #[derive(Debug)]
 pub struct Config {
     pub(super) patients: Vec<Patient>,
@@ -83,7 +83,7 @@ pub struct Config {
     pub(super) keys: PathBuf,
     pub(super) is_encrypted: bool,
     pub(super) interval: Duration,
-    /// It ends after so many readings of each.
+    /// Stop after this many readings per patient.
     pub(super) samples: Option<u64>,
 }
 
@@ -92,18 +92,18 @@ pub(super) struct Patient {
     pub(super) number: u32,
     pub(super) bed: Bed,
     pub(super) deteriorates: bool,
-    /// Whether each reading gets a line: nobody reads thousands a second.
+    /// Whether this patient's readings are logged. Logging every patient could produce thousands of lines per second.
     pub(super) is_logged: bool,
 }
 
-/// So many patients are logged.
+/// Maximum number of patients whose readings are logged.
 pub(super) const LOGGED: u32 = 50;
 
 impl BedsideFlags {
-    /// The name of one that was typed.
+    /// Returns the name of the first MQTT monitor flag that the user set, if any.
     #[must_use]
     pub fn given(&self) -> Option<&'static str> {
-        // The others need --broker.
+        // The remaining flags require --broker, so they need no separate check.
         let flags = [
             ("patients", self.patients.is_some()),
             ("first-patient", self.first_patient.is_some()),
@@ -117,10 +117,10 @@ impl BedsideFlags {
         flags.into_iter().find_map(|(name, is_given)| is_given.then_some(name))
     }
 
-    /// Together with the flags that other protocols have too.
+    /// Builds the configuration from these flags and the ones shared with other protocols.
     ///
     /// # Errors
-    /// A [`Stop`] that says which flag or file to mend.
+    /// A [`Stop`] that names the invalid flag or file.
     pub fn into_config(
         self,
         keys: Option<PathBuf>,
@@ -129,10 +129,10 @@ impl BedsideFlags {
     ) -> Result<Config, Stop> {
         let usage = |said: &str| Stop::new(Exit::Usage, said);
         let interval =
-            speed.interval().ok_or_else(|| usage("with --protocol ascon, --speed is 0.1 to 1000"))?;
+            speed.interval().ok_or_else(|| usage("with --protocol ascon, --speed must be 0.1 to 1000"))?;
         let (count, ill) = (self.patients.unwrap_or(1), self.deteriorate.unwrap_or(0));
         if ill > count {
-            return Err(usage("--deteriorate counts patients, so it is at most --patients"));
+            return Err(usage("--deteriorate is a number of patients and must be at most --patients"));
         }
         let patient = |place| {
             let number = place + u32::from(self.first_patient.unwrap_or(1));
@@ -142,14 +142,14 @@ impl BedsideFlags {
             Some(Patient { number, bed, deteriorates: place < ill, is_logged: place < LOGGED })
         };
         let patients = (0..count).map(patient).collect::<Option<_>>().ok_or_else(|| {
-            usage("--hospital and --ward are ids of A-Z a-z 0-9 - _ . and HOSPITAL_patient_N has at most 32 of these")
+            usage("--hospital and --ward may contain only A-Z a-z 0-9 - _ . and the device id HOSPITAL_patient_N at most 32 characters")
         })?;
         let Self { broker, broker_dir, ca, user, password_file, certificate, certificate_key, .. } = self;
         let folder = broker_dir.unwrap_or_else(|| "config/mosquitto".into());
         let login = match broker {
             Some(broker) => Login { broker, ca, user, password_file, certificate, certificate_key },
             None if ca.is_some() || user.is_some() || certificate.is_some() => {
-                return Err(usage("--broker-dir has its own login; for another one say --broker"));
+                return Err(usage("--broker-dir has its own login; to use other credentials, specify --broker"));
             }
             None => login_of(&folder)?,
         };
@@ -163,7 +163,7 @@ fn login_of(folder: &Path) -> Result<Login, Stop> {
     let path = folder.join("gateway.toml");
     let stop = |why: &str| {
         let mend =
-            format!("first: gateway broker setup {}; or say --broker-dir or --broker", folder.display());
+            format!("run first: gateway broker setup {}; or specify --broker-dir or --broker", folder.display());
         Stop::new(Exit::Configuration, format!("{}: {why}; {mend}", path.display()))
     };
     let text = file::read_text(&path, MAX_SETTINGS).map_err(|error| stop(&error.to_string()))?;

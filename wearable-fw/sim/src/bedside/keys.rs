@@ -1,4 +1,4 @@
-//! The devices' keys, as their file has them now.
+//! Loads the monitors' key file, and reloads it when it changes.
 
 use std::{fs::File, io::ErrorKind, os::unix::fs::MetadataExt, path::Path, time::SystemTime};
 
@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::Config;
 
-/// What differs when a file was written or replaced.
+/// A file's inode, size and modification time, used to detect changes.
 type Stamp = Option<(u64, u64, SystemTime)>;
 
 pub(super) struct KeyFile<'a> {
@@ -36,10 +36,10 @@ fn read(path: &Path) -> anyhow::Result<Keys> {
 }
 
 impl<'a> KeyFile<'a> {
-    /// Reads it, and adds the keys that are missing; gives how many those were.
+    /// Loads the key file and generates any missing keys. Also returns how many were generated.
     pub(super) fn open(config: &'a Config, now: UnixMillis) -> anyhow::Result<(Self, usize)> {
         let path = &config.keys;
-        // Two simulators that start together must not write over each other's keys.
+        // Lock the directory so that concurrent simulators do not overwrite each other's keys.
         let folder = File::open(std::path::absolute(path)?.with_file_name(""))?;
         folder.lock().ok();
         let mut file = Self { path, stamp: stamp(path), keys: read(path)? };
@@ -53,7 +53,7 @@ impl<'a> KeyFile<'a> {
             let text = keyfile::write(&file.keys);
             ensure!(
                 text.len() <= keyfile::MAX_FILE,
-                "it has no room for more keys; name another with --keys"
+                "the file has no room for more keys; choose another with --keys"
             );
             file::write_private(path, text.as_bytes())?;
             file.stamp = stamp(path);
@@ -61,7 +61,7 @@ impl<'a> KeyFile<'a> {
         Ok((file, made))
     }
 
-    /// Reads it again if it has changed. A device keeps its key until the file has another.
+    /// Reloads the key file if it has changed. A device that was removed from the file keeps its last key.
     pub(super) fn refresh(&mut self) -> anyhow::Result<bool> {
         let stamp = stamp(self.path);
         if std::mem::replace(&mut self.stamp, stamp) == stamp {
@@ -71,7 +71,7 @@ impl<'a> KeyFile<'a> {
         Ok(true)
     }
 
-    /// `None`: it is revoked.
+    /// Returns the key of a bed's monitor, or `None` if it is revoked.
     pub(super) fn of(&self, bed: &Bed) -> Option<&Key> {
         self.keys.get(&bed.device).filter(|entry| entry.is_active).map(|entry| &entry.key)
     }

@@ -1,5 +1,5 @@
-//! A hospital's bedside devices, SIMULATED: each takes a reading a second, seals it with its own key, and publishes it. They share one
-//! connection to the broker, and one backlog while that is away.
+//! SIMULATED MQTT bedside monitors. Each takes one reading per second, encrypts it with its own key and publishes it.
+//! They share one broker connection, and one backlog while the broker is unreachable.
 
 mod course;
 mod flags;
@@ -39,13 +39,13 @@ use self::{
     keys::KeyFile,
 };
 
-/// Readings of each patient that wait for the broker; then the oldest go.
+/// Maximum queued readings per patient. Beyond this, the oldest are dropped.
 const BACKLOG: usize = 300;
-/// Readings that the broker confirms together.
+/// Number of readings to publish before waiting for the broker's acknowledgement.
 const TOGETHER: usize = 200;
-/// Between two calls of the broker.
+/// Delay before reconnecting to the broker.
 const PAUSE: Duration = Duration::from_secs(1);
-/// For so long after Ctrl-C, what waits may still go out.
+/// Time allowed after Ctrl-C for sending queued readings.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
@@ -66,7 +66,8 @@ impl Reading<'_> {
     }
 }
 
-/// Readings with their payloads. After a break they go out again as they were: under another nonce they would be stored twice.
+/// Unacknowledged readings with their payloads. They are resent unchanged after a reconnect, because a new nonce would
+/// make the gateway store them twice.
 type Unconfirmed<'a> = Vec<(Reading<'a>, String)>;
 
 struct Devices<'a> {
@@ -81,10 +82,10 @@ struct Devices<'a> {
     sent: Cell<usize>,
 }
 
-/// Runs them until their samples are at the broker, or a signal comes.
+/// Runs the monitors until all requested readings are delivered or a termination signal arrives.
 ///
 /// # Errors
-/// A [`Stop`] if the keys cannot be used, or the first login is refused on either side.
+/// A [`Stop`] if the keys are unusable, or either side rejects the first connection.
 #[must_use]
 pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> BoxedHere<'a, anyhow::Result<()>> {
     Box::pin(async move {
@@ -118,7 +119,7 @@ impl<'a> Devices<'a> {
             Some(format!("SIMULATED patients: {count}. Not a medical device. Ctrl-C ends it.")),
             (count > LOGGED as usize).then(|| format!("The first {LOGGED} are logged.")),
             (!config.is_encrypted)
-                .then(|| "NOT encrypted: only a gateway with --profile development takes this.".into()),
+                .then(|| "NOT encrypted: only a gateway with --profile development accepts these readings.".into()),
             (config.login.user.is_none() && config.login.certificate.is_none())
                 .then(|| "Without a login, a broker may confirm readings and throw them away.".into()),
         ];
@@ -138,11 +139,11 @@ impl<'a> Devices<'a> {
         let revoked = self.config.patients.iter().filter(|patient| keys.of(&patient.bed).is_none()).count();
         let mut said = format!("Keys are read from {path}.");
         if revoked > 0 {
-            said += &format!(" Revoked there, and so silent: {revoked}.");
+            said += &format!(" Devices not sending because their key is revoked: {revoked}.");
         }
         if made > 0 {
             said += &format!(
-                " Newly made: {made}. A gateway without keys takes its `keys` file when it starts; any other: gateway keys import {path}"
+                " New keys: {made}. A gateway that has no keys yet loads its `keys` file at start-up; otherwise run: gateway keys import {path}"
             );
         }
         self.tell(&json!({"event": "keys", "made": made, "revoked": revoked}), &said);
@@ -153,7 +154,7 @@ impl<'a> Devices<'a> {
         self.news.notify_one();
     }
 
-    /// Never returns.
+    /// Adds readings to the backlog at each interval. Never returns.
     async fn keep_measuring(&self) {
         let Config { patients, samples, .. } = self.config;
         let mut ticks = interval(self.config.interval);
@@ -166,7 +167,7 @@ impl<'a> Devices<'a> {
             let spare = backlog.len().saturating_sub((BACKLOG - 1) * patients.len());
             if spare > 0 && !was_full {
                 let said =
-                    format!("{BACKLOG} readings of each patient wait; from now on the oldest are lost.");
+                    format!("The backlog is full ({BACKLOG} readings per patient); the oldest readings are now being dropped.");
                 self.tell(&json!({"event": "backlog_full"}), &said);
             }
             was_full = spare > 0 || was_full && !backlog.is_empty();
@@ -179,7 +180,7 @@ impl<'a> Devices<'a> {
         std::future::pending::<()>().await;
     }
 
-    /// Until it is over and nothing waits.
+    /// Publishes readings, reconnecting as needed, until sampling has ended and the backlog is empty.
     async fn keep_sending(&self) -> Result<(), Stop> {
         let (login, broker) = (&self.config.login, &self.config.login.broker);
         let id = format!("bedside{:016x}", system_rng().next_u64());
@@ -200,7 +201,7 @@ impl<'a> Devices<'a> {
             let trouble = trouble.to_string();
             if trouble != told {
                 let event = json!({"event": "mqtt", "connected": false, "trouble": trouble});
-                self.tell(&event, &format!("Readings wait for {broker}: {trouble}"));
+                self.tell(&event, &format!("Queueing readings until {broker} is available: {trouble}"));
                 told = trouble;
             }
             sleep(PAUSE).await;
@@ -228,14 +229,14 @@ impl<'a> Devices<'a> {
         }
     }
 
-    /// Only now, so that what has waited goes under a key that is still good.
+    /// Encrypts the next batch. This happens just before sending, so that queued readings use the current key.
     fn seal_next(&self) -> Unconfirmed<'a> {
         let refreshed = self.keys.borrow_mut().refresh();
         match refreshed {
             Ok(false) => {}
             Ok(true) => self.tell_keys(0),
             Err(why) => {
-                let said = format!("The keys stay as they were: {}: {why}", self.config.keys.display());
+                let said = format!("Keeping the current keys; cannot reload {}: {why}", self.config.keys.display());
                 self.tell(&json!({"event": "keys_unread", "trouble": why.to_string()}), &said);
             }
         }

@@ -1,4 +1,4 @@
-//! The wires between firmware and chips. Owns who answers at which address, and what it looks like when nobody does.
+//! Simulated I2C and SPI buses. They route transfers to the chip models and emulate missing chips.
 
 use embedded_hal::{
     i2c::{self, I2c, NoAcknowledgeSource, Operation},
@@ -18,7 +18,7 @@ pub(super) struct Wires {
     pub(super) motion: Mpu6050,
     pub(super) thermometer: Tmp105,
     pub(super) faults: Faults,
-    /// Of the three chips; each keeps its own when a transfer stops.
+    /// Each chip's register pointer, which persists between transfers.
     pointers: [u8; 3],
 }
 
@@ -61,7 +61,7 @@ impl I2c for Wires {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Line {
     pub(super) chip: Max30003,
-    /// Nobody drives it; it is pulled up.
+    /// Whether the chip is disconnected, so that the pulled-up data line reads 0xFF.
     pub(super) is_open: bool,
 }
 

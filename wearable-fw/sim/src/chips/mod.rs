@@ -1,12 +1,11 @@
-//! The wearable's sensors as chips on buses: signals become registers and FIFOs, which the firmware's drivers read.
+//! Simulated sensor chips, which expose signals through the registers and FIFOs that the firmware's drivers read.
 //!
-//! Owns the buses, what is wrong with them and the chips' sample rates; the chips themselves are the drivers'
-//! [`models`](wearable_drivers::models). Knows no recording and no signal processing: the [`Bench`] puts [`Signals`] into
-//! the chips and lets the firmware's own [`Sensors`] read them, the same way as on a board. Deterministic: the same
-//! signals, the same bytes.
+//! This module provides the buses, fault injection and resampling. The chips are the drivers'
+//! [`models`](wearable_drivers::models). [`Bench`] feeds [`Signals`] to the chips, and the firmware's [`Sensors`] read
+//! them as on a real board. The output is deterministic.
 //!
-//! The ECG is resampled from the recording's rate to the chip's 256 Hz, the light to 100 Hz where it was recorded otherwise:
-//! linear between two samples, and one recorded sample late.
+//! The ECG is resampled to 256 Hz and the PPG to 100 Hz by linear interpolation, which adds a delay of one input
+//! sample.
 
 mod bus;
 mod resample;
@@ -24,35 +23,35 @@ use self::{
 };
 use crate::{act::Sensor, recording::Signals};
 
-/// Polls in a second.
+/// Sensor polls per second.
 const POLLS: usize = 10;
 
-/// What is wrong with the sensors.
+/// Injected sensor faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// No light sensor answers.
+    /// The optical sensor does not respond.
     pub optical: bool,
-    /// No motion sensor answers.
+    /// The motion sensor does not respond.
     pub motion: bool,
-    /// No thermometer answers.
+    /// The thermometer does not respond.
     pub temperature: bool,
-    /// No ECG front end drives its line.
+    /// The ECG front end does not respond.
     pub ecg: bool,
-    /// The firmware reads once a second only: the FIFOs of light and ECG overflow.
+    /// The firmware polls only once per second, so the PPG and ECG FIFOs overflow.
     pub late: bool,
-    /// A line of the I2C bus is held low: light, motion and temperature cannot be read.
+    /// An I2C line is held low, so the optical, motion and temperature sensors cannot be read.
     pub stuck: bool,
 }
 
 impl Faults {
-    /// Sensors that do not answer.
+    /// Returns the sensors that are not responding.
     pub fn mute(self) -> impl Iterator<Item = Sensor> {
         let Self { optical, motion, temperature, ecg, .. } = self;
         let all = Sensor::ALL.into_iter().zip([optical, motion, temperature, ecg]);
         all.filter_map(|(sensor, is_mute)| is_mute.then_some(sensor))
     }
 
-    /// A sensor stops answering, or answers again.
+    /// Makes a sensor stop or resume responding.
     pub const fn nack(&mut self, sensor: Sensor, on: bool) {
         *match sensor {
             Sensor::Optical => &mut self.optical,
@@ -63,27 +62,27 @@ impl Faults {
     }
 }
 
-/// One second as the firmware had it.
+/// One second of sensor data as read by the firmware.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sensed {
-    /// What it knows.
+    /// The firmware's measurements for this second.
     pub second: Second,
-    /// How its sensors are.
+    /// The status of each sensor.
     pub health: Health,
-    /// The ECG that it read, microvolt, 256 Hz.
+    /// ECG samples in microvolts, at 256 Hz.
     pub ecg: Vec<i32>,
-    /// Red light that it read, counts, 100 Hz.
+    /// Red PPG samples in ADC counts, at 100 Hz.
     pub red: Vec<i32>,
-    /// Infrared light that it read, counts, 100 Hz.
+    /// Infrared PPG samples in ADC counts, at 100 Hz.
     pub infrared: Vec<i32>,
 }
 
-/// Chips on their buses, and the firmware that reads them.
+/// The simulated sensor chips and buses, with the firmware that reads them.
 #[derive(Clone, Debug)]
 pub struct Bench {
-    /// What is wrong from now on.
+    /// The faults to inject from the next second on.
     pub faults: Faults,
-    /// Ten kilobytes are too much for the futures that hold a patient.
+    /// Boxed to keep its 10 KB out of the futures that own the simulation.
     sensors: Box<Sensors>,
     wires: Wires,
     line: Line,
@@ -93,10 +92,10 @@ pub struct Bench {
 }
 
 impl Bench {
-    /// A device that was just switched on, for signals at these rates.
+    /// Creates freshly powered sensors for input signals at these sample rates.
     ///
     /// # Errors
-    /// [`UnsupportedRate`]: none for the sensors as they are run.
+    /// [`UnsupportedRate`], which does not occur with the default sensor configuration.
     pub fn new(ecg_hz: u16, ppg_hz: u16, acceleration_hz: u16) -> Result<Self, UnsupportedRate> {
         let mut bench = Self {
             faults: Faults::default(),
@@ -111,7 +110,7 @@ impl Bench {
         Ok(bench)
     }
 
-    /// One second of the device's life.
+    /// Feeds one second of signals through the chips and returns what the firmware read.
     pub fn next_second(&mut self, signals: &Signals) -> Sensed {
         (self.wires.faults, self.line.is_open) = (self.faults, self.faults.ecg);
         let temperatures = signals.temperatures;
@@ -137,7 +136,7 @@ impl Bench {
         Sensed { second, health: self.sensors.health(), ecg, red, infrared }
     }
 
-    /// A tenth of a second in the chips.
+    /// Feeds a tenth of a second of samples to the chips.
     fn pass(&mut self, step: usize) {
         for [microvolt] in self.ecg.part(self.line.chip.hz(), step, POLLS) {
             self.line.chip.convert(microvolt);

@@ -1,10 +1,10 @@
-//! A second of a signal at the rate of a chip: linear between two samples. Owns the last sample of the second before.
+//! Resamples a signal to a chip's rate by linear interpolation, one second at a time.
 
-/// Signals of `N` values.
+/// Resamples a signal with `N` channels.
 #[derive(Clone, Debug)]
 pub(super) struct Resampler<const N: usize> {
     from_hz: u16,
-    /// The second, after the last sample of the one before.
+    /// The last sample of the previous second, followed by the current second's samples.
     samples: Vec<[i32; N]>,
 }
 
@@ -13,7 +13,7 @@ impl<const N: usize> Resampler<N> {
         Self { from_hz, samples: Vec::new() }
     }
 
-    /// The next second.
+    /// Loads the next second of input.
     pub(super) fn load(&mut self, second: impl IntoIterator<Item = [i32; N]>) {
         let mut second = second.into_iter().peekable();
         let before = self.samples.last().or_else(|| second.peek()).copied();
@@ -21,7 +21,7 @@ impl<const N: usize> Resampler<N> {
         self.samples.extend(before.into_iter().chain(second));
     }
 
-    /// Part `part` of `parts` of the second, at `to_hz`.
+    /// Divides the current second into `parts` slices and returns slice number `part`, resampled to `to_hz`.
     pub(super) fn part(&self, to_hz: u16, part: usize, parts: usize) -> impl Iterator<Item = [i32; N]> {
         let (from, to) = (usize::from(self.from_hz), usize::from(to_hz));
         (to * part / parts..to * (part + 1) / parts).filter_map(move |at| {
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_stays_a_line_at_every_rate() {
+    fn ramp_stays_linear_at_every_rate() {
         for (from_hz, to_hz) in [(360, 256), (500, 256), (100, 256), (25, 100), (125, 100)] {
             let line = through(from_hz, to_hz);
             assert_eq!(line.len(), usize::from(to_hz) * 3, "{from_hz} to {to_hz}");
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_rate_is_the_same_signal() {
+    fn equal_rates_leave_the_signal_unchanged() {
         assert_eq!(through(100, 100), (0..300).map(|at| at * 256).collect::<Vec<_>>());
         assert!(through(100, 0).is_empty());
     }

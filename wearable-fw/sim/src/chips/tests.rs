@@ -1,4 +1,4 @@
-//! What comes through chip, driver and sensing against what goes straight into the signal processing.
+//! Compares readings made through the simulated chips and drivers with signals fed directly to the signal processing.
 
 use wearable_core::{
     dsp::{Monitor, Readings, Reason, SampleRates, motion::Motion},
@@ -24,7 +24,7 @@ fn bench() -> Bench {
     Bench::new(360, 100, ACCELERATION_HZ).unwrap()
 }
 
-/// The same signals without chips, straight into the signal processing.
+/// The reference path, which feeds signals directly to the signal processing.
 struct Direct(Box<Monitor>);
 
 impl Direct {
@@ -46,7 +46,7 @@ impl Direct {
 }
 
 #[test]
-fn the_shipped_recordings_read_the_same_through_chips_and_drivers() {
+fn readings_through_chips_match_direct_processing() {
     for scenario in ["normal", "motion", "finger-off", "desaturation"] {
         let (mut patient, mut bench, mut direct) = (patient(scenario), bench(), Direct::new());
         let (mut both, mut either, mut farthest, mut near) = (0, 0, 0, 0);
@@ -56,7 +56,7 @@ fn the_shipped_recordings_read_the_same_through_chips_and_drivers() {
             let expected = direct.next_second(&signals);
             let pairs: Vec<[i32; 2]> = red.into_iter().zip(infrared).map(Into::into).collect();
             assert_eq!((ecg.len(), &pairs), (256, &signals.light), "{scenario} {second}");
-            // Light and acceleration lose nothing on their way, the ECG its rate.
+            // PPG and acceleration pass through unchanged. Only the ECG is resampled.
             let got = sensed.readings;
             assert_eq!(got.pulse_rate, expected.pulse_rate, "{scenario} {second}");
             assert_eq!(got.spo2, expected.spo2, "{scenario} {second}");
@@ -82,16 +82,16 @@ fn the_shipped_recordings_read_the_same_through_chips_and_drivers() {
             }
         }
         println!(
-            "{scenario}: heart rate in {both} of {either} s on both ways, {near} within 0.5 /min, at most {farthest} tenths apart"
+            "{scenario}: both paths have a heart rate in {both} of {either} s, {near} within 0.5 /min, at most {farthest} tenths apart"
         );
         assert!(100 * both >= 95 * either, "{scenario}: {both} of {either}");
-        // One beat of record 208 that is judged otherwise is 6 /min for ten seconds.
+        // In ECG record 208, one differently classified beat shifts the rate by 6 /min for ten seconds.
         assert!(100 * near >= 90 * both && farthest <= 70, "{scenario}: {near} of {both}, {farthest} tenths");
     }
 }
 
 #[test]
-fn the_same_signals_are_the_same_bytes() {
+fn simulation_is_deterministic() {
     let run = || {
         let (mut patient, mut bench) = (patient("motion"), bench());
         (0..90).map(|_| bench.next_second(&patient.next_second().signals)).collect::<Vec<_>>()
@@ -100,8 +100,8 @@ fn the_same_signals_are_the_same_bytes() {
 }
 
 #[test]
-fn a_recording_at_another_rate_keeps_its_rates() {
-    // 360 Hz taken for 300 and 100 for 125: slower and faster than recorded, by as much.
+fn resampling_preserves_heart_rate() {
+    // Play the 360 Hz ECG at 300 Hz and the 100 Hz PPG at 125 Hz, which scales their rates accordingly.
     let mut patient = patient("normal");
     let mut bench = Bench::new(300, 125, ACCELERATION_HZ).unwrap();
     let mut signals = Vec::new();
@@ -122,7 +122,7 @@ fn a_recording_at_another_rate_keeps_its_rates() {
     assert!(rates.len() > 100 && (mean - 101.4 * 300.0 / 360.0).abs() < 5.0, "{} of {mean}", rates.len());
 }
 
-/// Seconds of a settled device, then as many with a fault, then without.
+/// Simulates three phases of the given lengths: before, during and after a fault.
 fn with(set: impl Fn(&mut Faults), seconds: [usize; 3]) -> [Vec<Sensed>; 3] {
     let (mut patient, mut bench) = (patient("normal"), bench());
     let mut part = 0;
@@ -139,7 +139,7 @@ fn with(set: impl Fn(&mut Faults), seconds: [usize; 3]) -> [Vec<Sensed>; 3] {
 const NO_SIGNAL: Reason = Reason::NoSignal;
 
 #[test]
-fn a_mute_light_sensor_has_no_signal_at_once_and_starts_anew() {
+fn optical_failure_reports_no_signal_then_recovers() {
     let [before, mute, after] = with(|faults| faults.nack(Sensor::Optical, true), [40, 5, 40]);
     assert!(before[39].second.readings.spo2.is_ok());
     for Sensed { second, health, infrared, .. } in &mute {
@@ -155,7 +155,7 @@ fn a_mute_light_sensor_has_no_signal_at_once_and_starts_anew() {
 }
 
 #[test]
-fn an_open_ecg_line_is_no_asystole() {
+fn disconnected_ecg_chip_is_not_asystole() {
     let [before, open, after] = with(|faults| faults.nack(Sensor::Ecg, true), [30, 10, 30]);
     assert!(before[29].second.readings.heart_rate.is_ok());
     for Sensed { second, health, .. } in &open {
@@ -167,7 +167,7 @@ fn an_open_ecg_line_is_no_asystole() {
 }
 
 #[test]
-fn mute_motion_sensor_and_thermometer_have_no_number() {
+fn failed_motion_and_temperature_sensors_give_no_values() {
     let mute = |faults: &mut Faults| (faults.motion, faults.temperature) = (true, true);
     let [_, mute, after] = with(mute, [20, 3, 12]);
     for Sensed { second, .. } in &mute {
@@ -186,7 +186,7 @@ fn mute_motion_sensor_and_thermometer_have_no_number() {
 }
 
 #[test]
-fn a_stuck_bus_takes_three_sensors_and_leaves_the_ecg() {
+fn stuck_i2c_bus_disables_all_sensors_except_ecg() {
     let [_, stuck, after] = with(|faults| faults.stuck = true, [30, 4, 40]);
     for Sensed { second, health, .. } in &stuck {
         assert_eq!(
@@ -200,11 +200,12 @@ fn a_stuck_bus_takes_three_sensors_and_leaves_the_ecg() {
 }
 
 #[test]
-fn a_late_reader_is_told_of_the_hole_and_gets_no_number_of_it() {
+fn fifo_overflow_is_reported_and_yields_no_reading() {
     let [before, late, after] = with(|faults| faults.late = true, [30, 10, 40]);
     assert_eq!(before[29].health.overflows, 0);
     for (Sensed { second, health, ecg, infrared, .. }, seconds) in late.iter().zip(1..) {
-        // 32 samples of each second are left of the light, none of the ECG; motion has room for 1.7 s.
+        // After an overflow, 32 PPG samples per second remain and no ECG samples. The motion FIFO holds 1.7 s, so it
+        // does not overflow.
         assert_eq!((ecg.len(), infrared.len(), health.overflows), (0, 32, 2 * seconds));
         assert_eq!(second.readings.heart_rate, Err(NO_SIGNAL));
         assert_eq!(second.readings.spo2, Err(NO_SIGNAL));
@@ -215,7 +216,7 @@ fn a_late_reader_is_told_of_the_hole_and_gets_no_number_of_it() {
 }
 
 #[test]
-fn what_is_done_to_the_body_goes_through_the_registers() {
+fn patient_changes_reach_the_sensor_registers() {
     let (mut patient, mut bench) = (patient("normal"), bench());
     let mut second = |patient: &mut Patient| bench.next_second(&patient.next_second().signals).second;
     (0..3).for_each(|_| _ = second(&mut patient));
@@ -241,7 +242,7 @@ fn what_is_done_to_the_body_goes_through_the_registers() {
 }
 
 #[test]
-fn an_uncovered_sensor_and_a_loose_electrode_say_so() {
+fn finger_off_and_lead_off_are_reported() {
     let mut uncovered = patient("normal");
     let mut bench = bench();
     (0..20).for_each(|_| drop(bench.next_second(&uncovered.next_second().signals)));
@@ -251,11 +252,11 @@ fn an_uncovered_sensor_and_a_loose_electrode_say_so() {
     let Sensed { second, ecg, .. } = bench.next_second(&uncovered.next_second().signals);
     assert_eq!(second.readings.spo2, Err(Reason::FingerOff));
     assert_eq!(second.readings.heart_rate, Err(Reason::LeadOff));
-    assert!(ecg.iter().all(|microvolt| *microvolt == 50_000), "the input is at its end");
+    assert!(ecg.iter().all(|microvolt| *microvolt == 50_000), "the ECG input must be at full scale");
 }
 
 #[test]
-fn an_amplifier_at_its_end_is_saturated() {
+fn clipped_ecg_is_reported_as_saturated() {
     let (mut patient, mut bench) = (patient("normal"), bench());
     let mut readings = Vec::new();
     for _ in 0..4 {

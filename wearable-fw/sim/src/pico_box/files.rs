@@ -1,4 +1,5 @@
-//! What a box keeps in its folder, under the names and in the forms of a real one. No error quotes a file: they hold secrets.
+//! The simulated legacy device's files, with the same names and formats as on real hardware. Errors never quote their
+//! content, which is secret.
 
 use std::{fmt::Display, io::ErrorKind, path::Path};
 
@@ -16,17 +17,19 @@ use zeroize::Zeroizing;
 use super::{PicoBox, form::Conf};
 
 pub(super) const CONF: &str = "conf_file.txt";
-/// In Configuration the box is a server, in Working a client.
+/// Key file for the setup page. The device is a server in Configuration mode and a client in Working mode, hence the
+/// file names.
 pub(super) const PAGE_KEYS: &str = "PKEYS_SERVER_MOD.txt";
 const RECORD_KEYS: &str = "PKEYS_CLIENT_MOD.txt";
-/// Its line of a `DEVICES_KEYS.txt`; not under that name, for a person's own may lie there.
+/// File with this device's entry for `DEVICES_KEYS.txt`. It has a different name to avoid overwriting the user's own
+/// file.
 const FOR_GATEWAY: &str = "for-gateway.txt";
-/// Bytes of a file.
+/// Maximum file size in bytes.
 const LONGEST: usize = 4_096;
-/// Of a new key. They are typed on a phone, so none looks like another: 93 bits in 16 of them.
+/// Alphabet for new keys, without look-alikes because keys are typed on a phone. Sixteen characters give 93 bits.
 const LETTERS: &[u8] = b"ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz23456789";
 
-/// The key of `name` in a `DEVICES_KEYS.txt`.
+/// Looks up the key of device `name` in a `DEVICES_KEYS.txt` file.
 pub(super) fn listed_key(path: &Path, name: &WearableName) -> Result<Key, Stop> {
     let wrong = |why: &dyn Display| Stop::new(Exit::Usage, format!("--keys {}: {why}", path.display()));
     let text = Zeroizing::new(file::read_text(path, pico::key::MAX_FILE).map_err(|why| wrong(&why))?);
@@ -36,20 +39,20 @@ pub(super) fn listed_key(path: &Path, name: &WearableName) -> Result<Key, Stop> 
 }
 
 impl PicoBox {
-    /// The key for its records, which is laid out for a gateway too.
+    /// Loads the key that encrypts the device's records, and exports it to a file for the gateway.
     pub(super) fn own_key(&self) -> Result<Key, Stop> {
         let key = self.key(RECORD_KEYS)?;
         let [secret, iv] = [key.expose().0, key.iv()].map(|bytes| String::from_utf8_lossy(bytes));
         let line = json!({"id": self.config.name.as_str(), "key": secret, "iv": iv});
         self.folder.write(FOR_GATEWAY, format!("{line}\n").as_bytes())?;
         let file = self.path_of(FOR_GATEWAY);
-        let advice = format!("A gateway gets its key with: gateway legacy import {file}");
+        let advice = format!("Import this device's key with: gateway legacy import {file}");
         self.tell(json!({"event": "key_for_gateway", "file": file}), &advice);
         self.state.send_modify(|state| state.advice = Some(advice));
         Ok(key)
     }
 
-    /// Key and IV of a file, which is made if there is none.
+    /// Reads the key and IV from a file, generating the file if it is missing.
     pub(super) fn key(&self, name: &str) -> Result<Key, Stop> {
         let fields = if let Some(text) = self.read(name)? {
             serde_json::from_str(&text).unwrap_or_default()
@@ -61,15 +64,15 @@ impl PicoBox {
         };
         let field = |name| fields.get(name).and_then(Value::as_str).unwrap_or_default();
         Key::of_text(field("key"), field("iv")).ok_or_else(|| {
-            self.wrong(name, r#"it is not like {"key":"16 characters", "iv":"16 characters"}; mend it, or remove it to get new keys"#)
+            self.wrong(name, r#"expected {"key":"16 characters", "iv":"16 characters"}; fix the file, or remove it to get new keys"#)
         })
     }
 
     pub(super) fn conf(&self) -> Result<Conf, Stop> {
         let wrong = |why: &dyn Display| {
-            self.wrong(CONF, &format!("{why} Save one on the page (--slide configuration)"))
+            self.wrong(CONF, &format!("{why} Save a configuration on the setup page (--slide configuration)"))
         };
-        let text = self.read(CONF)?.ok_or_else(|| wrong(&"There is none, and no --gateway."))?;
+        let text = self.read(CONF)?.ok_or_else(|| wrong(&"The file is missing, and no --gateway was given."))?;
         Conf::parse(text.as_bytes()).map_err(|why| wrong(&why))
     }
 
@@ -77,7 +80,8 @@ impl PicoBox {
         self.folder.path().join(name).display().to_string()
     }
 
-    /// Whatever its mode: it may be copied from a real box, and the folder is closed to others.
+    /// Reads a file without checking its permissions: it may be copied from a real device, and the directory is
+    /// private.
     fn read(&self, name: &str) -> Result<Option<Zeroizing<String>>, Stop> {
         match file::read_text(&self.folder.path().join(name), LONGEST) {
             Ok(text) => Ok(Some(text.into())),
@@ -91,7 +95,7 @@ impl PicoBox {
     }
 }
 
-/// 16 characters that nobody guesses.
+/// Generates 16 cryptographically random characters.
 pub(super) fn random_word() -> String {
     let drawn = std::iter::repeat_with(|| LETTERS.get(system_rng().next_u32() as usize % 64));
     drawn.flatten().copied().map(char::from).take(16).collect()

@@ -1,7 +1,8 @@
-//! A box's configuration, and the two forms in which it travels. Values only: no socket, no file.
+//! A legacy device's configuration, and the old and new encrypted web forms that submit it. Does no I/O.
 //!
-//! The page's form is 12 random bytes of IV, then the JSON of `conf_file.txt` under AES-256-GCM. Its key is HKDF-SHA-256 of the box's key
-//! and IV, salted with a challenge that is good for one Save. `page.js` is the other end.
+//! The new form is a random 12-byte IV followed by the `conf_file.txt` JSON, encrypted with AES-256-GCM. The key is
+//! derived from the device's key and IV with HKDF-SHA-256, salted with a single-use challenge. `page.js` does the
+//! encryption.
 
 use std::{
     fmt,
@@ -19,19 +20,19 @@ use serde_json::Value;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// In `conf_file.txt`, and in the old form.
+/// Field names in `conf_file.txt`. `OLD_NAMES` has their equivalents in the old form.
 const NAMES: [&str; 4] = ["Server_ip", "Server_port", "Wifi_name", "Wifi_password"];
 const OLD_NAMES: [&str; 4] = ["server_ip", "server_port", "wifi_name", "wifi_pass"];
 const PURPOSE: &[u8] = b"vitalward pico form 1";
 
-/// Why a form or a file is not taken. It quotes no value: the answer travels in the clear.
+/// Why a form or configuration file was rejected. Messages quote no values, because the response is unencrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadForm {
     #[error(
-        "These are not the box's keys, or the form is old or was changed on its way. Check both keys, or load the page again."
+        "The keys are wrong, or the form is outdated or was altered in transit. Check both keys, or reload the page."
     )]
     Keys,
-    #[error("It needs Server_ip, Server_port, Wifi_name and Wifi_password, each as a string.")]
+    #[error("The configuration needs Server_ip, Server_port, Wifi_name and Wifi_password, each as a string.")]
     Fields,
     #[error("The server must be an IP address such as 192.168.1.20, or a host name.")]
     Server,
@@ -43,7 +44,7 @@ pub enum BadForm {
     Password,
 }
 
-/// Where a box sends, and over which network.
+/// A legacy device's server address and Wi-Fi credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Conf {
     server: String,
@@ -66,15 +67,15 @@ impl Conf {
             server: checked(server.trim(), is_host(server.trim()), BadForm::Server)?,
             port: port.trim().parse().map_err(|_| BadForm::Port)?,
             network: checked(network, !network.is_empty() && is_line(network, MAX_SSID), BadForm::Network)?,
-            // Boxes come with one that is too short for any network.
+            // No minimum length, because legacy devices ship with a password shorter than any Wi-Fi network allows.
             password: checked(password, is_line(password, MAX_PASSPHRASE), BadForm::Password)?.into(),
         })
     }
 
-    /// Reads a `conf_file.txt`.
+    /// Parses a `conf_file.txt`.
     ///
     /// # Errors
-    /// The first thing that is wrong with it.
+    /// Returns the first validation error.
     pub fn parse(json: &[u8]) -> Result<Self, BadForm> {
         let fields: Value = serde_json::from_slice(json).unwrap_or_default();
         let [server, port, network, password] =
@@ -82,7 +83,7 @@ impl Conf {
         Self::new(server?, port?, network?, password?)
     }
 
-    /// Opens the form of the page that had this challenge.
+    /// Decrypts and parses a form from the page that was served with `challenge`.
     ///
     /// # Errors
     /// [`BadForm::Keys`], or those of [`Self::parse`].
@@ -97,10 +98,11 @@ impl Conf {
         Self::parse(json.map_err(|_| BadForm::Keys)?)
     }
 
-    /// Reads the query of the old page: each value filled on the left with `#` to one block of AES-128-CBC. It proves nothing.
+    /// Decrypts the old page's query string, which is unauthenticated. Each value is left-padded with `#` to one
+    /// AES-128-CBC block.
     ///
     /// # Errors
-    /// [`BadForm::Keys`] where no text comes out, or what is wrong with a value.
+    /// [`BadForm::Keys`] if a value does not decrypt to text, or a validation error.
     pub fn of_old_form(query: &str, keys: &Key) -> Result<Self, BadForm> {
         let value = |name: &str| {
             let digits = query.split('&').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))?;
@@ -112,7 +114,7 @@ impl Conf {
         Self::new(&server?, &port?, &network?, &password?)
     }
 
-    /// As `conf_file.txt` has it.
+    /// Serialises the configuration in the `conf_file.txt` format.
     #[must_use]
     pub fn json(&self) -> Zeroizing<String> {
         let values: [&str; 4] = [&self.server, &self.port.to_string(), &self.network, &self.password];
@@ -135,7 +137,7 @@ fn is_host(text: &str) -> bool {
     let is_label = |label: &str| {
         !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
     };
-    // What ends in a number is an address with a mistake.
+    // A host whose last label is numeric is a mistyped IP address, not a name.
     let is_name = text.rsplit('.').next().is_some_and(|last| last.contains(char::is_alphabetic));
     text.parse::<IpAddr>().is_ok() || is_name && text.len() <= 253 && text.split('.').all(is_label)
 }
@@ -144,7 +146,7 @@ fn is_host(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    // Both are made with PyCryptodome.
+    // Both test vectors were generated with PyCryptodome.
     const OLD: &str = "server_ip=b1ee03ce6caf33cea3a85e91ad7691ac&\
         server_port=d2f3821de2b36474d8c6e00fa3a89914&\
         wifi_name=679fe67d392fca1b15adfa72a53bd11c&\
@@ -158,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_open_with_both_keys_only() {
+    fn both_forms_require_the_correct_key_and_iv() {
         let (new, right) = (hex::decode(NEW).unwrap(), keys(["A", "B"]));
         let conf = Conf::new("192.0.2.7", "9999", "sixteen letters!", "12#4").unwrap();
         assert_eq!(Conf::of_old_form(OLD, &right).unwrap(), conf);
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn each_wrong_value_has_its_sentence() {
+    fn each_invalid_field_has_its_own_error() {
         for server in ["", "192.168.1.256", "192.168.1", "a b", "host:9998", "a..b"] {
             assert_eq!(Conf::new(server, "1", "n", ""), Err(BadForm::Server), "{server}");
         }

@@ -1,4 +1,5 @@
-//! Working: dial, send, dial again. Like a real box it keeps nothing for later and hears no answer.
+//! The legacy device's Working mode: connects, sends records and reconnects. Like the real device, it buffers nothing
+//! and gets no acknowledgements.
 
 use std::{io, time::Duration};
 
@@ -15,22 +16,23 @@ use tokio::{
 
 use super::PicoBox;
 
-/// Before it dials again.
+/// Delay before reconnecting.
 const PAUSE: Duration = Duration::from_secs(1);
-/// For a connection to be made, and to be ended.
+/// Timeout for opening or closing a connection.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Thousandths up or down on the pulse signal. Without them a second start would be a replay of the first.
+/// Amplitude of the pulse signal's random noise, in thousandths. Without it, a second run would look like a replay of
+/// the first.
 const NOISE: i32 = 3;
-const HUNG_UP: &str = "it hung up; `gateway legacy list` tells whether it refuses this box";
+const HUNG_UP: &str = "the gateway closed the connection; run `gateway legacy list` to see whether it rejects this device";
 
-/// Where records go.
+/// The server and Wi-Fi network used for sending records.
 pub(super) struct Server {
     pub(super) address: String,
     pub(super) network: Option<String>,
 }
 
 impl PicoBox {
-    /// Returns when as many records are sent as were asked for.
+    /// Sends records, reconnecting as needed, until the requested number has been sent.
     pub(super) async fn work(&self, Server { address, network }: &Server, key: &Key) -> anyhow::Result<()> {
         if let Some(network) = network {
             let line = json!({"event": "joined", "network": network, "simulated": true});
@@ -41,12 +43,13 @@ impl PicoBox {
                 Ok(stream) => break stream,
                 Err(why) => self.begin(
                     json!({"event": "disconnected", "reason": why.to_string()}),
-                    &format!("Dialling {address} again: {why}."),
+                    &format!("Reconnecting to {address}: {why}."),
                 ),
             }
             sleep(PAUSE).await;
         };
-        // The nearest to an acknowledgement: a gateway closes when it has read all, and resets when it has not.
+        // The protocol has no acknowledgement, so wait for the close: a clean close means that the gateway read
+        // everything, and a reset that it did not.
         let closed = async { stream.shutdown().await.and(stream.read(&mut [0]).await) };
         timeout(PATIENCE, closed)
             .await
@@ -54,7 +57,7 @@ impl PicoBox {
             .ok()
             .with_context(|| format!("{address}: {HUNG_UP}"))?;
         let sent = self.state.borrow().sensors.sent;
-        self.tell(json!({"event": "sent", "records": sent}), &format!("{sent} records are sent."));
+        self.tell(json!({"event": "sent", "records": sent}), &format!("{sent} records sent."));
         Ok(())
     }
 
@@ -62,7 +65,7 @@ impl PicoBox {
         let mut stream = timeout(PATIENCE, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
         self.begin(json!({"event": "connected", "gateway": address}), &format!("Sending to {address}."));
-        // A tick that is late does not move those after it.
+        // Use a fixed schedule, so that a late tick does not delay the following ones.
         let mut pace =
             self.config.speed.interval().map(|second| interval(PERIOD.mul_f64(second.as_secs_f64())));
         while self.config.samples.is_none_or(|wanted| self.state.borrow().sensors.sent < wanted) {

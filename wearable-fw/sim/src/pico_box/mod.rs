@@ -1,5 +1,6 @@
-//! An old Pico box: a switch with two places. In Configuration it serves a `page`, whose [`form`] becomes one of its `files`; in
-//! Working its `link` sends what its `sensors` say. It has nothing of the firmware core, and takes the same [acts](crate::act).
+//! Simulates a legacy Pico device with a two-position switch. In Configuration mode it serves a setup page and saves
+//! the submitted [`form`]. In Working mode it sends sensor records. It does not use the firmware core, but accepts a
+//! subset of the same [commands](crate::act).
 
 mod files;
 pub mod form;
@@ -28,11 +29,11 @@ use crate::{
     control::{Counter, Status},
 };
 
-/// Orders and event lines that may wait.
+/// Capacity of the command and event queues.
 const WAITING: usize = 256;
-const ONLY: &str = "a Pico box knows only: temperature, mcu, mpu, x, y, z, slide, stop";
+const ONLY: &str = "a Pico box supports only: temperature, mcu, mpu, x, y, z, slide, stop";
 
-/// Where the switch stands.
+/// The slide switch's position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum Slide {
@@ -40,45 +41,45 @@ pub enum Slide {
     Working,
 }
 
-/// What only a Pico box is asked on the command line.
+/// Command-line options for a legacy Pico device.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "With --protocol pico")]
 pub struct PicoFlags {
-    /// A DEVICES_KEYS.txt with a line for --name [default: the key in PKEYS_CLIENT_MOD.txt in its folder]; with
-    /// --protocol ascon a device_keys.json [default: that in --broker-dir]
+    /// Key file: a DEVICES_KEYS.txt with an entry for --name [default: PKEYS_CLIENT_MOD.txt in the data directory];
+    /// with --protocol ascon, a device_keys.json [default: the one in --broker-dir]
     #[arg(long, value_name = "FILE")]
     pub keys: Option<PathBuf>,
 
-    /// Where its switch stands [default: working, if --gateway or conf_file.txt names a server]
+    /// Initial position of the slide switch [default: working, if --gateway or conf_file.txt names a server]
     #[arg(long, value_name = "MODE")]
     pub slide: Option<Slide>,
 
-    /// Take the form of the old page too, which can be replayed by whoever has overheard it
+    /// Also accept the old setup form, which an eavesdropper can replay
     #[arg(long)]
     pub allow_old_form: bool,
 }
 
-/// What a box is started with.
+/// Start-up configuration of a simulated legacy device.
 #[derive(Debug)]
 pub struct Config {
     pub name: WearableName,
     pub data_dir: PathBuf,
-    /// `HOST:PORT`; it goes before `conf_file.txt` until the page has saved one.
+    /// The gateway's `HOST:PORT`. Overrides `conf_file.txt` until the setup page saves a new configuration.
     pub gateway: Option<String>,
     pub speed: Speed,
-    /// It ends after so many records.
+    /// Stop after sending this many records.
     pub samples: Option<u64>,
     pub flags: PicoFlags,
 }
 
-/// How things stand.
+/// A snapshot of the legacy device's state.
 #[derive(Debug, Clone)]
 pub(crate) struct State {
     pub(crate) name: WearableName,
     pub(crate) slide: Slide,
-    /// What it does, in a sentence.
+    /// A message that describes the current activity.
     pub(crate) doing: String,
-    /// How a gateway gets its key, unless that came from a gateway's file.
+    /// Instructions for importing the device's key at the gateway, or `None` if the key came from `--keys`.
     pub(crate) advice: Option<String>,
     pub(crate) sensors: Sensors,
     url: Option<String>,
@@ -95,12 +96,12 @@ impl Status for State {
     }
 }
 
-/// A box that runs, for [`crate::screen::pico_box::show`].
+/// Handle to a running legacy device, for [`crate::screen::pico_box::show`].
 #[derive(Debug)]
 pub struct Running {
     pub(crate) orders: mpsc::Sender<Order>,
     pub(crate) state: watch::Receiver<State>,
-    /// Each has its sentence as `text`.
+    /// JSON events, each with a readable message in its `text` field.
     pub(crate) lines: broadcast::Receiver<Value>,
     pub(crate) task: JoinHandle<anyhow::Result<()>>,
 }
@@ -112,23 +113,23 @@ struct PicoBox {
     lines: broadcast::Sender<Value>,
 }
 
-/// A place of the switch, with what it needs from the files.
+/// The operating mode, with the settings loaded for it.
 enum Mode {
     Configuration(Key),
     Working(Server),
 }
 
-/// Starts a box.
+/// Starts a simulated legacy device.
 ///
 /// # Errors
-/// A [`Stop`] that names the folder or file which cannot be used.
+/// A [`Stop`] that names the unusable directory or file.
 pub fn start(config: Config) -> anyhow::Result<Running> {
     let name = config.name.clone();
     let listed = config.flags.keys.as_deref().map(|file| files::listed_key(file, &name)).transpose()?;
     let folder = DataDir::open(&config.data_dir).map_err(Stop::from)?;
     let has_server = config.gateway.is_some() || folder.path().join(files::CONF).exists();
     let slide = config.flags.slide.unwrap_or(if has_server { Slide::Working } else { Slide::Configuration });
-    let sensors = Sensors::new().context("the shipped ECG")?;
+    let sensors = Sensors::new().context("cannot load the bundled ECG")?;
     let first = State { name: name.clone(), slide, doing: String::new(), advice: None, sensors, url: None };
     let ((shown, state), (told, lines)) = (watch::channel(first), broadcast::channel(WAITING));
     let pico = Arc::new(PicoBox { config, folder, state: shown, lines: told.clone() });
@@ -182,7 +183,7 @@ impl PicoBox {
         }
     }
 
-    /// Carries out orders until one moves the switch or ends the box.
+    /// Executes commands until one moves the switch (returns the new mode) or stops the device (returns `None`).
     async fn obey(&self, orders: &mut mpsc::Receiver<Order>, gateway: Option<&str>) -> Option<Mode> {
         loop {
             let Order { act, done } = orders.recv().await?;
@@ -228,7 +229,7 @@ impl PicoBox {
         self.lines.send(line).ok();
     }
 
-    /// Tells what it does from now on, unless it did that already.
+    /// Sets the current activity, and emits an event if it changed.
     fn begin(&self, line: Value, text: &str) {
         if self.state.send_if_modified(|state| std::mem::replace(&mut state.doing, text.into()) != text) {
             self.tell(line, text);

@@ -1,4 +1,4 @@
-// Seals the form with the browser's own cryptography; form.rs opens it and judges the values.
+// Encrypts the setup form with the Web Crypto API. form.rs decrypts and validates it.
 export {};
 
 const FIELDS = ["Server_ip", "Server_port", "Wifi_name", "Wifi_password"];
@@ -15,7 +15,7 @@ async function sealed() {
   return new Uint8Array([...iv, ...new Uint8Array(await crypto.subtle.encrypt({ name: "AES-GCM", iv }, key, bytes(json)))]);
 }
 
-/** @returns {Promise<string>} what is wrong, if something is */
+/** @returns {Promise<string>} an error message, or an empty string on success */
 async function save() {
   const wrong = ["key", "iv"].findIndex((id) => !/^[ -~]{16}$/.test(typed(id)));
   if (wrong >= 0) return `Key ${wrong + 1} must have 16 characters, without accents.`;
@@ -31,14 +31,14 @@ part("form").addEventListener("submit", async (event) => {
   const button = event.submitter;
   button?.toggleAttribute("disabled", true);
   part("error").textContent = "";
-  part("error").textContent = await save().catch(() => "The box does not answer. Slide its switch to Configuration, and open the address that it tells.");
+  part("error").textContent = await save().catch(() => "The device is not responding. Slide its switch to Configuration, and open the address that it shows.");
   part("error").scrollIntoView({ block: "nearest" });
   button?.toggleAttribute("disabled", false);
 });
 
 if (!crypto.subtle) {
   part("form").remove();
-  part("error").textContent = "This browser does not encrypt at this address. Open the page on the machine that runs the simulator.";
+  part("error").textContent = "This browser cannot encrypt the form at this address. Open the page on the machine that runs the simulator.";
 }
 
 const [load] = /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType("navigation"));

@@ -1,5 +1,5 @@
-//! Configuration: the access point and its page, for one station. There is no radio, so the page is on loopback, and a cookie tells
-//! stations apart.
+//! The legacy device's Configuration mode: a simulated access point and setup page for one client. The page is served
+//! on loopback, and a cookie identifies the client.
 
 use std::{
     io,
@@ -33,17 +33,17 @@ use super::{
 
 const NETWORK: &str = "IoT_Med";
 const CONNECTIONS: usize = 16;
-/// For a request and its answer.
+/// Timeout for one HTTP request and its response.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Bytes of a request's head, and of its form.
+/// Maximum size in bytes of a request's headers, and of its body.
 const LONGEST: usize = 8_192;
-/// It looks like the page of the other hotspot.
+/// The stylesheet, shared with the wearable's Wi-Fi setup page.
 const STYLE: &str = include_str!("../../../../protocol/provision/src/hotspot/page.css");
-const TAKEN: &str = "Another station is on this access point, which takes one. Go on there, or slide the switch to Configuration again.";
+const TAKEN: &str = "Another browser is already setting up this device. Continue there, or slide the switch to Configuration again.";
 const NO_OLD_FORM: &str =
-    "The old form is off, since it can be replayed. Use the box's page, or start it with --allow-old-form.";
+    "The old form is disabled because it can be replayed. Use the setup page, or start the device with --allow-old-form.";
 
-/// From the switch to Save.
+/// One setup session, from entering Configuration mode until the form is saved.
 struct Visit {
     pico: Arc<PicoBox>,
     keys: Key,
@@ -60,13 +60,13 @@ enum Stage {
     Saved,
 }
 
-/// What counts once its answer is out.
+/// A request's outcome, acted on after the response has been sent.
 enum Served {
     Page { bytes: usize },
     Saved,
 }
 
-/// Answers until a `conf_file.txt` is written.
+/// Serves the setup page until `conf_file.txt` has been saved.
 pub(super) async fn until_saved(pico: &Arc<PicoBox>, keys: &Key) -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
@@ -122,7 +122,7 @@ impl Visit {
 
     fn answer(&self, head: &Parts, form: &[u8], served: &OnceLock<Served>) -> Response {
         let said = |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        // No other site's name becomes this page's.
+        // Redirect other host names to prevent DNS rebinding.
         if said(header::HOST) != self.host {
             return Redirect::to(&format!("http://{}", self.host)).into_response();
         }
@@ -130,7 +130,7 @@ impl Visit {
         let is_its =
             |cookie: &str| verify_slices_are_equal(cookie.as_bytes(), self.cookie.as_bytes()).is_ok();
         let conf = match (head.method.as_str(), head.uri.path()) {
-            _ if *stage == Stage::Saved => return self.refuse(StatusCode::GONE, "It is saved already."),
+            _ if *stage == Stage::Saved => return self.refuse(StatusCode::GONE, "The configuration has already been saved."),
             _ if *stage == Stage::Taken && !said(header::COOKIE).split("; ").any(is_its) => {
                 return self.refuse(StatusCode::CONFLICT, TAKEN);
             }
@@ -185,7 +185,7 @@ impl Visit {
     }
 
     fn refuse(&self, status: StatusCode, why: &str) -> Response {
-        self.pico.tell(json!({"event": "refused", "reason": why}), &format!("A station was told: {why}"));
+        self.pico.tell(json!({"event": "refused", "reason": why}), &format!("Rejected a setup request: {why}"));
         (status, why.to_owned()).into_response()
     }
 }

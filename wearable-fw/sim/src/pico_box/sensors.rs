@@ -1,4 +1,5 @@
-//! What a box measures: six levels that a person can change, and an ECG in a circle. Its time is the count of records.
+//! The legacy device's simulated sensors: six adjustable values and a looping ECG. Time is derived from the number of
+//! records sent.
 
 use std::sync::Arc;
 
@@ -10,17 +11,17 @@ use crate::{
     recording::{Fault, Level, Recording},
 };
 
-/// So many samples of the recording become one: 72 for a second of it.
+/// ECG downsampling factor, from 360 Hz to 72 Hz.
 const THINNED: usize = 5;
-/// What is added to the ECG, in thousandths.
+/// Offset added to the ECG, in thousandths of the record's unit.
 const RAISED: i32 = 2_000;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Sensors {
     pub(crate) sent: u64,
-    /// Body, MCU and MPU in 0.01 C; the axes in mg.
+    /// Body, MCU and MPU temperatures in 0.01 C, then x, y and z acceleration in mg.
     levels: [Level; 6],
-    /// One cycle, in microvolts.
+    /// One loop of the ECG, in microvolts.
     ecg: Arc<[i32]>,
 }
 
@@ -30,13 +31,13 @@ impl Sensors {
         let recorded: Vec<i32> = Recording::shipped_ecg()?.values().take(length).collect();
         let mut sorted = recorded.clone();
         let baseline = *sorted.select_nth_unstable(length / 2).1;
-        // Every fifth sample would miss the tip of most R peaks.
+        // Keep each group's most extreme sample, because plain decimation would miss the tip of most R peaks.
         let farthest = |some: &[i32]| some.iter().copied().max_by_key(|value| value.abs_diff(baseline));
         let ecg = recorded.chunks(THINNED).filter_map(farthest).collect();
         Ok(Self { sent: 0, levels: [3_660, 2_370, 2_340, 0, 0, 0].map(Level::new), ecg })
     }
 
-    /// Whether a box has a sensor for it.
+    /// Applies a change to a sensor value. Returns false if the legacy device has no such sensor.
     pub(super) fn act(&mut self, body: Body) -> bool {
         let (at, change) = match body {
             Body::Temperature(change) => (0, change),
@@ -49,7 +50,7 @@ impl Sensors {
         self.levels.get_mut(at).map(|level| level.change(change, second)).is_some()
     }
 
-    /// The next record, with so many thousandths of noise on its pulse signal.
+    /// Builds the next record, adding `noise` thousandths to its pulse signal.
     pub(crate) fn record(&self, noise: i32) -> Record {
         let [body, mcu, mpu, x, y, z] = self.levels.map(|level| level.at(self.second()));
         let pulse = self.coming_ecg().next().unwrap_or_default() + RAISED + noise;
@@ -59,7 +60,7 @@ impl Sensors {
         )
     }
 
-    /// The ECG from the next sample round to the last one sent.
+    /// Returns one loop of the ECG, starting at the next sample to be sent.
     pub(crate) fn coming_ecg(&self) -> impl Iterator<Item = i32> {
         let (sent, coming) =
             self.ecg.split_at(usize::try_from(self.sent % SIMULATOR_CYCLE).unwrap_or_default());

@@ -1,48 +1,47 @@
-//! What happens to a simulated patient: the invented part of a replay.
+//! The synthetic part of a simulated patient: SpO2, temperatures, movement, sensor contact and seeded noise.
 //!
-//! Owns how saturation, temperature, movement and contact change when something is done to them, and the seeded
-//! randomness. Knows nothing of recordings, nor of scenarios: [`scenario`](crate::scenario) says what is done when, and
-//! `replay` asks for each second. All of it is synthetic; only the waveforms are real.
+//! A [`scenario`](crate::scenario) schedules changes to these values, and `replay` combines them with the recorded
+//! waveforms each second.
 
 use wearable_core::sensing::Celsius;
 
 use crate::act::{Body, Change};
 
-/// Synthetic temperatures: a slow wander of at most 0.1 C around bases by seed, plus what was done to them.
+/// Synthetic temperatures: a seeded baseline, a slow drift of at most 0.1 C, and any commanded change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Temperatures {
-    /// The patient's skin-to-core estimate.
+    /// The patient's core temperature, as estimated from the skin.
     pub body: Celsius,
-    /// The microcontroller.
+    /// The microcontroller's temperature.
     pub mcu: Celsius,
-    /// The motion sensor.
+    /// The motion sensor's temperature.
     pub imu: Celsius,
 }
 
-/// Samples of the simulated accelerometer per second, as of an MPU-6050 at its usual divider.
+/// Sample rate of the simulated accelerometer, matching an MPU-6050 with its usual divider.
 pub(crate) const ACCELERATION_HZ: u16 = 100;
 
 /// Acceleration in mg, -2000..=2000 each: 1 g on z, noise of +-20 mg, more while the arm shakes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Motion {
-    /// Along the forearm.
+    /// Acceleration along the forearm.
     pub x: i16,
-    /// Across it.
+    /// Acceleration across the forearm.
     pub y: i16,
-    /// Out of the skin.
+    /// Acceleration perpendicular to the skin.
     pub z: i16,
 }
 
-/// How the body is, and what touches it.
+/// The simulated patient's heartbeat, movement and sensor contact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contact {
     /// Whether the heart beats.
     pub beats: bool,
     /// Whether the arm shakes.
     pub shakes: bool,
-    /// Whether a finger is on the light.
+    /// Whether a finger is on the SpO2 sensor.
     pub finger: bool,
-    /// Whether the electrodes are on.
+    /// Whether the ECG electrodes are attached.
     pub leads: bool,
 }
 
@@ -53,11 +52,11 @@ impl Contact {
 /// The accelerometer's range, mg.
 const RANGE_MG: i32 = 2_000;
 
-/// How it is with the patient.
+/// The current state of a patient's synthetic values.
 #[derive(Clone, Debug)]
 pub(super) struct Course {
     spo2: Level,
-    /// Body, microcontroller, motion sensor.
+    /// Temperatures of the body, microcontroller and motion sensor.
     temperatures: [Level; 3],
     wander: [i32; 3],
     heart_rate: Level,
@@ -82,7 +81,7 @@ impl Course {
         }
     }
 
-    /// Something is done at the start of `second`.
+    /// Applies a change to the patient at the start of `second`.
     pub(super) fn act(&mut self, body: Body, second: u32) {
         let [temperature, mcu, imu] = &mut self.temperatures;
         match body {
@@ -104,12 +103,12 @@ impl Course {
         }
     }
 
-    /// True SpO2 at `second` in 0.1 %, 50 to 100 %.
+    /// Returns the true SpO2 at `second` in units of 0.1 %, clamped to 50 to 100 %.
     pub(super) fn spo2(&self, second: u32) -> i32 {
         self.spo2.at(second).clamp(500, 1_000)
     }
 
-    /// How fast the recorded heart beats, percent of recorded, 50 to 200.
+    /// Returns the heart rate as a percentage of the recorded rate, from 50 to 200.
     pub(super) fn heart_rate(&self, second: u32) -> u32 {
         self.heart_rate.at(second).clamp(50, 200).cast_unsigned()
     }
@@ -131,7 +130,7 @@ impl Course {
         Temperatures { body: next(), mcu: next(), imu: next() }
     }
 
-    /// One sample of the accelerometer. A shaking arm takes another direction about 11 times a second.
+    /// Generates one accelerometer sample. A shaking arm changes direction about 11 times per second.
     pub(super) fn motion(&mut self, second: u32) -> Motion {
         if !self.contact.shakes {
             self.shake = [0; 3];
@@ -144,26 +143,26 @@ impl Course {
         Motion { x: milli_g(x + lean_x), y: milli_g(y + lean_y), z: milli_g(z + lean_z + 1000) }
     }
 
-    /// Artefact (Q20 absorbance, up to 6 %) in red and infrared of the last movement: its x presses on both, y and z
-    /// on one each.
+    /// Returns the motion artefact in the red and infrared channels, as Q20 absorbance of up to 6 %. The x axis affects
+    /// both, y only red, and z only infrared.
     pub(super) fn artefact(&self) -> [i32; 2] {
         const PER_G: i32 = 31_457; // 3 % in Q20
         let [x, y, z] = self.shake;
         [x + y, x + z].map(|pressure| pressure * PER_G / 1000)
     }
 
-    /// Ambient light on an uncovered sensor, counts.
+    /// Returns the ambient light on an uncovered SpO2 sensor, in ADC counts.
     pub(super) fn ambient(&mut self) -> i32 {
         1000 + self.random.between(50)
     }
 
-    /// What an amplifier shows of a heart that does not beat, microvolt.
+    /// Returns the ECG amplifier's noise during asystole, in microvolts.
     pub(super) fn hiss(&mut self) -> i32 {
         self.random.between(4)
     }
 }
 
-/// A number that somebody can change, at once or evenly.
+/// A simulated value that can be stepped or ramped linearly.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Level {
     usual: i32,
@@ -188,7 +187,7 @@ impl Level {
     }
 
     pub(crate) fn change(&mut self, change: Change, second: u32) {
-        /// Farther from zero than any range of any number here.
+        /// Overflow guard, larger than any valid simulated value.
         const FAR: i32 = 100_000;
         let from = self.at(second);
         let (to, over) = match change {
@@ -217,13 +216,13 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// 0..=`most`.
+    /// Returns a random integer in `0..=most`.
     pub(super) fn up_to(&mut self, most: i32) -> i32 {
         let choices = u64::from(most.unsigned_abs()) + 1;
         i32::try_from(self.next() % choices).unwrap_or(0)
     }
 
-    /// -`reach`..=`reach`.
+    /// Returns a random integer in `-reach..=reach`.
     fn between(&mut self, reach: i32) -> i32 {
         self.up_to(2 * reach) - reach
     }
@@ -234,14 +233,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn randomness_is_the_published_generator() {
+    fn rng_matches_splitmix64_reference() {
         // First outputs for seed 1234567, from the reference implementation by Vigna.
         let mut random = Random::new(1_234_567);
         assert_eq!([random.next(), random.next()], [6_457_827_717_110_365_317, 3_203_168_211_198_807_973]);
     }
 
     #[test]
-    fn a_number_moves_evenly_and_comes_back() {
+    fn value_ramps_linearly_and_returns_to_baseline() {
         let mut course = Course::new(Random::new(1));
         let usual = course.spo2(0);
         course.act(Body::Spo2(Change::To(840, 60)), 60);
@@ -264,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_shaking_arm_shakes_and_a_lean_stays() {
+    fn acceleration_reflects_offset_and_shaking() {
         let strongest = |course: &mut Course| (0..6_000).map(|_| course.motion(0).x).max();
         let mut course = Course::new(Random::new(3));
         assert!(strongest(&mut course) <= Some(20));

@@ -1,4 +1,4 @@
-//! What is wrong with a file that somebody recorded, in words that say what to do about it.
+//! Errors for unusable recording files.
 
 use std::{
     io,
@@ -12,39 +12,39 @@ use host::table::BadTable;
 #[error("{}: {what}", path.display())]
 pub struct BadFile {
     pub path: PathBuf,
-    /// What is wrong with it.
+    /// Why the file is unusable.
     pub what: Fault,
 }
 
-/// What is wrong with a file.
+/// Why a recording file is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// The operating system says why; or it is too long, or no text where there should be one.
+    /// Reading failed, the file is too large, or it is not the expected text.
     #[error("cannot be read: {0}")]
     Unreadable(#[from] io::Error),
-    /// The rest of an integer or of a row of channels.
+    /// The file ends with an incomplete sample.
     #[error("ends in the middle of a sample: {bytes} bytes are not a multiple of {sample}")]
     Torn {
-        /// Length of the file.
+        /// The file's length in bytes.
         bytes: usize,
-        /// Length of a sample of all channels.
+        /// Bytes per sample, across all channels.
         sample: usize,
     },
-    /// Nothing to play.
+    /// The file has less than one second of signal.
     #[error("holds less than a second of signal")]
     Empty,
-    /// A column that is needed.
+    /// A required column is missing.
     #[error("has no column {0:?}")]
     NoColumn(&'static str),
-    /// A line that says something else than it should.
+    /// A line of the file is invalid.
     #[error("line {line}: {what}")]
     Line {
-        /// From 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
+        /// Why the line is invalid.
         what: String,
     },
-    /// Its header and its content contradict each other, or the header is none.
+    /// The header is invalid or does not match the content.
     #[error("{0}")]
     Header(String),
 }
@@ -60,7 +60,7 @@ impl From<BadTable> for Fault {
 }
 
 impl Fault {
-    /// In this file.
+    /// Attaches the file's path to this error.
     #[must_use]
     pub fn of(self, path: &Path) -> BadFile {
         BadFile { path: path.to_owned(), what: self }

@@ -1,7 +1,7 @@
-//! The recording file: a text header that says what it is, then samples.
+//! Vitalward's recording format, and the conversion of imported signals to it. A file has a text header followed by
+//! samples.
 //!
-//! Owns the format and its limits, and what becomes of values that came in another one. Knows nothing of what the samples are
-//! used for. `replay` reads the physical values. A file comes from anyone, so every field is bounded and a contradiction is refused.
+//! Files are untrusted, so every field is bounded and inconsistencies are rejected.
 //!
 //! ```text
 //! vitalward-recording 1          first line, exactly
@@ -9,7 +9,7 @@
 //! kind: ecg | ppg
 //! rate-hz: 360                   100..=500 for ecg, 25..=125 for ppg
 //! zero: 1024                     raw value that means 0
-//! step: 5                        ecg: microvolt per count; ppg: any unit per count; 1..=1000
+//! step: 5                        ecg: microvolts per count; ppg: any unit per count; 1..=1000
 //! samples: 108000                rate-hz x 10 (ten seconds) ..= 8000000
 //!                                empty line, then exactly that many i16, little endian
 //! ```
@@ -20,16 +20,16 @@ use super::fault::Fault;
 
 const FIRST_LINE: &str = "vitalward-recording 1";
 const MAX_HEADER: usize = 4096;
-/// Six hours at 360 Hz, 16 MB.
+/// Maximum recording length: six hours at 360 Hz, or 16 MB.
 const MAX_SAMPLES: usize = 8_000_000;
 const LEAST_SECONDS: usize = 10;
 
-/// What a recording holds.
+/// The type of signal in a recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// One ECG lead, microvolt.
+    /// One ECG lead, in microvolts.
     Ecg,
-    /// One optical pulse waveform, arbitrary unit, more is more blood.
+    /// An optical pulse wave in arbitrary units. Higher values mean greater blood volume.
     Ppg,
 }
 
@@ -44,12 +44,12 @@ pub struct Recording {
     zero: i16,
     step: i32,
     samples: Vec<i16>,
-    /// The seconds without a valid sample, ascending.
+    /// Sorted indices of the seconds that have no valid sample.
     gaps: Vec<u64>,
 }
 
 impl Kind {
-    /// Samples a second that the signal processing takes.
+    /// Returns the sample rates, in Hz, that the signal processing supports.
     const fn rates(self) -> RangeInclusive<u16> {
         match self {
             Self::Ecg => 100..=500,
@@ -77,18 +77,18 @@ impl Recording {
         Self::parse(include_bytes!("../../recordings/heartpy-data3.rec"))
     }
 
-    /// Whether the bytes of a file begin as this format does.
+    /// Whether a file starts with the signature of Vitalward's recording format.
     pub(super) fn is_its_form(bytes: &[u8]) -> bool {
         without_mark(bytes).starts_with(b"vitalward-recording")
     }
 
-    /// Parses the bytes of a file.
+    /// Parses a file in Vitalward's recording format.
     ///
     /// # Errors
     /// [`Fault`].
     pub fn parse(bytes: &[u8]) -> Result<Self, Fault> {
         let not_one =
-            || Fault::Header(format!("is no recording: no `{FIRST_LINE}` header within {MAX_HEADER} bytes"));
+            || Fault::Header(format!("is not a recording: no `{FIRST_LINE}` header within {MAX_HEADER} bytes"));
         let bytes = without_mark(bytes);
         let window = bytes.get(..MAX_HEADER).unwrap_or(bytes);
         let end = |end: &[u8]| Some(window.windows(end.len()).position(|here| here == end)? + end.len());
@@ -102,7 +102,7 @@ impl Recording {
         let (declared, least) = (fields.samples, LEAST_SECONDS * usize::from(fields.rate_hz));
         if declared < least || declared.checked_mul(2) != Some(data.len()) {
             let held = data.len();
-            return Err(Fault::Header(format!("declares {declared} samples and holds {held} bytes of them")));
+            return Err(Fault::Header(format!("declares {declared} samples, but has {held} bytes of sample data")));
         }
         let (pairs, _) = data.as_chunks::<2>();
         let samples = pairs.iter().map(|pair| i16::from_le_bytes(*pair)).collect();
@@ -110,10 +110,10 @@ impl Recording {
         Ok(Self { title, origin, licence, kind, rate_hz, zero, step, samples, gaps: Vec::new() })
     }
 
-    /// A recording of microvolts or of a pulse wave, at any rate from the least that is of use. NaN marks an invalid sample.
+    /// Builds a recording from ECG microvolts or pulse wave values, resampling if needed. NaN marks an invalid sample.
     ///
     /// # Errors
-    /// [`Fault::Header`] for too few samples, in a second or altogether.
+    /// [`Fault::Header`] if the sample rate is too low, or the signal is too short or entirely invalid.
     pub(super) fn of(title: String, kind: Kind, rate_hz: f64, mut values: Vec<f64>) -> Result<Self, Fault> {
         let [least, most] = [*kind.rates().start(), *kind.rates().end()].map(f64::from);
         let (taken_hz, seconds) = (rate_hz.round().min(most), values.len() as f64 / rate_hz);
@@ -123,10 +123,10 @@ impl Recording {
         }
         if seconds < LEAST_SECONDS as f64 {
             let said =
-                format!("holds {seconds:.1} s; it takes at least {LEAST_SECONDS} s to play them in a circle");
+                format!("is {seconds:.1} s long; looped playback needs at least {LEAST_SECONDS} s");
             return Err(Fault::Header(said));
         }
-        // A thousandth is less than what any clock of a recorder is off.
+        // Round a rate that is within 0.1 % of an integer, which is less than a recorder's clock error.
         let rate_hz =
             if (rate_hz.round() - rate_hz).abs() > rate_hz / 1_000.0 { rate_hz } else { rate_hz.round() };
         if (taken_hz - rate_hz).abs() > f64::EPSILON {
@@ -136,21 +136,21 @@ impl Recording {
         if is_invalid(&values) {
             return Err(Fault::Header("has only invalid samples".into()));
         }
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "25 to 500")]
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the rate is 25 to 500")]
         let rate_hz = taken_hz as u16;
         let seconds = (0..).zip(values.chunks(rate_hz.into()));
         let gaps = seconds.filter_map(|(second, values)| is_invalid(values).then_some(second)).collect();
         hold_invalid(&mut values);
         let highest = values.iter().fold(0.0, |highest, value| f64::max(highest, value.abs()));
         let step = (highest / f64::from(i16::MAX)).ceil().clamp(1.0, 1_000.0);
-        #[expect(clippy::cast_possible_truncation, reason = "clamped, or saturates")]
+        #[expect(clippy::cast_possible_truncation, reason = "the step is clamped and samples saturate")]
         let (samples, step) =
             (values.iter().map(|value| (value / step).round() as i16).collect(), step as i32);
-        let (origin, licence) = ("a file of the user's".into(), "the file's".into());
+        let (origin, licence) = ("user-supplied file".into(), "as for the source file".into());
         Ok(Self { title, origin, licence, kind, rate_hz, zero: 0, step, samples, gaps })
     }
 
-    /// Drops whole seconds beyond a length.
+    /// Truncates the recording so that it has at most `seconds` whole seconds.
     pub(super) fn at_most(mut self, seconds: u32) -> Self {
         self.samples.truncate((seconds as usize + 1) * usize::from(self.rate_hz) - 1);
         self
@@ -161,55 +161,55 @@ impl Recording {
         self.gaps.binary_search(&(place / u64::from(self.rate_hz))).is_ok()
     }
 
-    /// What it is a recording of.
+    /// Returns the recording's title.
     #[must_use]
     pub fn title(&self) -> &str {
         &self.title
     }
 
-    /// Where it comes from.
+    /// Returns the recording's source.
     #[must_use]
     pub fn origin(&self) -> &str {
         &self.origin
     }
 
-    /// On what terms it may be passed on.
+    /// Returns the recording's licence.
     #[must_use]
     pub fn licence(&self) -> &str {
         &self.licence
     }
 
-    /// ECG or PPG.
+    /// Returns the signal type, ECG or PPG.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// Samples a second.
+    /// Returns the sample rate in Hz.
     #[must_use]
     pub const fn rate_hz(&self) -> u16 {
         self.rate_hz
     }
 
-    /// Whole seconds recorded, at least 10.
+    /// Returns the duration in whole seconds, which is at least 10.
     #[must_use]
     pub fn seconds(&self) -> u32 {
         u32::try_from(self.samples.len() / usize::from(self.rate_hz)).unwrap_or(u32::MAX)
     }
 
-    /// Physical values from the start: microvolt for ECG.
+    /// Iterates over the samples in physical units (microvolts for an ECG).
     pub fn values(&self) -> impl Iterator<Item = i32> + Clone {
         self.samples.iter().map(|raw| (i32::from(*raw) - i32::from(self.zero)) * self.step)
     }
 
-    /// Mean of all physical values.
+    /// Returns the mean sample value in physical units.
     pub(super) fn mean(&self) -> i32 {
         let (sum, count) =
             self.values().fold((0_i64, 0), |(sum, count), value| (sum + i64::from(value), count + 1));
         i32::try_from(sum / count.max(1)).unwrap_or(0)
     }
 
-    /// The physical value at a place, 0 past the end.
+    /// Returns the sample at an index in physical units, or 0 past the end.
     pub(super) fn value(&self, place: u64) -> i32 {
         let raw = usize::try_from(place).ok().and_then(|place| self.samples.get(place));
         raw.map_or(0, |raw| (i32::from(*raw) - i32::from(self.zero)) * self.step)
@@ -220,11 +220,11 @@ fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
 }
 
-/// Linear between two values, `step` of them apart.
+/// Resamples by linear interpolation, advancing `step` input samples per output sample.
 fn at_another_rate(values: &[f64], step: f64) -> Vec<f64> {
     let places = (0_u32..).map(|at| f64::from(at) * step);
     let value = |place: f64| {
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "from 0 on")]
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the position is never negative")]
         let here = place as usize;
         let (from, to) = (values.get(here)?, values.get(here + 1)?);
         Some(from + (to - from) * place.fract())
@@ -232,7 +232,7 @@ fn at_another_rate(values: &[f64], step: f64) -> Vec<f64> {
     places.map_while(value).collect()
 }
 
-/// Leaves the pulse of an ordinary finger in the unit of the shipped recordings as it is, and makes one of any other scale.
+/// Normalises a pulse wave, unless its amplitude and offset already resemble those of the bundled recording.
 pub(super) fn make_ordinary(pulse: &mut [f64]) {
     const ORDINARY: RangeInclusive<f64> = 50.0..=400.0;
     let (mean, rms) = mean_and_rms(pulse);
@@ -241,7 +241,7 @@ pub(super) fn make_ordinary(pulse: &mut [f64]) {
     }
 }
 
-/// Centres a pulse wave and scales it to that of an ordinary finger, by no more than `highest_gain`.
+/// Centres a pulse wave and scales it to a typical finger's amplitude, with a gain of at most `highest_gain`.
 pub(super) fn normalise(pulse: &mut [f64], highest_gain: f64) {
     let (mean, rms) = mean_and_rms(pulse);
     let gain = (120.0 / rms).min(highest_gain);
@@ -266,7 +266,7 @@ pub(super) fn hold_invalid(values: &mut [f64]) {
     }
 }
 
-/// The header, complete and in range.
+/// The validated fields of a recording's header.
 struct Fields {
     title: String,
     origin: String,
@@ -328,7 +328,7 @@ impl Fields {
     }
 }
 
-/// Fills `slot` once; false when it was filled or there is nothing to fill it with.
+/// Sets `slot` once. Returns false if it was already set or `value` is `None`.
 fn set<T>(slot: &mut Option<T>, value: Option<T>) -> bool {
     slot.is_none() && {
         *slot = value;
@@ -350,7 +350,7 @@ mod tests {
     const GOOD: &str = "vitalward-recording 1\ntitle: t\norigin: o\nlicence: l\nkind: ppg\nrate-hz: 50\nzero: 3\nstep: 2\nsamples: 500\n\n";
 
     #[test]
-    fn a_file_is_read_in_physical_units() {
+    fn samples_are_converted_to_physical_units() {
         let recording = Recording::parse(&file(GOOD, 500)).unwrap();
         assert_eq!(recording.values().take(3).collect::<Vec<_>>(), [-6, -4, -2]);
         assert_eq!((recording.seconds(), recording.rate_hz(), recording.kind()), (10, 50, Kind::Ppg));
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn shipped_recordings_say_what_they_are() {
+    fn bundled_recordings_have_expected_metadata() {
         let (ecg, ppg) = (Recording::shipped_ecg().unwrap(), Recording::shipped_ppg().unwrap());
         assert_eq!((ecg.kind(), ecg.rate_hz(), ecg.seconds()), (Kind::Ecg, 360, 300));
         assert_eq!((ppg.kind(), ppg.rate_hz(), ppg.seconds()), (Kind::Ppg, 100, 684));
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_files_are_refused_with_the_reason() {
+    fn malformed_files_are_rejected_with_a_reason() {
         let refusal =
             |header: &str, samples| Recording::parse(&file(header, samples)).unwrap_err().to_string();
         assert!(refusal(GOOD, 499).contains("declares 500 samples"));
@@ -387,13 +387,13 @@ mod tests {
         assert!(refusal(&GOOD.replace("kind: ppg", "kind: ecg"), 500).contains("rate-hz: 50"));
         assert!(refusal(&GOOD.replace("origin: o\n", ""), 500).contains("`origin` is missing"));
         assert!(refusal(&GOOD.replace("title: t", "title: t\npath: /etc"), 500).contains("path: /etc"));
-        assert!(refusal("vitalward-recording 2\n\n", 0).contains("no recording"));
-        assert!(refusal(&"x".repeat(5000), 0).contains("no recording"));
+        assert!(refusal("vitalward-recording 2\n\n", 0).contains("not a recording"));
+        assert!(refusal(&"x".repeat(5000), 0).contains("not a recording"));
     }
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_parser_panic(tail in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn parser_never_panics(tail in proptest::collection::vec(any::<u8>(), 0..300)) {
             let _ = Recording::parse(&tail).is_ok();
             let _ = Recording::parse(&[b"vitalward-recording 1\n", tail.as_slice()].concat()).is_ok();
         }

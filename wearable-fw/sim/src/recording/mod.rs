@@ -1,8 +1,7 @@
-//! Recorded signals and the simulated patients made of them.
+//! Loads bundled and user-supplied recordings, and replays them as simulated patients.
 //!
-//! Owns the files that recordings come in (`open`), the shipped ones and their replay. Knows no network, no wall clock and no signal
-//! processing: one step is one second of record time, and [`Signals`] is what sensors would feel in it. Everything here
-//! is simulated and must be shown as such.
+//! Each step produces one second of raw sensor [`Signals`], independently of the wall clock. All output is simulated
+//! and must be labelled as such.
 
 mod calm;
 mod course;

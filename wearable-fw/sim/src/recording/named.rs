@@ -1,21 +1,20 @@
-//! What is said of a signal in words: in the name of a column or lead, in a remark, on the command line. Owns which words mean
-//! an ECG, a pulse wave, a time, a unit or a rate.
+//! Infers a signal's type, unit and sample rate from a column name, lead name, file comment or command-line hint.
 
 use host::table::number;
 
 use super::{fault::Fault, file::Kind};
 
-/// Signals of the body in volts that are no ECG.
+/// Names of signals that may be recorded in volts but are not an ECG.
 const OTHERS: &[&str] =
     &["eeg", "emg", "eog", "resp", "respiration", "abp", "art", "bp", "cvp", "pap", "icp", "co2", "spo2"];
 const LIGHT: &[&str] = &["ir", "infrared", "red"];
 const PULSE: &[&str] = &["ppg", "pleth"];
 const TIMES: &[&str] = &["t", "time", "timestamp", "seconds"];
 const NUMBERS: &[&str] = &["number", "sample", "index"];
-/// Microvolt in each.
+/// Voltage units, each with its size in microvolts.
 const VOLTS: [(&str, f64); 5] = [("uv", 1.0), ("µv", 1.0), ("μv", 1.0), ("mv", 1e3), ("v", 1e6)];
 
-/// A signal by its words.
+/// A signal's label, split into lower-case words for matching.
 #[derive(Clone, Debug)]
 pub(super) struct Named {
     said: String,
@@ -30,7 +29,7 @@ impl Named {
         Self { words: words.map(str::to_owned).collect(), said }
     }
 
-    /// With what is said elsewhere of the same signal.
+    /// Combines this label with another description of the same signal.
     pub(super) fn and(&self, other: &Self) -> Self {
         Self::new(&[&self.said, &other.said])
     }
@@ -43,20 +42,20 @@ impl Named {
         self.is(TIMES)
     }
 
-    /// Whether it counts samples.
+    /// Whether the label denotes a column of sample numbers.
     pub(super) fn is_number(&self) -> bool {
         self.is(NUMBERS)
     }
 
-    /// What makes a value microvolts of an ECG, or a pulse wave that is higher the more blood there is.
+    /// Returns the factor that converts an ECG to microvolts, or makes a pulse wave rise with blood volume.
     pub(super) fn scale(&self, kind: Kind) -> Result<f64, Fault> {
         match kind {
-            // More blood takes more light away.
+            // Invert raw light intensity, because more blood absorbs more light.
             Kind::Ppg => Ok(if self.is(LIGHT) { -1.0 } else { 1.0 }),
             Kind::Ecg => self.microvolts().ok_or_else(|| {
                 let said =
-                    "does not say the unit of its ECG. Write it behind the name: \"ecg mV\" or \"ecg uV\"";
-                Fault::Header(format!("{said} (--recording-signal does it, too, where there is one signal)"))
+                    "does not specify the unit of its ECG. Add it after the signal's name: \"ecg mV\" or \"ecg uV\"";
+                Fault::Header(format!("{said} (for a file with one signal, you can pass this to --recording-signal)"))
             }),
         }
     }
@@ -71,12 +70,12 @@ impl Named {
         }
     }
 
-    /// Microvolts in its unit.
+    /// Returns the size of the label's voltage unit in microvolts, if it names one.
     pub(super) fn microvolts(&self) -> Option<f64> {
         VOLTS.iter().find(|(unit, _)| self.is(&[unit])).map(|(_, microvolts)| *microvolts)
     }
 
-    /// The number in `256 Hz` or `fs_hz=64.1`.
+    /// Extracts a sample rate from text such as `256 Hz` or `fs_hz=64.1`.
     pub(super) fn rate_hz(&self) -> Option<f64> {
         let lower = self.said.to_lowercase();
         let (before, after) = lower.split_once("hz")?;
@@ -89,7 +88,7 @@ impl Named {
     }
 }
 
-/// Which signal is meant, and what it is: the one with the wanted words, or the first of the wanted kind.
+/// Returns the index and type of the signal whose name matches `wanted`, or else of the first signal of that type.
 pub(super) fn choose(signals: &[&Named], wanted: Option<&str>) -> Result<(usize, Kind), Fault> {
     let wanted = Named::new(&[wanted.unwrap_or_default()]);
     let known = signals.iter().enumerate().filter_map(|(at, signal)| Some((at, *signal, signal.kind()?)));
@@ -100,8 +99,8 @@ pub(super) fn choose(signals: &[&Named], wanted: Option<&str>) -> Result<(usize,
     found.map(|(at, _, kind)| (at, kind)).ok_or_else(|| {
         let names = signals.iter().map(|signal| format!("{:?}", signal.said)).collect::<Vec<_>>().join(", ");
         Fault::Header(match (signals.len(), wanted.words.is_empty()) {
-            (1, _) => "does not say what it is: add --recording-signal ppg (or \"ecg mV\")".into(),
-            (_, true) => format!("names no signal as an ECG or a pulse wave (ppg); it has {names}"),
+            (1, _) => "does not specify its signal type: add --recording-signal ppg (or \"ecg mV\")".into(),
+            (_, true) => format!("has no signal labelled as an ECG or a pulse wave (ppg); it has {names}"),
             (_, false) => format!("has no ECG or pulse wave named {:?}; it has {names}", wanted.said),
         })
     })

@@ -1,7 +1,6 @@
-//! A recording out of whatever file somebody has: this program's own form, WFDB, or a table.
+//! Detects a file's format (Vitalward, WFDB or a table such as CSV) and loads it as a [`Recording`].
 //!
-//! Owns how a file's form is told and how its signal becomes a [`Recording`]. What a file does not say is asked for and not
-//! guessed.
+//! Missing metadata is never guessed. The error asks the user to supply it.
 
 use std::path::Path;
 
@@ -17,23 +16,23 @@ use super::{
     record::{Record, header_of},
 };
 
-/// Longest file: hours of a table, a day of WFDB.
+/// Maximum file size in bytes, enough for hours of CSV or a day of WFDB.
 pub const MAX_FILE: usize = 64 << 20;
 
-/// What a person says of a file that does not say it itself.
+/// User-supplied metadata that a recording file lacks.
 #[derive(Clone, Debug, Default)]
 pub struct Hints {
-    /// Samples a second.
+    /// The sample rate in Hz.
     pub rate_hz: Option<f64>,
-    /// Which signal, by its name (`V5`); or what the only one is (`ecg mV`).
+    /// The name of the signal to use (`V5`), or the type and unit of the file's only signal (`ecg mV`).
     pub signal: Option<String>,
 }
 
 impl Recording {
-    /// Reads a recording in any of the forms.
+    /// Reads a recording in any supported format.
     ///
     /// # Errors
-    /// [`BadFile`], which says what is wrong or missing; at most 64 MiB are read.
+    /// [`BadFile`] if the file is invalid, lacks metadata or exceeds 64 MiB.
     pub fn open(path: &Path, hints: &Hints) -> Result<Self, BadFile> {
         if let Some(header) = header_of(path) {
             return Record::of_wfdb(&header, hints).map(|record| record.main);
@@ -43,7 +42,7 @@ impl Recording {
                 return Self::parse(&bytes);
             }
             let text = text(&bytes).map_err(|error| {
-                let said = "is no recording of this program, no WFDB (.hea), and no table";
+                let said = "is not a Vitalward recording, WFDB record (.hea) or table";
                 Fault::Header(format!("{said}: {error}"))
             })?;
             of_table(&text, title(path), hints)
@@ -62,7 +61,7 @@ fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault
     let table = Table::parse(text)?;
     let remarks: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix('#')).take(20).collect();
     let remarks = Named::new(&remarks);
-    // Above the first number may be titles, names and units.
+    // Rows before the first numeric row are headers, with titles, column names or units.
     let has_number = |(_, row): &Row| row.iter().any(|cell| number(cell).is_some());
     let begin = table.rows().iter().position(has_number).unwrap_or_else(|| table.rows().len());
     let (head, rows) = table.rows().split_at(begin);
@@ -83,7 +82,7 @@ fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault
     for (place, _) in about.iter().filter(|(_, name)| name.is_number()) {
         no_number_is_missing(rows, &column(*place)?)?;
     }
-    // A time of day in words is of no use.
+    // Skip time columns that are not numeric, such as formatted dates.
     let times = about.iter().filter(|(_, name)| name.is_time()).find_map(|(place, _)| column(*place).ok());
     let rate_hz = match (hints.rate_hz, times) {
         (None, Some(times)) => Some(rate_of(rows, &times)?),
@@ -102,10 +101,10 @@ fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault
     Recording::of(title, *kind, rate_hz, values)
 }
 
-/// Asks for what a table does not say.
+/// Builds the error that asks for a table's missing sample rate or signal type.
 fn missing(rate_hz: Option<f64>, signal: Option<Fault>) -> Fault {
     let rate =
-        "does not say how many samples it has a second, and has no column of times: add --recording-rate HZ";
+        "has neither a sample rate nor a time column: add --recording-rate HZ";
     let all = [signal.map(|fault| fault.to_string()), rate_hz.is_none().then(|| rate.to_owned())];
     let all = all.into_iter().flatten().collect::<Vec<_>>().join("; it ");
     Fault::Header(format!(
@@ -113,19 +112,19 @@ fn missing(rate_hz: Option<f64>, signal: Option<Fault>) -> Fault {
     ))
 }
 
-/// Samples a second, from their times: in s, ms, us or ns, of which only one makes it the rate of a recording.
+/// Derives the sample rate from timestamps. Their unit (s, ms, us or ns) is the one that gives a plausible rate.
 fn rate_of(rows: &[Row], times: &[f64]) -> Result<f64, Fault> {
     let (Some(first), Some(last)) = (times.first(), times.last()) else { return Err(Fault::Empty) };
     let step = (last - first) / (times.len() as f64 - 1.0).max(1.0);
     let rates = [1.0, 1e3, 1e6, 1e9].map(|in_a_second| in_a_second / step);
     let rate_hz = rates.into_iter().find(|rate| (15.0..=10_000.0).contains(rate)).ok_or_else(|| {
-        Fault::Header(format!("has times that are {step} apart, which is no recording of a heart"))
+        Fault::Header(format!("has timestamps {step} apart, which gives no plausible ECG or pulse sample rate"))
     })?;
-    // An eighth of a second off is more than any clock's jitter.
+    // A timestamp more than 1/8 s from its expected value cannot be explained by clock jitter.
     let off = |(at, time): (usize, &f64)| (time - first - step * at as f64).abs() / step > rate_hz / 8.0;
     match times.iter().enumerate().position(off).and_then(|at| rows.get(at)) {
         Some((line, _)) => {
-            let what = "its time is not where an even rate has it: samples are missing or there twice".into();
+            let what = "timestamps are unevenly spaced: samples are missing or duplicated".into();
             Err(Fault::Line { line: *line, what })
         }
         None => Ok(rate_hz),
@@ -149,10 +148,10 @@ mod tests {
     use crate::recording::wfdb;
     use proptest::prelude::*;
 
-    /// 12 s of a heart with 75 beats a minute, -400 to 400.
+    /// Generates 12 s of a sine wave at 75 cycles per minute, with amplitude 400.
     fn wave(rate_hz: f64) -> impl Iterator<Item = (f64, i16)> {
         let times = (0_u32..).map(move |at| f64::from(at) / rate_hz).take_while(|time| *time < 12.0);
-        #[expect(clippy::cast_possible_truncation, reason = "-400 to 400")]
+        #[expect(clippy::cast_possible_truncation, reason = "values are -400 to 400")]
         times.map(|time| (time, (400.0 * (std::f64::consts::TAU * time / 0.8).sin()).round() as i16))
     }
 
@@ -173,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn times_in_any_unit_give_the_rate() {
+    fn sample_rate_is_derived_from_any_time_unit() {
         let times = |name: &str, in_a_second: f64| {
             table(&format!("{name},ppg\n"), 25.0, |time, value| format!("{},{value}", time * in_a_second))
         };
@@ -189,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_does_not_say_is_asked_for_with_the_flag_that_says_it() {
+    fn missing_metadata_error_names_the_flag() {
         let bare = table("", 25.0, |_, value| value.to_string());
         let refused = read_as(&bare, None, "").unwrap_err();
         assert!(
@@ -208,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_gateway_writes_of_a_waveform_is_read() {
+    fn gateway_waveform_export_can_be_read() {
         let of_gateway = |head: &str| {
             let rows = wave(256.0).zip(768..).map(|((_, value), number)| format!("{number},{value}\n"));
             format!("{head}\nnumber,value\n{}", rows.collect::<String>())
@@ -217,7 +216,7 @@ mod tests {
         is_wave(&read_as(&ecg, None, "").unwrap(), Kind::Ecg, 256, 1);
         let light = of_gateway("# ppg-infrared, 100 Hz, 1 SIMULATED");
         let light = read_as(&light, None, "").unwrap();
-        assert!(light.kind() == Kind::Ppg && light.value(5) < 0, "more blood, less light");
+        assert!(light.kind() == Kind::Ppg && light.value(5) < 0, "light intensity must be inverted");
         let (before, after) = ecg.split_at(ecg.find("\n800,").unwrap());
         let cut = format!("{before}{}", &after[after.find("\n805,").unwrap()..]);
         let refused = read_as(&cut, None, "").unwrap_err();
@@ -225,21 +224,21 @@ mod tests {
     }
 
     #[test]
-    fn of_several_columns_the_named_one_is_taken() {
+    fn column_is_selected_by_name() {
         let text = table("time,I,V5,pleth\ns,mV,mV,NU\n", 250.0, |time, value| {
             format!("{time},0,{},{}", f64::from(value) / 1e3, f64::from(value) / 1e6)
         });
         is_wave(&read_as(&text, None, "v5").unwrap(), Kind::Ecg, 250, 1);
-        assert_eq!(read_as(&text, None, "").unwrap().values().max(), Some(0), "the first ECG");
+        assert_eq!(read_as(&text, None, "").unwrap().values().max(), Some(0), "the default is the first ECG");
         let pulse = read_as(&text, None, "ppg").unwrap();
         assert_eq!((pulse.kind(), pulse.rate_hz()), (Kind::Ppg, 125));
-        assert!(pulse.values().max() > Some(150), "of a small scale an ordinary pulse is made");
+        assert!(pulse.values().max() > Some(150), "a small pulse wave must be normalised");
         let refused = read_as(&text, None, "V9").unwrap_err();
         assert!(refused.contains("\"V9\"") && refused.contains("\"V5 mV\""), "{refused}");
     }
 
     #[test]
-    fn holes_and_short_or_slow_recordings_are_refused() {
+    fn gaps_short_duration_and_low_rate_are_rejected() {
         let text = table("t,ppg\n", 25.0, |time, value| {
             format!("{},{value}", if time < 6.0 { time } else { time + 2.0 })
         });
@@ -254,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_known_by_what_is_in_it_and_a_wfdb_record_by_its_header() {
+    fn file_format_is_detected() {
         let folder = tempfile::tempdir().unwrap();
         let put = |name: &str, bytes: &[u8]| {
             std::fs::write(folder.path().join(name), bytes).unwrap();
@@ -266,7 +265,7 @@ mod tests {
             is_wave(&put("own.rec", &[head.as_bytes(), &bytes].concat()).unwrap(), Kind::Ppg, 25, 1);
         }
         let refused = put("picture.png", b"\x89PNG\r\n\x1a\n").unwrap_err().to_string();
-        assert!(refused.contains("no WFDB (.hea), and no table"), "{refused}");
+        assert!(refused.contains("WFDB record (.hea) or table"), "{refused}");
         let samples: Vec<u8> = wave(125.0).flat_map(|(_, value)| value.to_le_bytes()).collect();
         assert!(put("r.dat", &samples).unwrap_err().to_string().contains("r.hea"));
         let ecg = put("r.hea", b"r 1 125 1500\nr.dat 16 200(0)/mV 16 0 0 7 0 V5\n").unwrap_err().to_string();
@@ -277,7 +276,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_the_reader_panic(
+        fn readers_never_panic(
             words in "(# |ecg|ppg|mV|Hz|25|time|number|,|;|\t|\"|[0-9.eE-]{0,4}|\n){0,60}",
             bytes in proptest::collection::vec(any::<u8>(), 0..300),
         ) {

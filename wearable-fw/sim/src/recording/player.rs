@@ -1,27 +1,26 @@
-//! A recording played second by second, slower or faster, from a place on and round again.
-//!
-//! Owns the place in the recording. Integer: the same pace gives the same bytes everywhere.
+//! Plays a recording in a loop at variable speed, one second at a time. Integer arithmetic makes the output identical
+//! on every platform.
 
 use std::{ops::Range, sync::Arc};
 
 use super::file::Recording;
 
-/// Parts of a sample.
+/// Playback position steps per sample.
 const PARTS: u64 = 100;
 
-/// A recording and the place in it.
+/// A recording with its playback position.
 #[derive(Clone, Debug)]
 pub(super) struct Player {
     recording: Arc<Recording>,
-    /// Place at which a pass begins, and where the next one does, in samples.
+    /// The loop covers the sample indices `begin..end`.
     begin: u64,
     end: u64,
-    /// In 1/100 sample.
+    /// The playback position, in hundredths of a sample.
     at: u64,
 }
 
 impl Player {
-    /// From second `start` on, all of it in a circle, or the `length` seconds from there.
+    /// Starts at second `start`, and loops over `length` seconds or, for `None`, the whole recording.
     pub(super) fn new(recording: Arc<Recording>, start: u32, length: Option<u32>) -> Self {
         let rate = u64::from(recording.rate_hz());
         let samples = u64::from(recording.seconds()) * rate;
@@ -33,14 +32,14 @@ impl Player {
         Self { recording, begin, end, at: start * PARTS }
     }
 
-    /// These samples in a circle, from `start` seconds into them on.
+    /// Loops over a range of samples, starting `start` seconds into it.
     pub(super) fn within(recording: Arc<Recording>, samples: Range<u64>, start: u32) -> Self {
         let Range { start: begin, end } = samples;
         let at = begin + u64::from(start) * u64::from(recording.rate_hz()) % (end - begin);
         Self { recording, begin, end, at: at * PARTS }
     }
 
-    /// A player of a synthetic pulse that follows this ECG, in step with it.
+    /// Returns a player of a synthetic pulse wave that is synchronised with this ECG.
     pub(super) fn following_pulse(&self) -> Option<Self> {
         let recording = Arc::new(self.recording.following_pulse()?);
         let [begin, end, at] = [self.begin, self.end, self.at]
@@ -48,12 +47,12 @@ impl Player {
         Some(Self { recording, begin, end, at })
     }
 
-    /// Whether the next second was not recorded.
+    /// Whether the next second falls in a gap in the recording.
     pub(super) fn is_in_gap(&self) -> bool {
         self.recording.is_gap(self.at / PARTS)
     }
 
-    /// The next second at `percent` of the recorded pace.
+    /// Returns the next second of samples, played at `percent` of the recorded speed.
     pub(super) fn second(&mut self, percent: u32) -> Vec<i32> {
         (0..self.recording.rate_hz()).map(|_| self.sample(percent)).collect()
     }
@@ -76,7 +75,7 @@ impl Player {
 mod tests {
     use super::*;
 
-    /// Counts up from 0, 100 a second, for 10 s.
+    /// Returns a 10 s ramp sampled at 100 Hz.
     fn ramp() -> Arc<Recording> {
         let mut bytes = b"vitalward-recording 1\ntitle: t\norigin: o\nlicence: l\nkind: ppg\nrate-hz: 100\nzero: 0\nstep: 10\nsamples: 1000\n\n".to_vec();
         bytes.extend((0_u16..1_000).flat_map(u16::to_le_bytes));
@@ -84,14 +83,14 @@ mod tests {
     }
 
     #[test]
-    fn at_the_recorded_pace_it_is_the_recording() {
+    fn normal_speed_reproduces_the_recording() {
         let mut player = Player::new(ramp(), 9, None);
         assert_eq!(player.second(100), (900..1_000).map(|value| value * 10).collect::<Vec<_>>());
         assert_eq!(player.second(100), (0..100).map(|value| value * 10).collect::<Vec<_>>());
     }
 
     #[test]
-    fn another_pace_passes_as_much_more_of_it() {
+    fn speed_scales_the_playback_position() {
         let mut player = Player::new(ramp(), 0, None);
         let fast = player.second(150);
         assert_eq!((fast[1], fast[2], fast[99]), (15, 30, 1_485));
@@ -100,13 +99,13 @@ mod tests {
     }
 
     #[test]
-    fn a_part_goes_round() {
+    fn excerpt_loops() {
         let mut player = Player::new(ramp(), 2, Some(1));
         assert_eq!(player.second(100), player.second(100));
         assert_eq!(
             Player::new(ramp(), 12, Some(1)).second(100)[0],
             2_000,
-            "a start past the end is taken round"
+            "a start past the end wraps around"
         );
     }
 }

@@ -15,9 +15,9 @@ use super::{
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Record {
-    /// The signal that was asked for, or else the first usable one.
+    /// The requested signal, or else the first usable one.
     pub main: Recording,
-    /// A simultaneous signal of the other kind and the same length.
+    /// The pulse wave recorded with a main ECG, or the ECG recorded with a main pulse wave, of equal length.
     pub companion: Option<Recording>,
     /// Which signals are played, and why the others are skipped.
     pub summary: String,
@@ -79,7 +79,7 @@ impl Record {
     }
 }
 
-/// The header of a WFDB record that is given by one of its files or by its name.
+/// Returns the path of a WFDB record's header, given the record's name or any of its files.
 pub(super) fn header_of(path: &Path) -> Option<PathBuf> {
     let header = path.with_extension("hea");
     match path.extension().unwrap_or_default().to_ascii_lowercase().to_str()? {
@@ -98,9 +98,9 @@ fn read_header(path: &Path) -> Result<Header, Fault> {
 
 /// Limits the amplification of a pulse wave, so that the noise of a pulseless finger does not become a pulse.
 fn highest_gain(signal: &Signal) -> f64 {
-    /// A monitor's trace spans about 1 NU or 1 mV.
+    /// Maximum gain per unit for a monitor's pulse trace, which spans about 1 NU or 1 mV.
     const PER_TRACE: f64 = 2_400.0;
-    /// About the same for a trace of 8 bits.
+    /// Maximum gain per ADC count, which gives a similar limit for an 8-bit trace.
     const PER_COUNT: f64 = 10.0;
     let is_trace = ["NU", "mV"].iter().any(|unit| signal.unit.eq_ignore_ascii_case(unit));
     let per_unit = (PER_COUNT * signal.gain).min(if is_trace { PER_TRACE } else { f64::MAX });
@@ -126,7 +126,7 @@ mod tests {
     const II: (&str, &str) = ("1e+03/mV", "II");
     const PLETH: (&str, &str) = ("1.2e+04/NU", "PLETH");
 
-    /// Header and data of 20 s at 250 Hz, laid out as in the Challenge 2015, with unsigned checksums.
+    /// Builds a 20 s, 250 Hz WFDB record in the layout of the 2015 PhysioNet Challenge, with unsigned checksums.
     fn files(signals: &[(&str, &str)], value: impl Fn(usize, i16) -> i16) -> (String, Vec<u8>) {
         let mut header = format!(" # comment\r\nr {} 250 5000 8:26:04\r\n", signals.len());
         for (place, (gain, name)) in signals.iter().enumerate() {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn ecg_and_pulse_play_in_step_and_skipped_signals_are_named() {
+    fn ecg_and_pulse_play_in_sync_and_skipped_are_listed() {
         let signals = [("2000", "RESP"), ("20", "ABP"), II, ("1/uV", "V"), PLETH];
         let files = files(&signals, |_, at| if at / 250 == 7 { 900 } else { 0 });
         let other = open(files.clone(), Some("v")).unwrap().summary;

@@ -1,13 +1,13 @@
-//! A simulated patient's signals: a recorded ECG and PPG, second by second, as sensors would feel them.
+//! Produces a simulated patient's sensor [`Signals`] from a recorded ECG and PPG, one second at a time. The output is
+//! deterministic.
 //!
-//! Owns the synthesis of two wavelengths. The caller drives it, one [`Signals`] a second. Same recordings, same options,
-//! same acts: same bytes.
+//! SpO2 needs two wavelengths and the bundled PPG has one, so the second is synthesised. The recorded waveform w
+//! becomes the infrared absorbance and R x w the red one, where R comes from the patient's SpO2 through the inverse of
+//! the firmware's calibration. Pulse timing and artefacts are therefore real. The SpO2 result shows only that
+//! processing recovers the input, not that the calibration is clinically valid.
 //!
-//! Semi-synthetic: SpO2 needs two wavelengths and the shipped PPG has one. The recorded waveform w (pulses,
-//! breathing, artefacts) becomes the infrared absorbance, and R x w the red one, with R from the patient's SpO2
-//! through the inverse of the firmware's calibration. So pulse timing and disturbances are real; SpO2 shows that
-//! the chain recovers what was put in, not that the calibration holds for people. The shipped ECG and PPG are of two
-//! people and not in step. What is played of the shipped ones, and the breathing that is added, is told in `calm`.
+//! The bundled ECG and PPG come from different people and are not synchronised. `baseline` describes their default
+//! excerpts and the added breathing.
 
 use std::sync::{Arc, OnceLock};
 
@@ -23,49 +23,49 @@ use super::{
 };
 use crate::act::Body;
 
-/// Light through a finger without pulse, counts of an 18-bit sensor (typical of a MAX30102).
+/// Baseline light transmitted through a finger, in 18-bit ADC counts (typical of a MAX30102).
 const RED_COUNTS: i64 = 60_000;
 const INFRARED_COUNTS: i64 = 90_000;
 /// Infrared absorbance in Q20 per 512 units of recorded amplitude: 3 %, so that the recorded pulses (150..850
 /// units) have a perfusion index of 0.9..5 %, ordinary for a finger.
 const ABSORBANCE_Q20: i64 = 31_457;
 const AMPLITUDE: i64 = 512;
-/// What an amplifier shows when an electrode is off: its rail, microvolt.
+/// The saturated ECG amplifier's output when a lead is off, in microvolts.
 const RAIL: i32 = 2_400_000;
 
-/// Which patient to simulate.
+/// Options that select the simulated patient and the excerpt to play.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplayOptions {
-    /// Same seed, same patient: place in the recordings, SpO2 and temperature bases, noise.
+    /// Random seed for the start position, baseline SpO2 and temperatures, and noise.
     pub seed: u64,
-    /// Start this many seconds into both recordings (modulo their length); with `None` the seed chooses a place in
-    /// the shipped ones, and others start at their beginning.
+    /// Start offset in seconds, modulo the recording's length. With `None`, bundled recordings start at a position
+    /// chosen by the seed, and others at 0.
     pub start: Option<u32>,
-    /// Play only so many seconds from there, in a circle; `None` for all of the recording. With neither this nor
-    /// `start`, the shipped recordings are a calm stretch each, with synthetic breathing.
+    /// Seconds to loop from `start`, or `None` for the whole recording. If both are `None`, bundled recordings play a
+    /// clean excerpt with synthetic breathing.
     pub length: Option<u32>,
 }
 
-/// Why no replay can be made.
+/// Why a replay cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    /// A recording was refused.
-    #[error("recording refused")]
+    /// A recording is invalid.
+    #[error("invalid recording")]
     Recording(#[from] Fault),
-    /// An ECG where a PPG belongs, or the other way round.
+    /// An ECG was supplied instead of a PPG, or vice versa.
     #[error("{title:?} is not of kind {expected:?}")]
     WrongKind {
         /// The recording's title.
         title: String,
-        /// The kind needed there.
+        /// The required signal type.
         expected: Kind,
     },
-    /// The signal processing does not take this sample rate.
+    /// The signal processing does not support this sample rate.
     #[error("unsupported sample rate")]
     Rate(#[from] UnsupportedRate),
 }
 
-/// The two recordings of a patient; many patients share them.
+/// An ECG and a PPG recording, which many simulated patients can share.
 #[derive(Clone, Debug)]
 pub struct Recordings {
     /// One ECG lead.
@@ -75,10 +75,10 @@ pub struct Recordings {
 }
 
 impl Recordings {
-    /// The shipped ones; all patients of this process share them.
+    /// Returns the bundled recordings, which are loaded once per process.
     ///
     /// # Errors
-    /// None for the recordings as shipped.
+    /// Fails only if the bundled files are corrupt.
     pub fn shipped() -> Result<Self, ReplayError> {
         static SHIPPED: OnceLock<Recordings> = OnceLock::new();
         if let Some(shipped) = SHIPPED.get() {
@@ -88,7 +88,7 @@ impl Recordings {
         Ok(SHIPPED.get_or_init(|| Self { ecg: Arc::new(ecg), ppg: Arc::new(ppg) }).clone())
     }
 
-    /// With `own` in place of the one of its kind.
+    /// Replaces the ECG or the PPG with `own`, depending on its type.
     #[must_use]
     pub fn with(mut self, own: Recording) -> Self {
         match own.kind() {
@@ -99,26 +99,26 @@ impl Recordings {
     }
 }
 
-/// What sensors would feel in one second.
+/// One second of raw sensor input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signals {
-    /// Seconds since the replay began, 0 first.
+    /// Seconds since the replay began, starting at 0.
     pub second: u32,
-    /// Microvolt, at the ECG recording's rate.
+    /// ECG samples in microvolts, at the recording's rate.
     pub ecg: Vec<i32>,
     /// Whether all electrodes are in contact.
     pub electrodes: Electrodes,
     /// Red and infrared counts of 18 bits, at the PPG recording's rate.
     pub light: Vec<[i32; 2]>,
-    /// mg, 100 Hz; each movement before the light that it disturbs. Synthetic.
+    /// Synthetic acceleration in mg at 100 Hz. Each movement precedes the PPG sample that it disturbs.
     pub acceleration: Vec<Motion>,
-    /// Synthetic.
+    /// The synthetic body and device temperatures.
     pub temperatures: Temperatures,
-    /// What SpO2 was put into the light, 0.1 %.
+    /// The true SpO2 encoded in the PPG, in units of 0.1 %.
     pub true_spo2: i32,
 }
 
-/// A simulated patient. It never ends: a recording begins again at its end.
+/// A simulated patient's signal source, which loops its recordings indefinitely.
 #[derive(Clone, Debug)]
 pub struct Replay {
     ecg: Player,
@@ -126,15 +126,15 @@ pub struct Replay {
     second: u32,
     course: Course,
     breathing: Option<Breathing>,
-    /// The pulse wave's mean, what is left of it without a heart.
+    /// The pulse wave's mean, used as the flat signal when there is no pulse.
     mean_amplitude: i32,
     seed: u64,
-    /// Replaces both recordings.
+    /// A synthetic rhythm that replaces both recordings, if set.
     synthetic: Option<Heart>,
 }
 
 impl Replay {
-    /// A patient of any two recordings.
+    /// Creates a replay from an ECG and a PPG recording.
     ///
     /// # Errors
     /// [`ReplayError`] for swapped recordings.
@@ -163,7 +163,8 @@ impl Replay {
             },
         );
         let (mean_amplitude, seed) = (recordings.ppg.mean(), options.seed);
-        // The shipped pulse would contradict an arrest in another person's ECG.
+        // For a user-supplied ECG, synthesise a matching pulse. The bundled pulse wave would keep beating through a
+        // cardiac arrest.
         let ppg = lacks_pulse.then(|| ecg.following_pulse()).flatten().unwrap_or(ppg);
         Ok(Self {
             ecg,
@@ -177,7 +178,7 @@ impl Replay {
         })
     }
 
-    /// Something is done to the patient at the start of the next second.
+    /// Applies a change to the patient at the start of the next second.
     pub fn act(&mut self, body: Body) {
         match body {
             Body::Rhythm(rhythm) => self.synthetic = Some(Heart::new(rhythm, self.seed)),
@@ -187,13 +188,13 @@ impl Replay {
         self.course.act(body, self.second);
     }
 
-    /// How the body is, and what touches it.
+    /// Returns the patient's heartbeat, movement and sensor contact.
     #[must_use]
     pub const fn contact(&self) -> Contact {
         self.course.contact()
     }
 
-    /// The second that comes next.
+    /// Returns the index of the next second to be played.
     #[must_use]
     pub const fn second(&self) -> u32 {
         self.second
@@ -225,7 +226,7 @@ impl Replay {
         let true_spo2 = self.course.spo2(self.second);
         let mut light = Vec::with_capacity(amplitudes.len());
         let mut acceleration = Vec::with_capacity(ACCELERATION_HZ.into());
-        // Each movement is known before the light that it disturbs.
+        // Generate each acceleration sample before the PPG sample that it disturbs.
         let until = |light: usize| light * usize::from(ACCELERATION_HZ) / amplitudes.len();
         for (at, amplitude) in amplitudes.iter().copied().enumerate() {
             acceleration.extend((until(at)..until(at + 1)).map(|_| self.course.motion(self.second)));
@@ -243,20 +244,20 @@ impl Replay {
     }
 }
 
-/// Infrared absorbance in Q20 of a recorded amplitude.
+/// Converts a recorded pulse amplitude to infrared absorbance in Q20 fixed point.
 const fn absorbance(amplitude: i32) -> i64 {
     amplitude as i64 * ABSORBANCE_Q20 / AMPLITUDE
 }
 
 impl Recording {
-    /// Infrared absorbance in Q20 of each sample of a PPG.
+    /// Returns each PPG sample's infrared absorbance in Q20 fixed point.
     pub fn absorbances(&self) -> impl Iterator<Item = i64> {
         self.values().map(absorbance)
     }
 }
 
-/// Red and infrared counts of a finger that is fuller by an infrared absorbance in Q20, at a saturation in 0.1 %, and
-/// with artefacts (red, infrared) that have no common ratio.
+/// Computes red and infrared ADC counts from a pulse's infrared absorbance (Q20), the SpO2 (0.1 %) and a separate
+/// motion artefact per channel.
 pub fn finger_counts(infrared: i64, true_spo2: i32, artefact: [i32; 2]) -> [i32; 2] {
     let ratio = Calibration::V1.ratio(u16::try_from(true_spo2).unwrap_or(0));
     let red = infrared * i64::from(ratio) / 1000;
@@ -264,12 +265,13 @@ pub fn finger_counts(infrared: i64, true_spo2: i32, artefact: [i32; 2]) -> [i32;
     sensor_counts([red + red_artefact, infrared + infrared_artefact])
 }
 
-/// Counts of red and infrared light for their absorbances in Q20.
+/// Converts red and infrared absorbances (Q20 fixed point) to ADC counts.
 pub fn sensor_counts([red, infrared]: [i64; 2]) -> [i32; 2] {
     [transmitted(RED_COUNTS, red), transmitted(INFRARED_COUNTS, infrared)]
 }
 
-/// `counts` x exp(-absorbance) by its series to the third order (error below 10^-5 up to 12 %).
+/// Computes `counts` x exp(-absorbance) with a third-order Taylor series. The error is below 10^-5 for absorbances up
+/// to 12 %.
 fn transmitted(counts: i64, absorbance: i64) -> i32 {
     const ONE: i64 = 1 << 20;
     let a = absorbance.clamp(-ONE / 4, ONE / 4);
@@ -291,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn same_seed_same_bytes_other_seed_other_patient() {
+    fn seed_determines_the_signals() {
         let shaken = |seed| {
             let mut replay = patient(seed, None);
             replay.act(Body::Shake(true));
@@ -304,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recording_begins_again_at_its_end() {
+    fn recording_loops_at_its_end() {
         let steps = seconds(patient(0, Some(290)), 30);
         assert_eq!(steps[10].ecg, seconds(patient(0, Some(0)), 1)[0].ecg);
         let options = ReplayOptions { start: Some(100), length: Some(2), ..ReplayOptions::default() };
@@ -313,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recording_of_ones_own_is_played_whole_and_nothing_is_added() {
+    fn user_recording_plays_in_full_and_unmodified() {
         let shipped = Recordings::shipped().unwrap();
         let own = shipped.with(Recording::shipped_ecg().unwrap()).with(Recording::shipped_ppg().unwrap());
         let played = seconds(Replay::new(&own, &ReplayOptions::default()).unwrap(), 684);
@@ -323,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_heart_is_a_flat_line_with_the_electrodes_on_and_no_pulse() {
+    fn asystole_gives_flat_ecg_and_no_pulse() {
         let mut replay = patient(3, None);
         replay.act(Body::Heart(false));
         let stopped = replay.next_second();
@@ -337,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn an_uncovered_sensor_sees_the_room() {
+    fn uncovered_sensor_reads_ambient_light() {
         let mut replay = patient(4, None);
         replay.act(Body::Finger(false));
         assert!(replay.next_second().light.iter().flatten().all(|counts| *counts < 2_000));

@@ -23,11 +23,11 @@ const NARROW: [Wave; 4] = [
     Wave(0.12, 0.22, 250.0),
 ];
 const WIDE: [Wave; 2] = [Wave(-0.11, 0.22, -1_500.0), Wave(0.05, 0.23, 700.0)];
-/// A finger pulse, in the unit of the shipped pulse wave.
+/// A finger pulse's shape, in the units of the bundled pulse wave.
 const PULSE: [Wave; 2] = [Wave(0.18, 0.34, 300.0), Wave(0.25, 0.62, 140.0)];
-/// The same as the shipped pulse wave's.
+/// Sample rate of synthetic pulse waves, equal to the bundled recording's.
 const PULSE_HZ: u16 = 100;
-/// No wave is further from its beat, in seconds.
+/// Maximum time in seconds between a beat and any part of its waveform.
 const REACH: f64 = 1.0;
 const VT_PER_MINUTE: f64 = 170.0;
 
@@ -47,12 +47,12 @@ impl Heart {
         Self { rhythm, random: Random::new(seed), beats: vec![0.3], swing: Wave(0.0, 0.0, 1.0) }
     }
 
-    /// Whether it produces a pulse.
+    /// Whether this rhythm produces a pulse.
     pub(super) const fn pumps(&self) -> bool {
         !matches!(self.rhythm, Rhythm::VentricularFibrillation | Rhythm::PWavesOnly)
     }
 
-    /// Overwrites one second of both signals.
+    /// Fills the buffers with the next second of synthetic ECG and pulse wave.
     pub(super) fn second(&mut self, ecg: &mut [i32], pulse: &mut [i32]) {
         while let Some(last) = self.beats.last().copied().filter(|last| *last < 1.0 + REACH) {
             let interval = self.interval();
@@ -100,7 +100,7 @@ impl Heart {
 }
 
 impl Wave {
-    /// A parabola from 0 to 1 and back.
+    /// Returns a parabola that rises from 0 to 1 and falls back over the wave's width.
     fn arch(&self, time: f64) -> f64 {
         let phase = (time - self.0) / self.1;
         (4.0 * phase * (1.0 - phase)).max(0.0)
@@ -118,7 +118,7 @@ fn sum(waves: &[Wave], beats: &[f64], time: f64) -> f64 {
     sum
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "a few thousand at most")]
+#[expect(clippy::cast_possible_truncation, reason = "values are a few thousand at most")]
 fn fill(second: &mut [i32], mut value: impl FnMut(f64) -> f64) {
     let rate = second.len() as f64;
     (0_u32..).zip(second).for_each(|(at, sample)| *sample = value(f64::from(at) / rate) as i32);
@@ -144,7 +144,7 @@ impl Recording {
 
     /// A synthetic pulse wave that follows the clear beats of this ECG, and so stops in an arrest.
     pub(super) fn following_pulse(&self) -> Option<Self> {
-        /// Seconds; flutter is faster, and moves no blood.
+        /// Shortest beat interval that produces a pulse, in seconds. Ventricular flutter is faster and pumps no blood.
         const SHORTEST_INTERVAL: f64 = 0.33;
         let mut detector = Ecg::new(self.rate_hz()).ok()?;
         let mut last = f64::NEG_INFINITY;

@@ -1,7 +1,7 @@
-//! WFDB records, as PhysioNet has them: a header that says what lies in the files beside it, samples, and annotated beats.
+//! Reads PhysioNet WFDB records: the header, signal files in formats 16, 80 and 212, and annotations. Other formats are
+//! rejected.
 //!
-//! Owns the header, formats 16, 80 and 212 and the annotations' format. Source: WFDB Applications Guide, header(5), signal(5)
-//! and annot(5). Anything else is refused, not guessed.
+//! Source: WFDB Applications Guide, header(5), signal(5) and annot(5).
 
 use std::path::{Component, Path};
 
@@ -11,59 +11,59 @@ use super::{
     named::{Named, choose},
 };
 
-/// More than any database has.
+/// Maximum signals per record, more than any known database uses.
 const MAX_SIGNALS: usize = 64;
 
-/// A header that can be followed.
+/// A parsed WFDB header.
 #[derive(Debug, PartialEq)]
 pub struct Header {
-    /// Annotations count in samples of this rate.
+    /// The record's frame rate, which is also the time base of its annotations.
     pub rate_hz: f64,
     pub signals: Vec<Signal>,
-    /// Of the signals, if they have one each time.
+    /// The number of frames, if the header specifies it.
     samples: Option<usize>,
 }
 
 /// One of a record's signals.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Signal {
-    /// What it is, `MLII` or `PLETH`; may be empty.
+    /// The signal's name, such as `MLII` or `PLETH`. May be empty.
     pub name: String,
-    /// `mV`, mostly.
+    /// The physical unit, usually `mV`.
     pub unit: String,
-    /// Name of the file beside the header that holds its samples.
+    /// Name of the signal's data file, in the header's directory.
     pub file: String,
-    /// Samples a second.
+    /// The sample rate in Hz.
     pub rate_hz: f64,
     format: Format,
-    /// Bytes before the first sample.
+    /// Byte offset of the first sample in the data file.
     begin: usize,
-    /// Samples each time, and their place among those of all signals of the file.
+    /// This signal's samples per frame. `place` is their offset within the frame.
     each: usize,
     place: usize,
-    /// Samples of all signals of the file each time.
+    /// Total samples per frame, across all signals in the data file.
     all: usize,
-    /// Frames that precede its first sample.
+    /// Number of frames before this signal's first sample.
     skew: usize,
-    /// Counts per unit.
+    /// ADC counts per physical unit.
     pub(super) gain: f64,
     baseline: i32,
-    /// Modulo 65536: some programs write it signed, others unsigned.
+    /// The samples' checksum. Compared modulo 65536, because writers differ on whether it is signed.
     checksum: Option<i32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Format {
-    /// 16 bits, little endian.
+    /// Format 16: 16-bit little-endian samples.
     Words,
-    /// 8 bits, 128 is zero.
+    /// Format 80: 8-bit samples offset by 128.
     Bytes,
-    /// Two 12-bit values in three bytes.
+    /// Format 212: two 12-bit samples in three bytes.
     Packed,
 }
 
 impl Header {
-    /// Reads a header.
+    /// Parses a WFDB header.
     ///
     /// # Errors
     /// [`Fault::Line`], [`Fault::Header`].
@@ -83,7 +83,7 @@ impl Header {
         let count: usize = count
             .filter(|count| (1..=MAX_SIGNALS).contains(count))
             .ok_or_else(|| wrong(line, "the number of signals is not 1 to 64"))?;
-        // Frequency, perhaps with a counter frequency that does not matter here; 250 Hz if not said.
+        // The sample rate defaults to 250 Hz. Any counter frequency after it is ignored.
         let rate = fields.next().map_or(Some(250.0), |field| field.split(['/', '(']).next()?.parse().ok());
         let rate_hz = rate
             .filter(|rate: &f64| (1.0..=10_000.0).contains(rate))
@@ -110,25 +110,26 @@ impl Header {
         Ok(Self { rate_hz, signals, samples })
     }
 
-    /// The signal that is wanted by its name or as `ecg` or `ppg`; the first of either, if none is. And which it is.
+    /// Selects a signal by name or type (`ecg` or `ppg`), by default the first ECG or PPG, and returns it with its
+    /// type.
     ///
     /// # Errors
-    /// [`Fault::Header`] that says which there are.
+    /// [`Fault::Header`], listing the available signals.
     pub fn signal(&self, wanted: Option<&str>) -> Result<(&Signal, Kind), Fault> {
         let names: Vec<Named> = self.signals.iter().map(Signal::named).collect();
         let (place, kind) = choose(&names.iter().collect::<Vec<_>>(), wanted)?;
         self.signals.get(place).map(|signal| (signal, kind)).ok_or(Fault::Empty)
     }
 
-    /// A signal's samples out of its file: in microvolts, if its unit is one of voltage, else as they were counted. An invalid
-    /// sample repeats the previous one.
+    /// Decodes a signal from its data file, in microvolts for voltages and otherwise in ADC counts. An invalid sample
+    /// repeats the previous one.
     ///
     /// # Errors
-    /// [`Fault::Header`] where the bytes are not as many or not those that the header describes.
+    /// [`Fault::Header`] if the length or checksum does not match the header.
     pub fn samples(&self, signal: &Signal, bytes: &[u8]) -> Result<Vec<i32>, Fault> {
         let mut values = self.values(signal, bytes)?;
         hold_invalid(&mut values);
-        #[expect(clippy::cast_possible_truncation, reason = "saturates, and beyond +-1 V is the rail")]
+        #[expect(clippy::cast_possible_truncation, reason = "saturates only beyond any amplifier's range")]
         Ok(values.into_iter().map(|value| value.round() as i32).collect())
     }
 
@@ -141,12 +142,13 @@ impl Header {
             .checked_mul(signal.all)
             .and_then(|values| signal.format.bytes_of(values))
             .unwrap_or(usize::MAX);
-        // Without a number of samples the checksum is a placeholder. With it, the checksum shows that extra bytes are padding.
+        // If the header has no sample count, its checksum is a placeholder. Otherwise a matching checksum shows that
+        // extra bytes are padding.
         let checksum = self.samples.and(signal.checksum);
         if length < needed || length > needed && checksum.is_none() {
             let cause = if length < needed || self.samples.is_none() { "truncated" } else { "too long" };
             return Err(Fault::Header(format!(
-                "is {cause}: {length} bytes are not the {times} samples of the header"
+                "is {cause}: {length} bytes do not match the {times} samples in the header"
             )));
         }
         let mut raw = Vec::new();
@@ -179,7 +181,7 @@ impl Signal {
         self.named().kind()
     }
 
-    /// The value that [`Header::values`] gives for one of its units.
+    /// Returns the value that [`Header::values`] yields for one physical unit of this signal.
     pub(super) fn per_unit(&self) -> f64 {
         Named::new(&[&self.unit]).microvolts().unwrap_or(self.gain)
     }
@@ -191,7 +193,7 @@ impl Signal {
     fn parse(line: usize, described: &str, record_hz: f64) -> Result<Self, Fault> {
         let field = |place| described.split_whitespace().nth(place);
         let file = field(0).filter(|file| is_plain_name(file));
-        let file = file.ok_or_else(|| wrong(line, "the signal file is no plain file name"))?.to_owned();
+        let file = file.ok_or_else(|| wrong(line, "the signal file must be a plain file name, without a directory"))?.to_owned();
         let (format, each, skew, begin) = field(1).and_then(layout).ok_or_else(|| {
             let format = field(1).unwrap_or_default();
             wrong(line, &format!("format {format:?} is not supported; 16, 80 and 212 are read"))
@@ -201,7 +203,7 @@ impl Signal {
         let integer = |place| field(place).and_then(|field| field.parse::<i32>().ok());
         let baseline = baseline.or_else(|| integer(4)).unwrap_or(0);
         if baseline.unsigned_abs() > 1 << 16 {
-            return Err(wrong(line, "the zero is beyond 16 bits"));
+            return Err(wrong(line, "the signal's zero level exceeds 16 bits"));
         }
         let name = described.split_whitespace().skip(8).collect::<Vec<_>>().join(" ");
         let checksum = field(6).and_then(|field| field.parse().ok());
@@ -262,14 +264,15 @@ impl Format {
     }
 }
 
-/// Two's complement values of 12 bits: low byte, both high nibbles, low byte.
+/// Unpacks two 12-bit two's complement samples from three bytes: first low byte, both high nibbles, second low byte.
 fn unpacked(group: &[u8]) -> [i32; 2] {
     let signed = |value: i32| (value << 20) >> 20;
     let [low, nibbles, second] = [0, 1, 2].map(|place| i32::from(group.get(place).copied().unwrap_or(0)));
     [signed((nibbles & 0x0f) << 8 | low), signed((nibbles & 0xf0) << 4 | second)]
 }
 
-/// `212`, `16x4` for four samples each time, `16:3` for a skew of three frames, `16+24` for 24 bytes before the first.
+/// Parses a format field, such as `212`, `16x4` (four samples per frame), `16:3` (skew of three frames) or `16+24`
+/// (24-byte offset).
 fn layout(field: &str) -> Option<(Format, u8, usize, usize)> {
     let (field, begin) = field.split_once('+').unwrap_or((field, "0"));
     let (field, skew) = field.split_once(':').unwrap_or((field, "0"));
@@ -283,7 +286,7 @@ fn layout(field: &str) -> Option<(Format, u8, usize, usize)> {
     Some((format, each.parse().ok().filter(|each| *each > 0)?, skew.parse().ok()?, begin.parse().ok()?))
 }
 
-/// `200(1024)/mV`: counts per mV and the count that means 0. Without a gain, 200.
+/// Parses a gain field such as `200(1024)/mV`: 200 counts per mV, with zero at 1024. The gain defaults to 200.
 fn gain_baseline_and_unit(field: Option<&str>) -> Option<(f64, Option<i32>, String)> {
     let field = field.unwrap_or("200");
     let (number, unit) = field.split_once('/').unwrap_or((field, "mV"));
@@ -304,27 +307,28 @@ fn wrong(line: usize, what: &str) -> Fault {
     Fault::Line { line, what: what.into() }
 }
 
-/// What stands for each code of an annotation.
+/// Annotation symbols, indexed by annotation code.
 const CODES: &str = " NLRaVFJASEj/Q~ | sT*D\"=pB^t+u?![]en@xf()r";
-/// Codes that belong to the annotation before or after: how far the next one is, and what is said of one.
+/// Pseudo-annotation codes: a time skip before the next annotation, and attributes or text for the previous one.
 const SKIP: u16 = 59;
 const ABOUT_IT: std::ops::RangeInclusive<u16> = 60..=62;
 const TEXT: u16 = 63;
 
-/// The annotations of a file such as `100.atr`: number of the sample, and what is there, as a letter (`N`: a normal beat).
+/// Parses an annotation file such as `100.atr` into sample numbers and symbols (`N` is a normal beat).
 ///
 /// # Errors
-/// [`Fault::Header`] for a file that ends in the middle or goes back.
+/// [`Fault::Header`] if the file is truncated or a sample number is negative.
 pub fn annotations(bytes: &[u8]) -> Result<Vec<(u64, char)>, Fault> {
     Ok(annotations_with_text(bytes)?.into_iter().map(|(sample, code, _)| (sample, code)).collect())
 }
 
-/// As [`annotations`], each with its text. That of a rhythm change (`+`) names the rhythm, such as `(AFIB`.
+/// Like [`annotations`], but includes each annotation's text. For a rhythm change (`+`), the text names the rhythm,
+/// such as `(AFIB`.
 ///
 /// # Errors
-/// Those of [`annotations`].
+/// See [`annotations`].
 pub fn annotations_with_text(bytes: &[u8]) -> Result<Vec<(u64, char, String)>, Fault> {
-    let bad = || Fault::Header("is no annotation file, or a part of it is missing".into());
+    let bad = || Fault::Header("is truncated or is not an annotation file".into());
     let mut words = bytes.as_chunks::<2>().0.iter().map(|word| u16::from_le_bytes(*word));
     let (mut found, mut at) = (Vec::new(), 0_i64);
     loop {
@@ -364,7 +368,7 @@ mod tests {
         Header::parse(text).unwrap_err().to_string()
     }
 
-    /// Microvolts of the signal at a place, whatever they add up to.
+    /// Decodes the signal at index `place` to microvolts, ignoring the checksum.
     fn microvolts(text: &str, place: usize, bytes: &[u8]) -> Result<Vec<i32>, Fault> {
         let header = Header::parse(text).unwrap();
         let signal = Signal { checksum: None, ..header.signals[place].clone() };
@@ -372,11 +376,11 @@ mod tests {
     }
 
     #[test]
-    fn a_header_and_its_samples_become_microvolts() {
+    fn samples_decode_to_microvolts() {
         let header = Header::parse(HEADER).unwrap();
         let signal = &header.signals[0];
         assert_eq!((signal.rate_hz, signal.file.as_str(), signal.name.as_str()), (360.0, "100.dat", "MLII"));
-        // 1024 and -1, then 1024 - 2041 = -1017 alone in two bytes.
+        // Three bytes encode 1024 and -1. The last two encode the unpaired sample -1017.
         let bytes = [0x00, 0xf4, 0xff, 0x07, 0x0c];
         let signal = Signal { checksum: Some(1024 - 1 - 1017), ..signal.clone() };
         assert_eq!(header.samples(&signal, &bytes).unwrap(), [0, -5125, -10205]);
@@ -399,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_of_other_files_and_rates_are_told_apart() {
+    fn signals_with_different_files_and_rates_decode() {
         let text = "r 3 100 2\na.dat 80 1000\nb.dat 80x2 1000/NU 8 0 0 0 0 PLETH\na.dat 80 1000\n";
         assert_eq!(microvolts(text, 2, &[128, 129, 128, 130]).unwrap(), [1, 2]);
         assert_eq!(microvolts(text, 1, &[129, 130, 131, 132]).unwrap(), [1, 2, 3, 4]);
@@ -408,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn what_contradicts_itself_is_refused() {
+    fn length_and_checksum_mismatches_are_rejected() {
         let header = Header::parse(HEADER).unwrap();
         for wrong in [&[][..], &[0; 4], &[0; 6], &[0; 7]] {
             assert!(microvolts(HEADER, 0, wrong).unwrap_err().to_string().contains("3 samples"), "{wrong:?}");
@@ -420,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_of_other_things_are_refused() {
+    fn invalid_and_unsupported_headers_are_rejected() {
         assert!(refused("").contains("empty"));
         assert!(refused("100/3 1 360 9\n").contains("several segments"));
         assert!(refused("100 0 360 9\n").contains("1 to 64"));
@@ -443,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn annotations_are_read_over_texts_and_far_skips() {
+    fn annotations_with_text_and_skips_parse() {
         let words = |words: &[u16]| words.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>();
         let (normal, ventricular) = (1 << 10, 5 << 10);
         let text = [TEXT << 10 | 3, u16::from_le_bytes(*b"(N"), 0];

@@ -1,4 +1,4 @@
-//! What a key means: digits make a number, a letter acts at once, a colon begins a line of words. It knows no device.
+//! Interprets key presses: digits form a menu number, a letter acts immediately, and a colon starts a typed command.
 
 use host::terminal::Input;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
@@ -6,26 +6,26 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use super::Menu;
 use crate::act::Act;
 
-/// Longest line of words.
+/// Maximum length of a typed command.
 const LONGEST: usize = 60;
 
-/// What its person wants.
+/// The result of interpreting user input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wish {
-    /// This of the device.
+    /// A command to send to the device.
     Act(Act),
-    /// Something without a meaning, and what to say about it.
+    /// Invalid input, with the error message to show.
     Wrong(String),
-    /// Nothing but perhaps a fresh picture.
+    /// No action other than redrawing the screen.
     Nothing,
 }
 
-/// What is being typed: digits, or words behind a colon.
+/// The input buffer: a menu number, or a colon followed by a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Typed(pub(super) String);
 
 impl Typed {
-    /// The wish behind an input.
+    /// Processes one input event and returns the resulting action.
     pub fn take(&mut self, input: &Input, state: &impl Menu) -> Wish {
         let Input::Key(KeyEvent { code, modifiers, .. }) = input else { return Wish::Nothing };
         if modifiers.contains(KeyModifiers::CONTROL) {
@@ -66,7 +66,7 @@ impl Typed {
         }
         let act = typed.parse().ok().and_then(|number| state.number(number));
         act.map_or_else(
-            || Wish::Wrong(format!("there is no option {typed}; there are 1 to {}", M::NUMBERS)),
+            || Wish::Wrong(format!("there is no option {typed}; choose 1 to {}", M::NUMBERS)),
             Wish::Act,
         )
     }
@@ -74,7 +74,7 @@ impl Typed {
 
 fn wrong(key: &str) -> Wish {
     Wish::Wrong(format!(
-        "{key} means nothing here; type a number and Enter, a letter of the menu, or : and words"
+        "{key} is not an option; type a menu letter, a number and Enter, or :command"
     ))
 }
 
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_letters_and_words_are_understood() {
+    fn numbers_letters_and_commands_are_accepted() {
         assert_eq!(type_in("1"), Wish::Nothing);
         assert_eq!(type_in("1\n"), act("temperature +0.5"));
         assert_eq!(type_in("12\n"), act("z -0.1"));
@@ -125,9 +125,9 @@ mod tests {
     }
 
     #[test]
-    fn what_means_nothing_is_told_so() {
+    fn invalid_input_gives_an_error_message() {
         for (text, said) in
-            [("99\n", "no option 99"), ("?", "? means nothing"), (":fly\n", "no word that it knows")]
+            [("99\n", "no option 99"), ("?", "? is not an option"), (":fly\n", "not a valid command")]
         {
             let Wish::Wrong(told) = type_in(text) else { panic!("{text}") };
             assert!(told.contains(said), "{told}");
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn control_c_ends_the_device() {
+    fn ctrl_c_stops_the_device() {
         let state = unpaired();
         let interrupt = Input::Key(KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL));
         assert_eq!(Typed::default().take(&interrupt, &state), Wish::Act(Act::Stop));

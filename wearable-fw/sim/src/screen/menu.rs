@@ -1,5 +1,5 @@
-//! The menu: the twelve options of the first simulator by their numbers, the new ones by numbers and letters. One table
-//! for what is shown and what a key does.
+//! The simulator's menu. Options 1 to 12 keep the legacy simulator's numbers. The same tables define both the labels
+//! and the key bindings.
 
 use provision::device::Action;
 use wearable_core::mode::Switch;
@@ -10,10 +10,10 @@ use crate::{
     scenario,
 };
 
-/// What an entry's number becomes.
+/// Builds a numbered option's change from its direction, +1 or -1.
 type Numbered = fn(i32) -> Body;
 
-/// Numbered options, more and less: what they change, and by how much. The first six are those of the first simulator.
+/// Pairs of increase and decrease options: label, step and change. The first six pairs match the legacy simulator.
 const NUMBERED: [(&str, &str, Numbered); 8] = [
     ("body", "0.5 C", |sign| Body::Temperature(Change::By(50 * sign))),
     ("MCU", "0.5 C", |sign| Body::Mcu(Change::By(50 * sign))),
@@ -25,23 +25,23 @@ const NUMBERED: [(&str, &str, Numbered); 8] = [
     ("SpO2", "2 %", |sign| Body::Spo2(Change::By(20 * sign))),
 ];
 
-/// Letters, in the order of the screen, row by row.
+/// Shortcut letters in display order, row by row.
 const LETTERS: [char; 23] = [
     'b', 'n', 'h', 'j', 'd', 'f', 'z', 'x', 'l', 's', 'w', 'm', 'y', 'r', 'c', 'o', 'i', 'v', 'p', 't', 'u',
     'k', 'e',
 ];
-/// Letters in a row.
+/// Number of shortcuts per menu row.
 const IN_A_ROW: usize = 3;
-/// What the screen itself does, in the last place.
-pub(super) const OWN: &str = ": words q quit";
-/// Charge of a battery that is low, percent.
+/// Menu hint for the keys that the screen handles itself.
+pub(super) const OWN: &str = ":command  q quit";
+/// Charge set by the "battery low" option, in percent.
 const LOW: u8 = 9;
 const DELAY_MS: u32 = 500;
 const SKEW_SECONDS: u32 = 90;
 
-/// What keys do on a kind of device, as it is now.
+/// Maps menu keys to commands, given a device's current state.
 pub trait Menu {
-    /// Its numbers go from 1 to this.
+    /// The highest menu number.
     const NUMBERS: usize;
 
     fn number(&self, number: usize) -> Option<Act>;
@@ -61,7 +61,7 @@ impl Menu for DeviceState {
     }
 }
 
-/// Two entries of [`NUMBERED`] in a line.
+/// Formats two entries of [`NUMBERED`] side by side.
 pub(super) fn steps(left: usize, right: usize) -> String {
     let pair = |at: usize| {
         NUMBERED.get(at).map_or_else(String::new, |(what, step, _)| {
@@ -72,20 +72,21 @@ pub(super) fn steps(left: usize, right: usize) -> String {
     format!("{:<23}{}", pair(left), pair(right))
 }
 
-/// The menu, line by line, at most 45 columns wide.
+/// Returns the menu's lines. Each fits in the 44 columns that an 80-column terminal leaves beside the readings.
 pub(super) fn lines(state: &DeviceState) -> Vec<String> {
     let mut lines = vec![steps(0, 3), steps(1, 4), steps(2, 5), steps(6, 7)];
-    lines.push("17 light 18 motion 19 temperature 20 ECG NACK".into());
+    lines.push("NACK: 17 optical  18 motion  19 temp  20 ECG".into());
     let cell = |letter: &char| {
         let label = option(*letter, state).map(|(label, _)| label).unwrap_or_default();
         format!("{letter} {label:<13}")
     };
-    let cells: Vec<String> = LETTERS.iter().map(cell).chain([OWN.to_owned()]).collect();
+    // "e call for help" fills its cell, so the entry after it needs its own gap.
+    let cells: Vec<String> = LETTERS.iter().map(cell).chain(["  q quit".to_owned()]).collect();
     lines.extend(cells.chunks(IN_A_ROW).map(|row| row.concat().trim_end().to_owned()));
     lines
 }
 
-/// What a number does.
+/// Returns the command for a menu number.
 fn act_of_number(number: usize, state: &DeviceState) -> Option<Act> {
     if let Some(sensor) = number.checked_sub(2 * NUMBERED.len() + 1).and_then(|at| Sensor::ALL.get(at)) {
         return Some(Act::Nack { sensor: *sensor, on: state.faults.mute().all(|mute| mute != *sensor) });
@@ -93,7 +94,7 @@ fn act_of_number(number: usize, state: &DeviceState) -> Option<Act> {
     step(number)
 }
 
-/// The switch, to Configuration or back.
+/// Returns the label and command that move the slide switch to Configuration or Working.
 pub(super) const fn slide(configuration: bool) -> (&'static str, Act) {
     (
         if configuration { "slide: Conf." } else { "slide: Work." },
@@ -101,13 +102,13 @@ pub(super) const fn slide(configuration: bool) -> (&'static str, Act) {
     )
 }
 
-/// What a number of [`NUMBERED`] does.
+/// Returns the command for an option number in [`NUMBERED`].
 pub(super) fn step(number: usize) -> Option<Act> {
     let (_, _, body) = NUMBERED.get(number.checked_sub(1)? / 2)?;
     Some(Act::Body(body(if number % 2 == 1 { 1 } else { -1 })))
 }
 
-/// What a letter is called now, and what it does. `:` and `q` are the screen's own.
+/// Returns a shortcut's current label and command. The input handler deals with `:` and `q`.
 fn option(letter: char, state: &DeviceState) -> Option<(&'static str, Act)> {
     let contact = state.contact;
     let choose = |now: bool, if_so: &'static str, if_not: &'static str| if now { if_so } else { if_not };
@@ -117,7 +118,7 @@ fn option(letter: char, state: &DeviceState) -> Option<(&'static str, Act)> {
         'f' => (choose(contact.finger, "finger off", "finger on"), Act::Body(Body::Finger(!contact.finger))),
         'l' => (choose(contact.leads, "lead off", "lead on"), Act::Body(Body::Leads(!contact.leads))),
         'm' => (choose(contact.shakes, "arm still", "arm shakes"), Act::Body(Body::Shake(!contact.shakes))),
-        'c' => ("next course", Act::Scenario(next_scenario(&state.scenario))),
+        'c' => ("new scenario", Act::Scenario(next_scenario(&state.scenario))),
         'b' => ("button press", Act::Person(Person::Press(200))),
         'e' => ("call for help", Act::Person(Person::Twice)),
         'j' => ("hold 2.5 s", Act::Person(Person::Press(2_500))),
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_twelve_options_of_the_first_simulator_are_where_they_were() {
+    fn options_1_to_12_match_the_legacy_simulator() {
         let expected = [
             "temperature +0.5",
             "temperature -0.5",
@@ -199,10 +200,10 @@ mod tests {
     }
 
     #[test]
-    fn every_letter_on_the_screen_does_what_it_says_and_says_it_in_time() {
+    fn shortcuts_are_listed_and_follow_device_state() {
         let mut state = state();
         let shown = lines(&state).join("\n");
-        assert!(lines(&state).iter().all(|line| line.len() <= 45), "{shown}");
+        assert!(lines(&state).iter().all(|line| line.len() <= 44), "{shown}");
         for letter in LETTERS {
             let (label, _) = option(letter, &state).unwrap();
             assert!(shown.contains(&format!("{letter} {label}")), "{letter} in\n{shown}");
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn all_scenarios_come_round() {
+    fn next_scenario_cycles_through_all_scenarios() {
         let mut name = Name::of("normal");
         let all = scenario::built_in().count();
         let seen: Vec<Name> = (0..all)

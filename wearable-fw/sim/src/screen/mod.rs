@@ -1,5 +1,5 @@
-//! The device's face in a terminal. It owns the terminal while it runs and gives it back on every way out; what is drawn
-//! is in `view` and `trace`, what can be chosen in `menu`, what a key means in `input`.
+//! The simulator's terminal interface, which restores the terminal on every exit path. `view` and `trace` draw, `menu`
+//! defines the options, and `input` interprets keys.
 
 mod input;
 mod menu;
@@ -32,13 +32,13 @@ use crate::{
     agent::{Device, DeviceError, DeviceEvent, DeviceState, Ended, Order},
 };
 
-/// How its person is told, and answers.
+/// The user interface: full-screen or plain text.
 enum Face {
     Picture(Page, Receiver<Input>),
     Plain(Plain),
 }
 
-/// From its person.
+/// User input: a terminal event or a line of text.
 enum Entry {
     Input(Input),
     Line(String),
@@ -68,15 +68,15 @@ impl Face {
     }
 }
 
-/// Shows a device, or says what there would be to see, until its person quits or it ends by itself.
+/// Runs the full-screen or plain-text interface until the user quits or the device stops.
 ///
 /// # Errors
-/// The terminal's. What the device ended with is the inner result.
+/// Fails on a terminal error. The inner result is the device's own outcome.
 pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended, DeviceError>> {
     let mut face = Face::open(form).context("cannot use this terminal; try --plain or --headless")?;
     let mut signals = Signals::listen(is_terminal()).context("cannot wait for signals")?;
     let colours = has_colours();
-    let mut message = if device.is_new { "a new wearable was made".to_owned() } else { String::new() };
+    let mut message = if device.is_new { "created a new wearable".to_owned() } else { String::new() };
     let mut typed = Typed::default();
     let mut stopping = false;
     let mut events_open = true;
@@ -95,11 +95,11 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
                 return device.task.await.context("the device failed");
             },
             event = device.events.recv(), if events_open => match event {
-                // A new code brings its page to the front.
+                // Open the provisioning page when there is a new code.
                 Some(DeviceEvent::Provisioning(view)) => if view.qr_code_data.is_some() && view.pairing_code != shown_code {
                     (is_provisioning, shown_code) = (true, view.pairing_code);
                 } else if view.is_provisioned && !view.provisioning_state.is_ready() && !view.provisioning_state.is_under_way() {
-                    // A device that is worn shows its vitals again.
+                    // Return to the vitals once provisioning has finished.
                     is_provisioning &= shown_code.take().is_none();
                     message = view.error_message.unwrap_or(message);
                 },
@@ -134,7 +134,7 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
             () = signals.next(), if !stopping => stopping = true,
         }
         if stopping {
-            let said = format!("stopping; {} samples wait and are kept", screen.state.waiting);
+            let said = format!("stopping; {} unsent samples remain stored", screen.state.waiting);
             is_news |= said != message;
             message = said;
             device.order(Act::Stop).await;
@@ -142,7 +142,7 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
     }
 }
 
-/// Has it done; a hand that holds a button is not waited for.
+/// Sends a command and returns the message to show. Does not wait for a button press to finish.
 async fn order(device: &Device, act: Act) -> String {
     let holds = matches!(act, Act::Person(Person::Press(_)));
     let (done, outcome) = oneshot::channel();
@@ -157,14 +157,14 @@ async fn order(device: &Device, act: Act) -> String {
     }
 }
 
-/// What is worth a line beyond what the screen shows anyway; `refusal` is what it shows as long as it lasts.
+/// Returns the status message for an event, if it needs one. `refusal` is already on screen and is not repeated.
 fn news(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
     let DeviceEvent::Device(event) = event else {
         return match event {
             DeviceEvent::Hotspot(view) => Some(view.to_string()),
             DeviceEvent::NotStored(reason) => Some(format!("a sample could not be stored: {reason}")),
             DeviceEvent::Booted { why, report } => Some(format!(
-                "{why}: started again as {}, {} samples kept",
+                "{why}: restarted as {}, {} samples kept",
                 report.mode, report.samples.waiting
             )),
             DeviceEvent::Found(report) if report.configuration_damaged => {
@@ -177,15 +177,15 @@ fn news(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
         Event::Refused(reason) if refusal == Some(reason) => None,
         Event::Mode { from, to } => Some(format!("from {from} to {to}")),
         Event::Lost(gap) => {
-            Some(format!("no room: {} samples given up ({} to {})", gap.samples, gap.first.0, gap.last.0))
+            Some(format!("storage full: {} samples dropped ({} to {})", gap.samples, gap.first.0, gap.last.0))
         }
         Event::Refused(reason) => Some(format!("refused: {reason}")),
         Event::Storage(error) => Some(format!("the flash failed: {error}")),
         Event::Bound { doctor, .. } => Some(format!("paired with {doctor}")),
         Event::ResetAsked => {
-            Some("erase keys, binding and samples? press the button (b) or y within 30 s".into())
+            Some("erase keys, pairing and samples? press the button (b) or y within 30 s".into())
         }
-        Event::ResetDone => Some("keys, binding and samples are erased; the device's identity stays".into()),
+        Event::ResetDone => Some("keys, pairing and samples are erased; the device keeps its identity".into()),
         Event::Settings(settings) => {
             let cadence = settings.cadence();
             Some(format!(
@@ -197,7 +197,7 @@ fn news(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
         Event::Waveform(request) => {
             Some(format!("the gateway asks for {} for {} s", request.signal, request.seconds))
         }
-        Event::Restart => Some("an update is ready: starting again".into()),
+        Event::Restart => Some("restarting to apply a firmware update".into()),
         _ => None,
     }
 }

@@ -1,4 +1,4 @@
-//! The face of a Pico box: a picture, sentences or event lines. Keys and menu are the wearable's, as far as a box has them.
+//! The legacy device's interface: full-screen, plain text or JSON events. It uses a subset of the wearable's menu.
 
 use std::{future::pending, io, time::Duration};
 
@@ -37,7 +37,7 @@ use crate::{
     pico_box::{Running, Slide, State},
 };
 
-/// From one picture to the next.
+/// Screen refresh interval.
 const REDRAW: Duration = Duration::from_millis(200);
 
 impl Menu for State {
@@ -58,16 +58,16 @@ enum Face {
     Json(EventLines),
 }
 
-/// Shows a box until it ends or is ended.
+/// Runs the legacy device's interface until the device stops or the user quits.
 ///
 /// # Errors
-/// The terminal's, and what the box ended with.
+/// Fails on a terminal or device error.
 pub async fn show(Running { orders, state, mut lines, mut task }: Running, form: Form) -> anyhow::Result<()> {
     let mut signals =
         Signals::listen(form != Form::Json && is_terminal()).context("cannot wait for signals")?;
     let mut face = Face::open(form).context("cannot use this terminal; try --plain or --headless")?;
     loop {
-        // All lines are told before the end is.
+        // The select is biased so that all events are shown before the device's exit is handled.
         let wish = tokio::select! {
             biased;
             () = signals.next() => Wish::Act(Act::Stop),
@@ -122,7 +122,7 @@ impl Face {
         Ok(())
     }
 
-    /// Waits for its person. May be cancelled.
+    /// Waits for user input and returns the resulting action. Cancel-safe.
     async fn wish(&mut self, state: &watch::Receiver<State>) -> io::Result<Wish> {
         let now = || state.borrow().clone();
         let tell = |lines: Vec<String>| lines.iter().try_for_each(|line| print(line)).map(|()| Wish::Nothing);

@@ -1,4 +1,4 @@
-//! The same in sentences: what the picture would show is said when it changes, and lines are typed in the place of keys.
+//! The plain-text interface, which prints changes as lines of text and reads typed lines instead of key presses.
 
 use std::io::{self, Write};
 
@@ -16,16 +16,16 @@ use super::{Input, Menu, Screen, Typed, Wish, menu, provisioning};
 use crate::act::Act;
 
 pub(super) const HELP: &str =
-    "Press Enter to hear how it is. Type ? for what can be done, or q to end it; then press Enter.";
+    "Press Enter for the status. Type ? for the options, or q to quit; then press Enter.";
 
-/// What was said, and who types.
+/// The plain-text interface's input, and the output it printed last.
 pub(super) struct Plain {
     pub(super) lines: Lines,
     teller: Teller,
     clock: Clock,
-    /// What its person was told to know or do.
+    /// The notices printed last, or `None` before the first output.
     notice: Option<Vec<String>>,
-    /// How its provisioning stood, without what changes by itself.
+    /// The provisioning status printed last, without its countdown and rotating QR code.
     provisioning: Option<View>,
 }
 
@@ -40,7 +40,7 @@ impl Plain {
         }
     }
 
-    /// Says what is new. `message`: what just happened, if something did.
+    /// Prints `message`, if any, and whatever has changed since the last call.
     pub(super) fn tell(&mut self, screen: &Screen, message: Option<&str>) -> io::Result<()> {
         let now = self.clock.now().wall;
         if self.notice.is_none() {
@@ -52,7 +52,7 @@ impl Plain {
         }
         if let Some(view) = &screen.state.provisioning {
             let lasting = View { expiration_time: 0, qr_code_data: None, ..view.clone() };
-            // The window of the button has its notice.
+            // Skip pairing by button, which has its own notice.
             if self.provisioning.replace(lasting.clone()) != Some(lasting) && screen.state.code.is_none() {
                 provisioning::sentences(view).iter().try_for_each(|line| self.teller.say(now, line))?;
             }
@@ -62,7 +62,7 @@ impl Plain {
         notice.iter().filter(|line| !said.contains(line)).try_for_each(|line| self.teller.say(now, line))
     }
 
-    /// What a line means: a number or a letter of the menu, or words.
+    /// Interprets an input line as a menu number, a shortcut letter or a command.
     pub(super) fn take(line: &str, screen: &Screen) -> io::Result<Wish> {
         match line {
             "" => {
@@ -73,7 +73,7 @@ impl Plain {
             "?" | "help" => {
                 menu::lines(&screen.state).iter().try_for_each(|line| print(line))?;
                 screen.state.provisioning.iter().try_for_each(|view| print(&provisioning::offer(view)))?;
-                print("Type a number, a letter or words such as: finger off")?;
+                print("Type a number, a letter or a command such as: finger off")?;
                 Ok(Wish::Nothing)
             }
             "quit" => Ok(Wish::Act(Act::Stop)),
@@ -97,7 +97,7 @@ pub(super) fn wish(line: &str, state: &impl Menu) -> Wish {
     wishes.find(|wish| *wish != Wish::Nothing).unwrap_or(Wish::Nothing)
 }
 
-/// Without the blanks that put columns below one another.
+/// Converts a screen line to plain text without column padding.
 fn sentence(line: &Line<'_>) -> String {
     line.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -114,7 +114,7 @@ mod tests {
     };
 
     #[test]
-    fn a_line_means_what_its_keys_mean_and_words_need_no_colon() {
+    fn lines_accept_menu_keys_and_commands_without_colon() {
         let id = DeviceId::from_random([5; 16]);
         let state =
             DeviceState::new("W1".parse().unwrap(), id, Mode::Unprovisioned, Name::of("normal"), Speed::REAL);

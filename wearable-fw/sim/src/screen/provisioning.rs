@@ -1,4 +1,4 @@
-//! The page for provisioning: what it shows and what its keys mean, and the same in sentences.
+//! The provisioning page: its layout, key bindings and plain-text version.
 
 use host::terminal::Input;
 use provision::{certificate::Status, device::Action, state::State, view::View};
@@ -12,10 +12,10 @@ use ratatui::{
 use super::{Screen, Wish};
 use crate::act::{Act, Person};
 
-/// Leads to the page, and back.
+/// The key that opens and closes the provisioning page.
 pub(super) const KEY: char = 'g';
 
-/// How the menu leads to it.
+/// Returns the menu hint for the provisioning page.
 pub(super) fn offer(view: &View) -> String {
     if view.provisioning_state == State::Provisioned && view.certificate_status == Status::None {
         format!("{KEY} provisioning: paired without a certificate; add one there")
@@ -24,7 +24,7 @@ pub(super) fn offer(view: &View) -> String {
     }
 }
 
-/// Without a frame at the sides: the QR code needs the columns.
+/// Draws the provisioning page without side borders, to leave room for the QR code.
 pub(super) fn draw(frame: &mut Frame<'_>, title: Line<'_>, screen: &Screen, view: &View) {
     let foot = format!(" Esc back  e call for help  q quit  {}", screen.message);
     let block = Block::new().borders(Borders::TOP | Borders::BOTTOM).title(title);
@@ -32,7 +32,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, title: Line<'_>, screen: &Screen, view
     frame.render_widget(block.title_bottom(format!("{} ", foot.trim_end())), frame.area());
 }
 
-/// What a key means on the page; `None`: back to the menu.
+/// Handles a key on the provisioning page. `None` means return to the menu.
 pub(super) fn take(input: &Input, view: &View) -> Option<Wish> {
     let Input::Key(key) = input else { return Some(Wish::Nothing) };
     let button = view.buttons().into_iter().find(|(letter, ..)| key.code.is_char(*letter));
@@ -45,7 +45,7 @@ pub(super) fn take(input: &Input, view: &View) -> Option<Wish> {
     }
 }
 
-/// For whoever reads lines or has them read aloud: the QR code is only offered.
+/// Returns the page as plain text, suitable for screen readers. The QR code is printed only on request.
 pub(super) fn sentences(view: &View) -> Vec<String> {
     let qr = view.qr_code_data.as_ref().map(|_| (KEY, "Print the QR code", Action::Show));
     let buttons = qr.into_iter().chain(view.buttons());

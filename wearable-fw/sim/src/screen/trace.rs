@@ -1,4 +1,4 @@
-//! The newest of the ECG as a curve. Owns its scale; knows neither beats nor rates.
+//! Draws the latest ECG samples as an automatically scaled trace.
 
 use ratatui::{
     style::{Color, Style},
@@ -10,10 +10,10 @@ use ratatui::{
     },
 };
 
-/// A curve lower than this, in microvolt, is drawn as low as it is.
+/// Minimum vertical range in microvolts, so that small signals are not magnified.
 const LEAST_SPAN: i32 = 1_000;
 
-/// The curve of `microvolts`, oldest on the left.
+/// Returns a widget that plots the ECG, with the oldest sample on the left.
 pub(super) fn trace(microvolts: &[i32], colour: Color) -> impl Widget {
     let low = microvolts.iter().copied().min().unwrap_or_default();
     let high = microvolts.iter().copied().max().unwrap_or_default().max(low.saturating_add(LEAST_SPAN));

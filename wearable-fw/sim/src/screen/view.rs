@@ -1,5 +1,5 @@
-//! The picture: a pure function of what is known. A number is shown with its unit and quality, or `--` with the reason
-//! why there is none; never an old number.
+//! Renders the wearable's screen from its state. Each reading has its unit and quality, or `--` and the reason it is
+//! missing. Stale values are never shown.
 
 use std::time::Duration;
 
@@ -25,25 +25,25 @@ use wearable_core::{
 use super::{input::Typed, menu, provisioning, trace::trace};
 use crate::agent::DeviceState;
 
-/// Everything that the picture depends on.
+/// All the state needed to draw the screen.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Screen {
     pub state: DeviceState,
-    /// The last thing worth saying; empty for none.
+    /// The latest status message, or empty if there is none.
     pub message: String,
-    /// What is being typed.
+    /// The user's unfinished input.
     pub typed: Typed,
-    /// Whether the page for provisioning is in front.
+    /// Whether the provisioning page is open.
     pub is_provisioning: bool,
-    /// Whether colours are wanted.
+    /// Whether to use colours.
     pub colours: bool,
 }
 
-/// A curve with fewer lines says nothing.
+/// Minimum height in rows of a legible ECG trace.
 pub(super) const LEAST_CURVE: u16 = 6;
-/// The column of numbers.
+/// Width of the readings column.
 const NUMBERS: u16 = 34;
-/// Lines of the menu.
+/// Height of the menu in rows.
 const MENU: u16 = 13;
 
 pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
@@ -60,7 +60,7 @@ pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
     let notice = screen.notice();
     let notice_height = notice.iter().map(|line| wrapped(&line.to_string(), inner.width)).sum();
     let notice = Paragraph::new(notice).wrap(Wrap { trim: true });
-    // What is wrong comes before the menu where there is no room for both.
+    // Notices and rhythm findings take priority over the menu when space is short.
     let heights = [
         Constraint::Length(3),
         Constraint::Length(notice_height),
@@ -83,7 +83,7 @@ pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
     frame.render_widget(Paragraph::new(screen.foot()), foot);
 }
 
-/// How many lines words take.
+/// Returns the number of lines that `text` occupies when wrapped to `width`.
 fn wrapped(text: &str, width: u16) -> u16 {
     let mut column = 0;
     text.split(' ').fold(1, |lines: u16, word| {
@@ -135,7 +135,7 @@ impl Screen {
                 Span::styled(format!("{}{with}", state.mode), self.style(colour)),
                 Span::raw(format!("  slide {switch}{button}  ")),
                 Span::styled(battery, battery_style),
-                Span::raw(format!("  course {}", state.scenario.as_str())),
+                Span::raw(format!("  scenario {}", state.scenario.as_str())),
             ]),
             Line::from(counts),
             Line::from(format!("device  {}{}", state.id, self.wire())),
@@ -160,7 +160,7 @@ impl Screen {
         Some(Line::from(vec![Span::raw("rhythm  "), Span::styled(text, self.style(colour))]))
     }
 
-    /// What is done to the way to the gateway.
+    /// Lists the active network and sensor faults for the status line.
     fn wire(&self) -> String {
         let condition = self.state.condition;
         let mut said = String::new();
@@ -168,7 +168,7 @@ impl Screen {
             said += "  NETWORK OFF";
         }
         if condition.delay > Duration::ZERO {
-            said += &format!("  LATE {}", Readable(condition.delay));
+            said += &format!("  DELAY {}", Readable(condition.delay));
         }
         if condition.wrong_gateway {
             said += "  FAKE GATEWAY";
@@ -185,7 +185,7 @@ impl Screen {
         said
     }
 
-    /// What its person should know or do.
+    /// Returns the notices to show: pairing code, refusal, pairing hint and disconnection reason.
     pub(super) fn notice(&self) -> Vec<Line<'static>> {
         let state = &self.state;
         let code = state.code.map(|code| {
@@ -209,7 +209,7 @@ impl Screen {
         [code, refusal, todo, lost].into_iter().flatten().collect()
     }
 
-    /// The patient's numbers one by one, the device's together.
+    /// Returns one line per vital sign, followed by the device's technical readings in compact form.
     pub(super) fn numbers(&self) -> Vec<Line<'static>> {
         let Some(step) = &self.state.step else { return vec![Line::from("no sample yet")] };
         let all = quantities(&step.sensed.second);
@@ -267,7 +267,7 @@ impl Screen {
         let Typed(typed) = &self.typed;
         vec![
             Line::from(vec![
-                Span::raw("Insert your option (number, Enter; letter; : and words): "),
+                Span::raw("Insert your option (number, Enter; letter; :command): "),
                 Span::styled(format!("{typed}_"), self.style(Color::Cyan)),
             ]),
             Line::styled(self.message.clone(), self.style(Color::Yellow)),
@@ -289,7 +289,7 @@ fn is_of_device(quantity: &Quantity) -> bool {
     device.iter().any(|known| quantity.code == known.code)
 }
 
-/// As people write it, not as UCUM does.
+/// Formats a measurement with a conventional unit instead of its UCUM code.
 fn shown(quantity: &Quantity, measured: &Measurement) -> String {
     let unit = match quantity.unit.as_str() {
         "Cel" => "C",
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_matters_has_room_on_the_smallest_terminal() {
+    fn essential_content_fits_80_by_24() {
         let (text, _) = drawn(&screen("normal", 60), 80, 24);
         for expected in [
             "SIMULATED wearable W001",
@@ -372,7 +372,7 @@ mod tests {
             "Working/Online with D001",
             "slide Working",
             "battery 100 %",
-            "course normal",
+            "scenario normal",
             "taken 120  acknowledged 118  waiting 2  lost 0  every 1 s, sent every 1 s",
             "/min",
             "skin temperature",
@@ -387,7 +387,21 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_is_two_dashes_and_the_reason() {
+    fn menu_is_not_cut_off_at_80_columns() {
+        let mut screen = screen("normal", 1);
+        // These two states have the longest labels.
+        for (battery, late) in [(100, false), (4, true)] {
+            (screen.state.battery, screen.state.faults.late) = (battery, late);
+            let (text, _) = drawn(&screen, 80, 24);
+            for line in menu::lines(&screen.state) {
+                assert!(text.contains(&line), "{line:?} in\n{text}");
+            }
+            assert!(text.contains("e call for help  q quit"), "{text}");
+        }
+    }
+
+    #[test]
+    fn missing_reading_shows_dashes_and_reason() {
         let (text, _) = drawn(&screen("finger-off", 36), 90, 24);
         let line = text.lines().find(|line| line.contains("SpO2 ")).unwrap();
         assert!(line.contains("-- finger off"), "{line}");
@@ -396,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_400_samples_of_the_ecg_are_a_curve_where_there_is_room() {
+    fn ecg_trace_is_drawn_only_when_it_fits() {
         let screen = screen("normal", 3);
         assert_eq!(screen.state.trace.len(), 400);
         let (tall, _) = drawn(&screen, 100, 40);
@@ -407,7 +421,7 @@ mod tests {
                 cells.filter(|cell| ('\u{2801}'..='\u{28ff}').contains(cell)).count()
             })
             .collect();
-        assert!(dots[1..99].iter().all(|dots| *dots > 0), "without a gap: {dots:?}");
+        assert!(dots[1..99].iter().all(|dots| *dots > 0), "the trace must have no gaps: {dots:?}");
         assert!(dots.iter().any(|dots| *dots >= 5), "an R wave stands out: {dots:?}");
         let (low, _) = drawn(&screen, 80, 24);
         assert!(!low.contains("ECG, the last"), "{low}");
@@ -422,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_is_said_in_words() {
+    fn faults_are_shown_as_text() {
         let mut screen = screen("normal", 1);
         screen.state.mode = Mode::Working(Link::Offline);
         screen.state.lost_because = Some("no gateway there".into());
@@ -440,7 +454,7 @@ mod tests {
             "no gateway there; samples are kept",
             "64 LOST",
             "NETWORK OFF",
-            "LATE 0.5 s",
+            "DELAY 0.5 s",
             "FAKE GATEWAY  ecg NACKS",
             "button DOWN",
             "n network on",
@@ -457,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_stands_whole_and_the_vital_numbers_with_it() {
+    fn long_refusal_and_vitals_are_both_visible() {
         let mut screen = screen("normal", 60);
         let sentence = "This is NOT the gateway that you paired with. Nothing was sent. ".repeat(4);
         screen.state.refusal = Some(sentence.trim_end().into());
@@ -470,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_paired_is_told_how_to() {
+    fn unpaired_device_shows_pairing_hint() {
         let mut screen = screen("normal", 1);
         screen.state.mode = Mode::Unprovisioned;
         screen.state.doctor = None;
@@ -479,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_certificate_is_offered_one_and_the_page_takes_only_the_keys_that_it_shows() {
+    fn provisioning_page_is_offered_and_handles_its_keys() {
         let view = provision::view::View {
             provisioning_state: State::Provisioned,
             pairing_code: None,
@@ -503,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn without_colours_there_are_none() {
+    fn colours_can_be_disabled() {
         let mut screen = screen("normal", 60);
         screen.colours = false;
         let (_, buffer) = drawn(&screen, 90, 24);
@@ -511,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tiny_terminal_is_no_reason_to_panic() {
+    fn tiny_terminal_does_not_panic() {
         for (width, height) in [(1, 1), (5, 3), (20, 8)] {
             drawn(&screen("normal", 3), width, height);
         }

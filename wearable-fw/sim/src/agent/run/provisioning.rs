@@ -1,6 +1,6 @@
-//! Where the [`Provisioner`], which shows a code and takes the gateway's call, meets the core, which keeps and tests what was pushed.
-//! The configuration is the note of the core's binding. The window of the core's button is told in the same states, and only one of
-//! the two windows is ever open.
+//! Connects the [`Provisioner`], which shows a code and receives a configuration, to the firmware core, which stores
+//! and tests it. The configuration is stored as the opaque note attached to the core's pairing. Pairing by button is
+//! reported with the same states, and only one of the two methods is active at a time.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -24,25 +24,26 @@ use wearable_core::{device::Event, mode::Mode};
 
 use super::{DeviceError, DeviceEvent, Done, Runner, Wake, answer};
 
-/// Between two looks at a countdown.
+/// How often the pairing countdown is refreshed.
 const TICK: Duration = Duration::from_secs(1);
 
 pub(super) struct Provisioning {
     provisioner: Provisioner,
     pushes: mpsc::Receiver<Push>,
-    /// What waits for the loop's next round: opening a port is awaited.
+    /// Actions deferred to the next loop iteration, because opening a port is asynchronous.
     pub(super) asked: VecDeque<(Action, Done)>,
-    /// It was started to be provisioned, and that is neither done nor cancelled.
+    /// Whether `--provision` was given and provisioning has not yet finished or been cancelled.
     is_wanted: bool,
-    /// No code was shown for that since power came.
+    /// Whether the code for `--provision` has yet to be shown since the last boot.
     owes_code: bool,
-    /// It has just got its first gateway, which waits for a sample.
+    /// Whether to sample immediately, because the device was just provisioned for the first time and the gateway awaits
+    /// a sample.
     pub(super) owes_sample: bool,
-    /// That of its binding.
+    /// The configuration stored with the current pairing.
     configuration: Option<Configuration>,
-    /// The provisioner's view at the last look.
+    /// The provisioner's status when it was last read.
     seen: View,
-    /// What was told last, without the countdown.
+    /// The last published status, with its countdown set to zero.
     told: Option<View>,
 }
 
@@ -64,7 +65,7 @@ impl Provisioning {
         }
     }
 
-    /// Waits for a push, or for something new to show. May be cancelled.
+    /// Waits for a pushed configuration or a status change. Cancel-safe.
     pub(super) async fn next(&mut self) -> Wake {
         if !self.asked.is_empty() {
             return Wake::Provisioning(None);
@@ -75,7 +76,7 @@ impl Provisioning {
         }
     }
 
-    /// Whether a gateway may still call.
+    /// Whether a gateway can still connect to provision the device.
     pub(super) fn is_open(&self) -> bool {
         self.provisioner.is_open()
     }
@@ -86,7 +87,7 @@ impl Provisioning {
 }
 
 impl Runner {
-    /// When the program starts.
+    /// Loads the stored configuration and initialises provisioning at program start.
     pub(super) fn begin_provisioning(&mut self) {
         self.provisioning.configuration = self.device.note().and_then(decode);
         if let Some(configuration) = &self.provisioning.configuration
@@ -97,7 +98,7 @@ impl Runner {
         self.power_provisioning();
     }
 
-    /// Whenever power comes: no window is open, and a test that was cut off begins again.
+    /// Resets provisioning after a boot: closes the pairing window and resumes any interrupted connection test.
     pub(super) fn power_provisioning(&mut self) {
         self.device.take_orders();
         self.provisioning.provisioner.close();
@@ -108,7 +109,7 @@ impl Runner {
         }
     }
 
-    /// Follows the core's binding, however that changed.
+    /// Updates the provisioner to match the pairing and configuration stored by the firmware core.
     fn stand(&mut self) {
         let provisioning = &mut self.provisioning;
         let before = std::mem::replace(&mut provisioning.configuration, self.device.note().and_then(decode));
@@ -131,7 +132,8 @@ impl Runner {
         provisioning.owes_sample = !provisioning.seen.is_provisioned;
     }
 
-    /// A configuration is tested on its own network, at its own address, and nowhere else.
+    /// Connects to the gateway. A configuration under test uses only its own Wi-Fi network and address, with no
+    /// fallback.
     pub(super) fn dial(&mut self) {
         match self.device.tested_note().and_then(decode::<Configuration>) {
             Some(tested) => self.cable.dial_at(
@@ -143,7 +145,7 @@ impl Runner {
     }
 
     pub(super) fn adopt(&mut self, Push { granted, configuration, .. }: Push) {
-        // Else its window was closed while it waited.
+        // Ignore the configuration if provisioning was aborted while it was queued.
         if self.provisioning.state() == State::Validating
             && !self.device.adopt(granted, encode(&configuration), self.clock.now())
         {
@@ -151,7 +153,7 @@ impl Runner {
         }
     }
 
-    /// What an event of the core means for provisioning.
+    /// Updates provisioning in response to a firmware event.
     pub(super) fn follow(&mut self, event: &Event) {
         match event {
             Event::Mode { to: Mode::PairingOpen, .. } | Event::ResetDone => {
@@ -167,13 +169,13 @@ impl Runner {
             }
             Event::Mode { from: Mode::Validating, .. } => {
                 self.stand();
-                // Had it passed, it would be further now.
+                // A successful connection test would have moved the state past `Validating`.
                 if self.provisioning.state() == State::Validating && self.provisioning.pushes.is_empty() {
                     self.provisioning.provisioner.failed(Failure::ConnectionTest);
                 }
             }
             Event::Session { .. } => {
-                // Its person said another address, and the gateway is there.
+                // If the session uses a different, user-supplied address, save it in the configuration.
                 let server_url = server_url(ClientKind::Wearable, self.cable.address());
                 if let Some(kept) = self.provisioning.configuration.clone()
                     && kept.server_url != server_url
@@ -191,7 +193,7 @@ impl Runner {
         is_kept
     }
 
-    /// Does what the gateway ordered in the session.
+    /// Executes a provisioning command received from the connected gateway.
     pub(super) fn obey(&mut self, order: &[u8]) {
         let now = self.clock.now();
         match decode(order) {
@@ -220,7 +222,7 @@ impl Runner {
         if self.keep(&next) { Ok(certificate.serial) } else { Err(Failure::Configuration) }
     }
 
-    /// Does what the command line, its person and its gateway have asked for.
+    /// Executes pending provisioning actions from the command line, the user and the gateway.
     pub(super) async fn provision(&mut self) -> Result<(), DeviceError> {
         if self.provisioning.is_wanted && self.provisioning.owes_code && self.device.tested_note().is_none() {
             self.provisioning.owes_code = false;
@@ -248,7 +250,7 @@ impl Runner {
             _ => return Err(NotNow(state).into()),
         }
         if action == Action::Cancel {
-            // If it is at rest, the window is the button's.
+            // If the provisioner is idle, the button opened the pairing window, so only the core needs cancelling.
             if !is_at_rest(&self.provisioning.seen) {
                 self.provisioning.provisioner.act(action).await?;
             }
@@ -263,7 +265,7 @@ impl Runner {
         Ok(())
     }
 
-    /// How it stands, whichever way it is being paired.
+    /// Returns the provisioning status, covering both QR code and button pairing.
     fn view(&mut self) -> View {
         let mut view = self.provisioning.provisioner.view();
         self.provisioning.seen.clone_from(&view);
@@ -284,7 +286,7 @@ impl Runner {
         view
     }
 
-    /// The view, told as an event if more than its countdown is new.
+    /// Returns the provisioning status, and emits an event if anything but the countdown changed.
     pub(super) fn tell_provisioning(&mut self) -> View {
         let view = self.view();
         let lasting = Some(View { expiration_time: 0, ..view.clone() });
@@ -295,13 +297,14 @@ impl Runner {
         view
     }
 
-    /// When to look again although nothing happens.
+    /// Returns when to refresh the provisioning status next, or `None` while idle.
     pub(super) fn provisioning_due(&self) -> Option<Monotonic> {
         (!is_at_rest(&self.provisioning.seen) || self.device.code().is_some())
             .then(|| self.clock.now() + TICK)
     }
 
-    /// It failed, no gateway can try again, there is none to go back to, and nobody to ask for another code.
+    /// Returns an error if provisioning failed beyond recovery: no retry is possible, there is no previous gateway, and
+    /// no user is present.
     pub(super) fn dead_end(&self) -> Option<DeviceError> {
         let why = self.provisioning.seen.error_message.as_ref()?;
         let has_hope = self.settings.attended
