@@ -1,10 +1,10 @@
-//! The patient's rules as a task: pair once, then stay logged in for ever. It keeps an alert before it shows it and
-//! before it sends the receipt; it reconnects by itself; it never speaks to another gateway than the pinned one. It
-//! draws nothing and prints nothing: events come out of a channel, commands go in by another.
+//! The agent: the background task that pairs with a gateway once and then stays connected to it. It stores each alert
+//! before showing it or sending a receipt, reconnects automatically, and accepts only the pinned gateway. It has no
+//! user interface: events leave on one channel and commands arrive on another.
 //!
-//! Both channels are bounded. The agent waits while the channel of events is full: an alert that nobody takes must
-//! not be receipted. If the receiver of events is gone the agent goes on alone; if all senders of commands are gone
-//! it says goodbye and ends.
+//! Both channels are bounded. The agent waits while the event channel is full, so that it sends no receipt for an alert
+//! that the interface has not received. If the event receiver is dropped, the agent keeps running. If all command
+//! senders are dropped, it closes the session and exits.
 
 mod alerts;
 mod ending;
@@ -56,41 +56,43 @@ use crate::{
     wording,
 };
 
-/// How often a program that was opened twice looks whether the first one was closed.
+/// How often a second instance of the client checks whether the first has exited.
 const TAKE_OVER: Duration = Duration::from_secs(2);
-/// Events that may wait for their reader.
+/// Capacity of the agent's event channel.
 const EVENT_QUEUE: usize = 256;
-/// Commands that may wait for the agent.
+/// Capacity of the agent's command channel.
 const COMMAND_QUEUE: usize = 16;
-/// Clocks that differ by less are taken as equal: a login takes that long.
+/// Clock differences below this are ignored, because login latency alone can cause them.
 const CLOCK_NOISE: Duration = Duration::from_secs(2);
-/// Longest wait for this computer's disk: the session must be kept alive, and an emergency be seen.
+/// Timeout for disk operations, so that a stalled disk cannot drop the session or delay an emergency alert.
 const DISK_LIMIT: Duration = Duration::from_secs(1);
-/// An older gateway whose disk stalls may still let in a login that was given up, in the place of the session after it.
+/// How long an abandoned login may still complete on an older gateway with a stalled disk, displacing this client's
+/// newer session.
 const OWN_LOGIN: Duration = Duration::from_secs(60);
-/// The gateway reports a worn device every few seconds. After this many heartbeats without a report there is none.
+/// Heartbeats without a vital signs report after which the patient is assumed to wear no device. The gateway normally
+/// reports every few seconds.
 const UNREPORTED: u32 = 12;
 
-/// Who the agent is and what it may do by itself.
+/// The agent's expected identity and its pairing and acknowledgement options.
 #[derive(Debug, Clone)]
 pub struct AgentConfig {
-    /// The patient, if it was said.
+    /// The patient ID, if the user specified one.
     pub id: Option<PatientId>,
-    /// Whose gateway it talks to, if it was said; then any other is refused.
+    /// The expected doctor ID. If set, any other doctor's gateway is rejected.
     pub doctor: Option<DoctorId>,
     /// Pair with this code, even if an identity is stored.
     pub code: Option<PairingCode>,
-    /// Whether [`AgentEvent::CodeWanted`] has somebody to answer it.
+    /// Whether a user is present to enter a pairing code in response to [`AgentEvent::CodeWanted`].
     pub asks_for_code: bool,
-    /// Acknowledge every alert at once.
+    /// Acknowledge every alert automatically on arrival.
     pub acknowledges: bool,
 }
 
-/// Both ends of a running agent's channels.
+/// The event and command channels of a running agent.
 #[derive(Debug)]
 pub struct AgentHandle {
     pub events: mpsc::Receiver<AgentEvent>,
-    /// What it is told. Dropping all senders ends it.
+    /// Sends commands to the agent. Dropping all senders stops the agent.
     pub commands: mpsc::Sender<AgentCommand>,
 }
 
@@ -103,27 +105,27 @@ pub struct Agent {
     backoff: Backoff,
     events: mpsc::Sender<AgentEvent>,
     commands: mpsc::Receiver<AgentCommand>,
-    /// The gateway's clock when it was last heard, and this computer's before that.
+    /// The time last reported by the gateway, or local time until the first report.
     gateway_clock: Now,
-    /// When this computer was found to have slept.
+    /// When the agent last detected that this computer had resumed from sleep.
     woke: Option<Monotonic>,
-    /// When a login was given up that the gateway had not answered.
+    /// When a login last timed out without a response from the gateway.
     given_up: Option<Monotonic>,
-    /// Where else the gateway may be.
+    /// Alternative gateway addresses discovered on the local network.
     places: Places,
-    /// The patient's call for help, until it is over.
+    /// The patient's active call for help, if any.
     call: Option<OwnCall>,
     talk: Talk,
     provisioner: Provisioner,
     trial: Trial,
-    /// Whether a code is still to be shown because the command line says so.
+    /// Whether the provisioning code requested by `--provision` has yet to be shown.
     shows_code: bool,
     control: Option<Control>,
 }
 
 pub(crate) type Link = ClientLink<TlsStream<TcpStream>>;
 
-/// The end of the agent, or of who it was.
+/// Why the agent's main loop ended: new credentials, a stop request or an error.
 enum Halt {
     Provisioned(Passed),
     Asked,
@@ -136,14 +138,14 @@ impl<E: Into<AgentError>> From<E> for Halt {
     }
 }
 
-/// What follows a session or a try.
+/// What to do after a session or connection attempt ends: retry soon, retry later or stay offline.
 enum After {
     Again(String),
     Slowly(String),
     Out,
 }
 
-/// How work beside which commands are heard came to its end.
+/// The outcome of an operation that a user command can interrupt.
 enum Meanwhile<T> {
     Done(T),
     Return,
@@ -162,7 +164,7 @@ impl Agent {
         (handle, task)
     }
 
-    /// The same; with `flags` it is a program of its own, which `patient ctl` reaches.
+    /// Starts an agent and also returns its provisioner. With `flags`, the agent serves the `patient ctl` socket.
     pub(crate) fn start_with(
         config: AgentConfig,
         place: Place,
@@ -211,7 +213,7 @@ impl Agent {
                 Err(Halt::Error(error)) => error,
             };
             self.provisioner.act(Action::Cancel).await.ok();
-            // Whoever closes the other window must not be left with one to which nothing comes.
+            // A second instance waits to take over, so that alerts still arrive if the user closes the first window.
             let waits = self.config.asks_for_code && error.ending() == Ending::RunsAlready;
             if !has_told || !waits {
                 self.tell(AgentEvent::Ends(error.ending())).await;
@@ -246,7 +248,8 @@ impl Agent {
         self.open_talk(&member);
         if let Err(error) = member.store.writable() {
             let reason = format!(
-                "This computer can keep nothing ({error}). Messages and emergencies are shown, but the clinic gets no receipt for them."
+                "This computer cannot save data ({error}). Messages and emergency alerts are shown, but the \
+                 clinic gets no receipt for them."
             );
             self.tell_storage(&mut member, Some(reason)).await;
         }
@@ -278,7 +281,7 @@ impl Agent {
         }
     }
 
-    /// One try: dial, log in, stay until the session ends.
+    /// Makes one attempt to connect and log in, then runs the session until it ends.
     async fn connect(&mut self, member: &mut Member) -> Result<After, Halt> {
         if std::mem::take(&mut self.places.met_old_copy) {
             match self.elsewhere(member).await? {
@@ -313,7 +316,7 @@ impl Agent {
         Ok(After::Out)
     }
 
-    /// Logs in on a connection with the pinned gateway and stays until the session ends.
+    /// Logs in over an open connection to the pinned gateway and runs the session until it ends.
     async fn converse(&mut self, member: &mut Member, connection: Connection) -> Result<After, Halt> {
         let now = self.clock.now();
         let ticket = member.with_store(move |store| Ok(store.take_ticket(now.wall))).await.ok().flatten();
@@ -321,7 +324,7 @@ impl Agent {
         Box::pin(self.attend(member, login)).await
     }
 
-    /// Stays with a login until its session ends.
+    /// Completes a login, then handles gateway events and user commands until the session ends.
     async fn attend(&mut self, member: &mut Member, login: Login) -> Result<After, Halt> {
         let Login { mut link, post_quantum: protected, mut heard } = login;
         let mut renewal = Renewal::None;
@@ -384,7 +387,7 @@ impl Agent {
                     member.inbox.forget(self.gateway_now());
                     let address = self.places.said(&self.link).to_owned();
                     if let Err(error) = member.with_store(move |store| store.keep_address(&address)).await {
-                        tracing::warn!(%error, "the gateway's address could not be kept");
+                        tracing::warn!(%error, "cannot store the gateway address");
                     }
                     self.stand(&member.binding);
                     self.tell(AgentEvent::Session { session, resumed, protected }).await;
@@ -397,9 +400,9 @@ impl Agent {
                     let is_sealed = member.binding.certified.is_some();
                     let keep = if is_sealed { Store::keep_sealed_ticket } else { Store::keep_ticket };
                     let kept = member.with_store(move |store| keep(store, &ticket, expires)).await;
-                    // Without it the next login is a full one, no more.
+                    // Not fatal: without a session ticket, the next login uses a full handshake.
                     if let Err(error) = kept {
-                        tracing::warn!(%error, "the ticket could not be kept");
+                        tracing::warn!(%error, "cannot store the session ticket");
                     }
                 }
                 Event::GroupKey(epoch) => self.tell(AgentEvent::Group(epoch)).await,
@@ -427,11 +430,11 @@ impl Agent {
                         member.names = names.clone();
                         let kept = member.with_store(move |store| store.keep_names(&names)).await;
                         if let Err(error) = kept {
-                            tracing::warn!(%error, "the names could not be kept");
+                            tracing::warn!(%error, "cannot store the clinic and patient names");
                         }
                     }
                 }
-                // What waited while this computer slept was measured then.
+                // Discard vital signs that were buffered while this computer slept, because they are stale.
                 Event::OwnVitals(_) if self.has_just_woken() => {}
                 Event::OwnVitals(vitals) => {
                     unreported = 0;
@@ -443,7 +446,7 @@ impl Agent {
                     member.binding.life = life;
                     let binding = member.binding.clone();
                     if let Err(error) = member.with_store(move |store| store.update_binding(&binding)).await {
-                        tracing::warn!(%error, "which life of the gateway this is could not be kept");
+                        tracing::warn!(%error, "cannot store the gateway's incarnation record");
                     }
                 }
                 Event::Keys(gateway) => {
@@ -461,7 +464,7 @@ impl Agent {
                         self.set_worn(member, false).await;
                     }
                     if self.trial.is_outlived() {
-                        // One that stays is tested again after the next start.
+                        // If deleting the pending credentials fails, they are simply tested again at the next start.
                         member.with_store(Store::drop_pending).await.ok();
                     }
                     self.install(member, &mut link, &mut renewal).await;
@@ -475,7 +478,8 @@ impl Agent {
                 }
                 Event::Consult(body) => self.talk.hear(Order::Heard(body)),
                 Event::Audit(body) => self.talk.hear_audit(body, member),
-                // A patient's client sends no vitals, and its endpoint takes no other instructions.
+                // These events apply only to wearables: the patient client sends no vital signs and accepts no other
+                // instructions.
                 Event::VitalsAcked(_) | Event::Instruction(_) => {}
                 Event::Disconnected(said) => return self.disconnected(member, said).await,
                 Event::Closed(fault) => {
@@ -483,7 +487,8 @@ impl Agent {
                         self.given_up = Some(self.clock.now().mono);
                     }
                     if let Fault::DeniedOldCopy { .. } = fault {
-                        // It is on the way to the gateway which life it missed.
+                        // Close cleanly to flush the queued message that informs the gateway that it has been
+                        // superseded.
                         farewell(link, Farewell::Shutdown).await;
                     }
                     return self.closed(member, fault).await;
@@ -502,7 +507,7 @@ impl Agent {
         }
     }
 
-    /// Waits until the person wants back in. Whoever calls for help does.
+    /// Stays offline until the patient asks to reconnect or calls for help.
     async fn stay_out(&mut self, member: &mut Member) -> Result<(), Halt> {
         while !self.is_calling() {
             if let Meanwhile::Return = self.meanwhile(member, std::future::pending::<()>(), true).await? {
@@ -513,7 +518,8 @@ impl Agent {
         Ok(())
     }
 
-    /// Does `work` and hears commands meanwhile, without a session; `is_waiting`: it is nothing for which a call for help waits.
+    /// Runs `work` while handling user commands outside a session. If `is_waiting`, `work` is only a delay, and a call
+    /// for help cuts it short.
     async fn meanwhile<T>(
         &mut self,
         member: &mut Member,
@@ -554,7 +560,7 @@ impl Agent {
     }
 
     async fn tell(&self, event: AgentEvent) {
-        // A receiver that is gone wants to know nothing more.
+        // Ignore a closed channel: the agent keeps running without an event receiver.
         let _unread = self.events.send(event).await.is_err();
     }
 
@@ -565,7 +571,8 @@ impl Agent {
         self.tell(AgentEvent::Refused { reason: reason.to_owned() }).await;
     }
 
-    /// What waited while this computer slept says the time of then, and makes no alert beside it look new.
+    /// Updates the gateway time from a heartbeat. Heartbeats buffered during sleep must not move it backwards, or old
+    /// alerts would look new.
     fn hear_heartbeat(&mut self, said: UnixMillis) {
         let now = self.clock.now().mono;
         if now.since(self.gateway_clock.mono) > HEARTBEAT_INTERVAL + CLOCK_NOISE {
@@ -574,7 +581,7 @@ impl Agent {
         self.hear_time(if self.has_just_woken() { said.max(self.gateway_now()) } else { said });
     }
 
-    /// Whether what comes may have waited while this computer slept.
+    /// Whether this computer resumed from sleep so recently that incoming data may be stale.
     fn has_just_woken(&self) -> bool {
         self.woke.is_some_and(|woke| self.clock.now().mono.since(woke) < SILENCE_LIMIT)
     }
@@ -585,7 +592,8 @@ impl Agent {
         self.gateway_clock = if is_same { now } else { Now { wall: said, ..now } };
     }
 
-    /// The time by the gateway's clock, which alerts' times are in, however this computer's is set meanwhile.
+    /// Estimates the gateway's current time, which alert timestamps use. Changes to the local wall clock do not affect
+    /// it.
     fn gateway_now(&self) -> UnixMillis {
         self.gateway_clock.wall + self.clock.now().mono.since(self.gateway_clock.mono)
     }

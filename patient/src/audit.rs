@@ -1,5 +1,6 @@
-//! The patient as a witness of the clinic's journal: at each login the `auditor` has the gateway prove that it has rewritten nothing,
-//! and fetches the rows about this patient; `patient audit` ([`verb`]) has all of them proved again and prints them, in `words`.
+//! Verifies the clinic's audit journal from the patient's computer. At each login, `auditor` requests proof that the
+//! journal was not rewritten and fetches the entries about this patient. `patient audit` ([`verb`]) verifies all
+//! entries again and prints them.
 
 pub(crate) mod auditor;
 pub mod verb;
@@ -11,26 +12,26 @@ use audit::witness::Memory;
 use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-/// For how long screens tell of an altered journal, and of a restore. `patient audit` does for good.
+/// How long the screen shows a notice of an altered or restored journal. `patient audit` reports both permanently.
 const ALTERED_IS_SHOWN: Duration = Duration::from_secs(30 * 86_400);
 const RESTORED_IS_SHOWN: Duration = Duration::from_secs(3 * 86_400);
 
-/// How the clinic's journal stands with this computer.
+/// The result of verifying the clinic's audit journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// It has all that it had.
+    /// The journal provably still contains all its earlier entries.
     Proved,
-    /// The gateway says that it was restored from a backup, which lacked the journal's end.
+    /// The gateway reports that it was restored from a backup that lacked the latest journal entries.
     Restored,
-    /// The gateway does not prove it: it does not answer, or has ceased to take AUDIT.
+    /// The gateway supplies no proof: it does not respond, or no longer accepts AUDIT messages.
     Unproved,
-    /// It was rewritten, or a row about the patient was changed or taken away.
+    /// The journal was rewritten, or an entry about the patient was changed or removed.
     Altered,
 }
 
 impl Verdict {
-    /// By what was found; `now`: only by what screens still tell then.
+    /// Derives the verdict from the stored findings. With `now`, ignores findings too old to show on screen.
     fn of(memory: &Memory, is_unproved: bool, now: Option<UnixMillis>) -> Self {
         let counts = |found: Option<UnixMillis>, shown| {
             found.is_some_and(|found| now.is_none_or(|now| now.since(found) < shown))
@@ -47,23 +48,23 @@ impl Verdict {
     }
 }
 
-/// What is told after each round, and at the start if something is wrong.
+/// The audit status, emitted after each verification and at start-up if a problem is on record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Standing {
     pub verdict: Verdict,
-    /// Rows that the kept head has.
+    /// The number of journal entries covered by the stored signed tree head.
     pub size: u64,
-    /// Numbers of the rows about the patient that are not what they were.
+    /// The numbers of the journal entries about the patient that were changed or are missing.
     pub named: Vec<u64>,
 }
 
-/// What `patient audit` is told.
+/// The report that `patient audit` prints.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Report {
     patient: String,
     doctor: String,
     verdict: Verdict,
-    /// Why all was not proved again just now.
+    /// Why the entries could not be verified again for this report, if so.
     unchecked: Option<String>,
     memory: Memory,
 }

@@ -1,5 +1,4 @@
-//! The command line: what a person types, checked and turned into what the program needs. It knows no file but the
-//! home folder's name and asks nobody anything.
+//! Parses and validates the command line and converts it to the agent's configuration. Never prompts the user.
 
 use std::path::{Path, PathBuf};
 
@@ -23,41 +22,41 @@ use crate::{
     store::{Place, StoreError},
 };
 
-/// The patient's port of a gateway on this machine.
+/// The default gateway address: the patient port on this machine.
 pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7300";
 
-/// What a person typed.
+/// The command-line arguments of the patient app.
 #[derive(Debug, Clone, Parser)]
 #[command(
     name = "patient",
     version,
-    about = "Shows your clinic's messages and emergencies, and lets you write back and call for help",
+    about = "Shows your clinic's messages and emergency alerts, and lets you write back and call for help",
     args_conflicts_with_subcommands = true,
-    after_help = "The first time it asks for a code, which the clinic makes with:\n\n    gateway pair P001\n\n\
-                  Keys and messages are kept in --data-dir, else in $VITALWARD_HOME or\n\
-                  ~/.local/share/vitalward, in patient-ID.\n\nNot a medical device.",
-    mut_arg("data_dir", |flag| flag.help("Where to keep keys and messages")),
+    after_help = "On first use, the app asks for a pairing code. The clinic creates it with:\n\n    gateway pair P001\n\n\
+                  Keys and messages are stored in --data-dir, or else in a patient-ID directory\n\
+                  under $VITALWARD_HOME or ~/.local/share/vitalward.\n\nNot a medical device.",
+    mut_arg("data_dir", |flag| flag.help("Directory in which to store keys and messages")),
     mut_arg("provision", |flag| flag.conflicts_with_all(["pair", "invite"])),
-    mut_arg("create", |flag| flag.help("Make a new identity even though others are stored here"))
+    mut_arg("create", |flag| flag.help("Add a new patient even if others are already set up on this computer"))
 )]
 pub struct Args {
-    /// Something else than showing messages
+    /// Command to run instead of showing messages
     #[command(subcommand)]
     pub verb: Option<Verb>,
 
-    /// Who this is; may be left out when one identity is stored here, or when pairing
+    /// Patient ID; optional when pairing or if only one patient uses this computer
     #[arg(long, value_name = "ID")]
     pub id: Option<PatientId>,
 
-    /// Whose gateway to log in to, and where it is if not at --gateway; once for each clinic, where there are several
+    /// Doctor whose gateway to connect to, optionally with its address; repeat for each clinic
     #[arg(long = "doctor_id", alias = "doctor-id", value_name = "ID[@HOST:PORT]")]
     pub doctor: Vec<DoctorAddress>,
 
-    /// Where the gateway is [default: where it was last; at first this machine, then the local network]
+    /// Gateway address [default: the last address used; on first use, this machine and then the local network]
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
     pub gateway: Option<String>,
 
-    /// Pair with an invitation of the clinic: its text, a file with it, or the code alone
+    /// Pair using the clinic's invitation: its text, a file containing it, or just the code
     #[arg(long, value_name = "TEXT|FILE", conflicts_with_all = ["pair", "doctor"], value_parser = parse_invitation)]
     pub invite: Option<Invitation>,
 
@@ -65,11 +64,11 @@ pub struct Args {
     #[arg(long, value_name = "CODE|-")]
     pub pair: Option<GivenCode>,
 
-    /// The other way round: this computer shows the code.
+    /// Provisioning options, with which this computer shows a code for a technician to enter.
     #[command(flatten)]
     pub provisioning: provision::device::Flags,
 
-    /// Data folder and screen.
+    /// Data directory and output mode options.
     #[command(flatten)]
     pub flags: ClientFlags,
 
@@ -77,50 +76,50 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["headless", "plain"])]
     pub web: bool,
 
-    /// Acknowledge every emergency and message at once, as if a person had read it (for tests and scripts; needs --headless)
+    /// Mark every alert and message as read on arrival (for tests and scripts; requires --headless)
     #[arg(long, requires = "headless")]
     pub acknowledge: bool,
 }
 
-/// What the program does besides showing messages.
+/// The subcommands of the patient app.
 #[derive(Debug, Clone, Subcommand)]
 pub enum Verb {
-    /// Have this computer open the window with the messages whenever somebody logs in
+    /// Start the app automatically when you log in to this computer
     Install {
-        /// Whose messages, where there are several patients
+        /// Patient ID, if several patients use this computer
         #[arg(long, value_name = "ID")]
         id: Option<PatientId>,
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Open that window now, as the desktop does
+    /// Open the app in a new terminal window
     Window {
-        /// Whose messages
+        /// ID of the patient whose messages to show
         #[arg(long, value_name = "ID")]
         id: Option<PatientId>,
     },
-    /// Take that back
+    /// Stop starting the app automatically at login
     Uninstall {
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Ask the program that runs on this computer
+    /// Control the patient app that is running on this computer
     Ctl(Ctl),
-    /// Show who read your data at the clinic, with proofs that this computer checks
+    /// Show and verify the clinic's log of who read your data
     Audit(crate::audit::verb::Audit),
 }
 
-/// What a running program is asked, and which one.
+/// Arguments of `patient ctl`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Ctl {
     #[command(subcommand)]
     pub request: Request,
-    /// Whose program, where several run
+    /// Patient ID, if the app is running for several patients
     #[arg(long, value_name = "ID", global = true)]
     pub id: Option<PatientId>,
-    /// Its folder, if it was started with one
+    /// Data directory, if the app was started with --data-dir
     #[arg(long, value_name = "DIR", global = true)]
     pub data_dir: Option<PathBuf>,
     /// Print JSON
@@ -128,11 +127,11 @@ pub struct Ctl {
     pub json: bool,
 }
 
-/// `D001` or `D001@clinic.example:7300`.
+/// A doctor ID with an optional gateway address: `D001` or `D001@clinic.example:7300`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DoctorAddress {
     pub id: DoctorId,
-    /// Where that doctor's gateway is, if it was said.
+    /// The address of the doctor's gateway, if given.
     pub address: Option<String>,
 }
 
@@ -148,9 +147,9 @@ impl std::str::FromStr for DoctorAddress {
     }
 }
 
-/// An invitation as it was typed, or as it stands in a file.
+/// Parses an invitation given as text or as the path of a file.
 fn parse_invitation(given: &str) -> Result<Invitation, String> {
-    /// A sheet has some kilobytes.
+    /// Maximum size of an invitation file, in bytes. A real one is a few kilobytes.
     const LONGEST: usize = 1 << 20;
     let path = Path::new(given);
     match given.parse() {
@@ -162,11 +161,12 @@ fn parse_invitation(given: &str) -> Result<Invitation, String> {
 }
 
 impl Args {
-    /// What the agent of the first doctor is started with. `code` is the pairing code, read by now; `in_terminal`: a person can be asked.
+    /// Builds the agent configuration for the first clinic. `code` is the pairing code, if any; `in_terminal` allows
+    /// prompting the user.
     ///
     /// # Errors
-    /// [`Stop`] with [`Exit::Usage`] if two addresses were given, [`Exit::Configuration`] if nothing says where data
-    /// goes.
+    /// [`Stop`] with [`Exit::Usage`] if two addresses were given, or [`Exit::Configuration`] if no data directory can
+    /// be determined.
     pub fn into_parts(
         self,
         code: Option<PairingCode>,
@@ -186,7 +186,7 @@ impl Args {
             (Some(_), Some(_)) => {
                 return Err(Stop::new(
                     Exit::Usage,
-                    "give the gateway's address once: --gateway, or after the @",
+                    "give the gateway's address only once: with --gateway, or after the @ in --doctor_id",
                 ));
             }
             (said, gateway) => said.or(gateway),
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documented_lines_are_understood() {
+    fn documented_command_lines_parse() {
         let args =
             parse("patient --id P001 --doctor_id D001 --pair ABC-DEF-GH2 --data-dir /tmp/p --headless");
         let args = args.unwrap();
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gateway_is_found_in_either_place_or_on_this_machine() {
+    fn gateway_address_comes_from_either_flag_or_default() {
         assert_eq!(gateway_of("patient --doctor_id D001 --data-dir x"), DEFAULT_GATEWAY);
         assert_eq!(gateway_of("patient --doctor_id D001@[::1]:7 --data-dir x"), "[::1]:7");
         assert_eq!(gateway_of("patient --doctor_id D001 --gateway clinic:7300 --data-dir x"), "clinic:7300");
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invitation_says_all_that_is_needed() {
+    fn invitation_supplies_doctor_address_and_code() {
         let folder = tempfile::tempdir().unwrap();
         let sheet = folder.path().join("sheet.html");
         std::fs::write(&sheet, "<p>D001@clinic.example:7300 ABC-DEF-GH2</p>").unwrap();
@@ -259,11 +259,11 @@ mod tests {
             assert!(config.code.is_some() && link.is_given);
         }
         let (config, _, link) = parse("patient --data-dir x").unwrap().into_parts(None, false).unwrap();
-        assert_eq!((config.doctor, link.is_given), (None, false), "all of it is as it was last");
+        assert_eq!((config.doctor, link.is_given), (None, false), "without arguments, the stored doctor and address apply");
     }
 
     #[test]
-    fn mistakes_are_refused() {
+    fn invalid_arguments_are_rejected() {
         for line in [
             "patient --provision --pair ABC-DEF-GH2",
             "patient ctl provision erase",
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_not_shown_by_debug() {
+    fn debug_output_hides_pairing_code() {
         let args = parse("patient --doctor_id D001 --pair ABC-DEF-GH2").unwrap();
         assert!(!format!("{args:?}").contains("DEF"));
     }

@@ -1,4 +1,5 @@
-//! The agents of one patient, one for each clinic. They share nothing: one that ends, or has no connection, stops no other.
+//! Runs one agent per clinic for a patient. The agents are independent, so one that stops or disconnects does not
+//! affect the others.
 
 use std::{future::poll_fn, slice, task::Poll, time::Duration};
 
@@ -11,14 +12,15 @@ use crate::{
     plan::{LeftOut, Start},
 };
 
-/// Longest wait for a goodbye once the program was told to end.
+/// How long to wait at shutdown for an agent to close its session.
 const GOODBYE: Duration = Duration::from_secs(2);
-/// Commands that may wait for a busy agent. Messages get half of the places: a call for help and the end always find one.
+/// Capacity of the overflow queue for a busy agent. Messages may use only half, so that calls for help and stop
+/// commands always fit.
 const BACKLOG: usize = 4_096;
 
-/// A running agent, or one that has ended.
+/// The agent for one clinic, whether running or stopped.
 pub(crate) struct Clinic {
-    /// Whose gateway it is, as soon as that is known.
+    /// The doctor ID of this clinic's gateway, once known.
     pub(crate) doctor: Option<String>,
     pub(crate) provisioner: Provisioner,
     handle: AgentHandle,
@@ -29,15 +31,15 @@ pub(crate) struct Clinic {
 
 pub(crate) struct Clinics {
     all: Vec<Clinic>,
-    /// Who was heard last: they take turns.
+    /// Index of the agent polled last, for round-robin fairness.
     turn: usize,
     left_out: LeftOut,
-    /// What is told next in the name of the first.
+    /// An extra event to emit next on behalf of the first clinic.
     due: Option<AgentEvent>,
 }
 
 impl Clinics {
-    /// `--provision` is meant for the first.
+    /// Starts an agent for each clinic. `--provision` applies only to the first.
     pub(crate) fn start(starts: Vec<Start>, flags: Flags, left_out: LeftOut) -> Self {
         let start = |(at, (config, place, link)): (usize, Start)| {
             let doctor = config.doctor.as_ref().map(ToString::to_string);
@@ -71,7 +73,8 @@ impl Clinics {
         self.all.iter().any(|clinic| clinic.runs)
     }
 
-    /// Which one a script means. With several it must say so: no message may go to another doctor than was meant.
+    /// Returns the index of the clinic that a script addresses. With several clinics the doctor ID is required, so that
+    /// no message goes to the wrong one.
     pub(crate) fn of(&self, doctor: Option<&str>) -> Result<usize, String> {
         let is_meant = |clinic: &Clinic| match (doctor, &clinic.doctor) {
             (Some(meant), Some(known)) => meant.eq_ignore_ascii_case(known),
@@ -82,12 +85,13 @@ impl Clinics {
             Some(_) => Err("This computer has no connection with that clinic any more.".to_owned()),
             None => {
                 let known: Vec<_> = self.all.iter().filter_map(|clinic| clinic.doctor.as_deref()).collect();
-                Err(format!("Say with \"doctor\" for whom it is: {}.", known.join(" or ")))
+                Err(format!("Set \"doctor\" to choose the recipient: {}.", known.join(" or ")))
             }
         }
     }
 
-    /// The next event of any of them; none: that agent has ended. May be cancelled.
+    /// Returns the next event from any agent, with that agent's index. `None` means that the agent stopped.
+    /// Cancel-safe.
     pub(crate) async fn next(&mut self) -> (usize, Option<AgentEvent>) {
         if let Some(due) = self.due.take() {
             return (0, Some(due));
@@ -115,13 +119,13 @@ impl Clinics {
         .await
     }
 
-    /// Whether the agent has taken it.
+    /// Sends a command to one agent without waiting, and returns whether it was queued.
     pub(crate) fn tell(&self, at: usize, command: AgentCommand) -> bool {
         self.all.get(at).is_some_and(|clinic| clinic.handle.commands.try_send(command).is_ok())
     }
 
-    /// The agent gets it as soon as it has room, in this order. Nobody waits for that: another clinic may have an emergency. Says whether it
-    /// was taken.
+    /// Queues a command for in-order delivery to a possibly busy agent, and returns whether it fitted. Never blocks,
+    /// because another clinic may send an emergency alert.
     pub(crate) fn tell_surely(&self, at: usize, command: AgentCommand) -> bool {
         let reserved = if matches!(command, AgentCommand::Talk(_)) { BACKLOG / 2 } else { 0 };
         self.all.get(at).is_some_and(|clinic| {
@@ -129,14 +133,14 @@ impl Clinics {
         })
     }
 
-    /// Tells all to end and waits for their goodbyes, at most two seconds. The first that had failed says why.
+    /// Stops all agents, waits up to two seconds for them, and returns the first error.
     pub(crate) async fn end(self, see: impl Fn(Option<&str>, &AgentEvent)) -> Result<(), Stop> {
         let ends = self.all.into_iter().map(|clinic| clinic.end(&see));
         futures_util::future::join_all(ends).await.into_iter().collect()
     }
 }
 
-/// A way to an agent that is longer than its own queue.
+/// Puts a larger overflow queue in front of an agent's command channel.
 fn backlog(commands: mpsc::Sender<AgentCommand>) -> mpsc::Sender<AgentCommand> {
     let (backlog, mut waiting) = mpsc::channel(BACKLOG);
     tokio::spawn(async move {
@@ -152,7 +156,7 @@ impl Clinic {
         let Self { doctor, handle: AgentHandle { mut events, .. }, backlog, task, .. } = self;
         let abort = task.abort_handle();
         let goodbye = async {
-            // Behind what a script has said before.
+            // Use the overflow queue so that the stop command follows a script's earlier commands.
             backlog.try_send(AgentCommand::Stop).ok();
             drop(backlog);
             while let Some(event) = events.recv().await {
@@ -175,7 +179,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_a_busy_agent_has_no_room_for_comes_later_and_nobody_waits() {
+    async fn backlog_delivers_to_busy_agent_without_blocking() {
         let (commands, mut heard) = mpsc::channel(1);
         let backlog = backlog(commands);
         for command in [AgentCommand::Return, AgentCommand::Return, AgentCommand::Stop] {

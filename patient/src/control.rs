@@ -1,5 +1,5 @@
-//! `patient ctl`: both ends of the control socket. It lies in the patient's folder; while there is none, in `patient.new-ID` beside
-//! where that will be.
+//! The client and server of the `patient ctl` control socket. The socket is in the patient's data directory or, before
+//! that exists, in a sibling directory named `patient.new-ID`.
 
 use std::{
     fs,
@@ -34,24 +34,24 @@ use crate::{
 };
 
 const NEW: &str = "patient.new";
-pub(crate) const PROGRAM: &str = "patient's program";
+pub(crate) const PROGRAM: &str = "patient app";
 
-/// What a running program can be asked.
+/// A control request to the running patient app.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, clap::Subcommand)]
 #[serde(tag = "verb", rename_all = "snake_case")]
 pub enum Request {
-    /// The QR code and the pairing code with which a technician sets this computer up
+    /// Manage the QR code and pairing code that a technician uses to set up this computer
     Provision {
-        /// What to do
+        /// Provisioning action to perform
         #[arg(default_value = "show")]
         action: Action,
     },
-    /// What `patient audit` asks.
+    /// Requests the report for `patient audit`.
     #[command(skip)]
     Audit,
 }
 
-/// The way to the auditor, while there is one.
+/// A weak handle to the audit task, if one has been started.
 type Auditor = Option<mpsc::WeakSender<Order>>;
 
 struct Answers(Provisioner, watch::Receiver<Auditor>);
@@ -82,14 +82,14 @@ impl Desk for Answers {
         let busy = |_| {
             Stop::new(
                 Exit::Unavailable,
-                "the patient's program is busy, or is being paired; try again in a moment",
+                "the patient app is busy or is being paired; try again in a moment",
             )
         };
         report.await.map(|report| json!(report)).map_err(busy)
     }
 }
 
-/// A folder for the socket alone, which goes with it.
+/// A temporary directory that holds only the control socket and is removed on drop.
 struct Lobby(DataDir);
 
 impl Drop for Lobby {
@@ -98,7 +98,7 @@ impl Drop for Lobby {
     }
 }
 
-/// The program's end. Messages come without it, so a socket that cannot be had is only logged.
+/// The control socket server. A failure to bind is only logged, because messages arrive without it.
 #[derive(Debug)]
 pub(crate) struct Control {
     provisioner: Provisioner,
@@ -115,12 +115,12 @@ impl Control {
         self.auditor.send_replace(Some(auditor));
     }
 
-    /// Answers in a patient's folder from now on.
+    /// Starts serving the control socket in the patient's data directory.
     pub(crate) fn serve_in(&mut self, store: &Arc<Store>) {
         self.serve(store.path(), || Ok(Arc::clone(store)));
     }
 
-    /// Answers for a computer that has no folder yet.
+    /// Serves the control socket from a temporary directory, for a computer that has no data directory yet.
     pub(crate) fn serve_below(&mut self, home: &Path, id: Option<&PatientId>) {
         let folder = home.join(format!("{NEW}-{}", id.map_or("", PatientId::as_str)));
         self.serve(&folder, || Ok(Lobby(DataDir::open(&folder)?)));
@@ -134,20 +134,20 @@ impl Control {
             (Arc::new(Answers(self.provisioner.clone(), self.auditor.subscribe())), JoinSet::new());
         match lock().and_then(|lock| Ok((ControlSocket::bind(folder)?, lock))) {
             Ok(bound) => drop(task.spawn(async move {
-                // The socket goes first: after the lock it may be the next program's.
+                // Remove the socket before releasing the lock. Afterwards its path may belong to another instance.
                 let (socket, _lock) = { bound };
                 socket.serve(desk).await;
             })),
-            Err(error) => tracing::warn!(%error, "patient ctl does not reach this program"),
+            Err(error) => tracing::warn!(%error, "cannot open the control socket; patient ctl will not work"),
         }
         self.serving = Some((folder.to_owned(), task));
     }
 }
 
-/// Asks the running program, and prints its answer.
+/// Sends a request to the running patient app and prints the response.
 ///
 /// # Errors
-/// [`Stop`]: none runs, several do, or it refuses.
+/// [`Stop`] if no instance is running, several match, or the request is rejected.
 pub async fn ask(ctl: Ctl) -> Result<(), Stop> {
     let view: View = find(&ctl).await?.request_within(ANSWER_LIMIT, &ctl.request).await?;
     let said = if ctl.json { json!(view).to_string() } else { view.printed() };
@@ -156,7 +156,7 @@ pub async fn ask(ctl: Ctl) -> Result<(), Stop> {
 
 async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
     let none = || {
-        let said = "the patient's program does not run here; start it (patient --provision), or give its --id or --data-dir";
+        let said = "the patient app is not running; start it (patient --provision), or give its --id or --data-dir";
         Stop::new(Exit::Unavailable, said)
     };
     if let Some(folder) = &ctl.data_dir {
@@ -179,7 +179,7 @@ async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
         }
     }
     if ids.len() > 1 {
-        let said = format!("the programs of {} run here; say which one with --id", ids.join(", "));
+        let said = format!("the patient app is running for {}; choose one with --id", ids.join(", "));
         return Err(Stop::new(Exit::Usage, said));
     }
     found.ok_or_else(none)

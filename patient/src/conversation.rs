@@ -1,5 +1,5 @@
-//! The conversation with one clinic, as the rest of the program sees it: [`Wish`]es go in, [`Letter`]s come out. The `scribe` keeps it, on
-//! a thread of its own: a slow disk or a large file holds up no alert.
+//! The interface to the conversation with one clinic: each [`Wish`] is an action by the patient, and each [`Letter`] a
+//! message to display. A worker thread stores the conversation, so a slow disk or large file never delays an alert.
 
 mod files;
 mod log;
@@ -17,95 +17,96 @@ use protocol::{
 
 pub(crate) use self::files::FOLDER;
 
-/// Messages that a screen gets at first, and with each [`Wish::Older`].
+/// The number of messages loaded initially, and added by each [`Wish::Older`].
 pub const AT_ONCE: usize = 50;
 
-/// What the patient does in a conversation.
+/// An action by the patient in the conversation with the clinic.
 #[derive(Debug, Clone)]
 pub enum Wish {
-    /// Says something. It is kept at once, and goes when there is a connection.
+    /// Sends a message. It is stored at once and transmitted when connected.
     Say(Draft),
-    /// Takes back an own message.
+    /// Withdraws one of the patient's own messages.
     Withdraw(MessageId),
-    /// A person has seen these.
+    /// Marks these messages as read.
     Read(Vec<MessageId>),
-    /// A person has seen all.
+    /// Marks all messages as read.
     ReadAll,
-    /// Wants to be shown more of the past.
+    /// Loads another batch of older messages.
     Older,
 }
 
-/// What is to be said.
+/// A message to send, with an optional attachment.
 #[derive(Clone, Default)]
 pub struct Draft {
     pub text: String,
     pub file: Option<Source>,
 }
 
-/// Where a file to attach is.
+/// The source of a file to attach.
 #[derive(Clone)]
 pub enum Source {
-    /// On this computer.
+    /// A file on this computer.
     Path(PathBuf),
-    /// A browser has handed it over, under this name.
+    /// The name and contents of a file uploaded from the browser page.
     Bytes(String, Private),
 }
 
-/// A message as a person sees it.
+/// A conversation message with the details that the user interface displays.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Letter {
     pub id: MessageId,
-    /// By its author's clock.
+    /// When the message was written, by its author's clock.
     pub time: UnixMillis,
     pub author: Author,
-    /// Absent: it was withdrawn.
+    /// The message content, or `None` if it was withdrawn.
     pub body: Option<Body>,
     pub status: Status,
     pub file: Option<Enclosure>,
 }
 
-/// The file of a message.
+/// A message's attachment, with its transfer state and local path.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Enclosure {
     pub attachment: Attachment,
     pub state: FileState,
-    /// Where it is, or will be when all of it has come.
+    /// The attachment's local path. The file exists only once fully downloaded.
     pub path: PathBuf,
 }
 
-/// How a conversation stands.
+/// A snapshot of the conversation for the user interface.
 #[derive(Debug, Clone, Default)]
 pub struct Conversation {
-    /// What has appeared or has another state since this was told last; a file counts when it is whole.
+    /// Messages that were added or changed status since the last snapshot. An attachment counts as a change only when
+    /// it completes.
     pub changed: Vec<Letter>,
     /// The newest messages, oldest first.
     pub shown: Vec<Letter>,
-    /// How many are before those.
+    /// The number of older messages not included in `shown`.
     pub older: usize,
-    /// How many of all the patient has not read.
+    /// The number of unread messages in the whole conversation.
     pub unread: usize,
 }
 
 impl Letter {
-    /// Whether the patient wrote it.
+    /// Whether the patient wrote this message.
     #[must_use]
     pub const fn is_own(&self) -> bool {
         matches!(self.author, Author::Patient)
     }
 
-    /// Whether the clinic wrote it, and the patient has not read it.
+    /// Whether this is an unread message from the clinic.
     #[must_use]
     pub fn is_new(&self) -> bool {
         !self.is_own() && self.status == Status::Delivered
     }
 
-    /// Whether it tells that somebody has opened the patient's record in an emergency. Then its text is the reason.
+    /// Whether this message reports emergency access to the patient's record. If so, its text is the reason given.
     #[must_use]
     pub const fn is_access(&self) -> bool {
         matches!(self.body, Some(Body::EmergencyAccess(_)))
     }
 
-    /// Who at the clinic wrote it, if they have a name.
+    /// Returns the name of the staff member who wrote this message, if known.
     #[must_use]
     pub fn by(&self) -> Option<&str> {
         match &self.author {
@@ -114,7 +115,7 @@ impl Letter {
         }
     }
 
-    /// Its words, unless it was withdrawn.
+    /// Returns the message text, or `None` if it was withdrawn.
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match self.body.as_ref()? {
@@ -124,7 +125,7 @@ impl Letter {
     }
 }
 
-// By hand: neither words nor the names of files may reach a log.
+// Implement `Debug` manually to keep message text and file names out of logs.
 macro_rules! hidden {
     ($($name:ident),+) => {$(
         impl fmt::Debug for $name {

@@ -1,4 +1,4 @@
-//! `--headless`: lines for scripts, and lines of theirs.
+//! `--headless` mode: writes events as JSON lines and reads a script's commands from standard input.
 
 use std::{
     io::{self, IsTerminal},
@@ -17,7 +17,7 @@ use crate::{
     report,
 };
 
-/// A line that begins with `{`.
+/// A JSON command read from standard input.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Typed {
@@ -31,7 +31,7 @@ struct Typed {
 
 pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<(), Stop> {
     let lines = EventLines::to_stdout();
-    // A terminal may belong to another program meanwhile.
+    // Do not read from a terminal, because another program may be using it in the foreground.
     let mut typed = (!io::stdin().is_terminal()).then(Lines::typed);
     let provisioners: Vec<_> = clinics.iter().map(|clinic| clinic.provisioner.clone()).collect();
     let mut told: Vec<_> = provisioners.iter().map(|_| report::Provisioning::default()).collect();
@@ -60,7 +60,7 @@ pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<()
         let Some(event) = event else { continue };
         tell(clinics.doctor(at), &event);
         if let AgentEvent::Disconnected { stays_out: true, .. } = event {
-            // Nobody is here who could ask to return.
+            // Stop the agent, because no user is present to request a reconnection.
             clinics.tell_surely(at, AgentCommand::Stop);
         }
     }
@@ -75,7 +75,7 @@ fn obey(clinics: &Clinics, line: &str) -> Result<(), String> {
             let at = clinics.of(doctor.as_deref())?;
             (at..at + 1, AgentCommand::Talk(wish))
         }
-        // Whatever else a script has on its standard input is not for this program.
+        // Ignore unrecognised lines: a script's standard input may carry data meant for other programs.
         _ => return Ok(()),
     };
     let missed = whom.filter(|at| !clinics.tell_surely(*at, command.clone())).count();
@@ -83,15 +83,15 @@ fn obey(clinics: &Clinics, line: &str) -> Result<(), String> {
 }
 
 fn understand(line: &str) -> Result<(Option<String>, Wish), &'static str> {
-    const FORMS: &str = r#"A line is {"say":"TEXT","attach":"PATH"}, {"withdraw":"ID"} or {"read":true}."#;
-    // What the parser says may quote the line.
+    const FORMS: &str = r#"Invalid command. Use {"say":"TEXT","attach":"PATH"}, {"withdraw":"ID"} or {"read":true}."#;
+    // Discard the parser's error, because it may quote private message text.
     let Typed { doctor, say, attach, withdraw, read } = serde_json::from_str(line).map_err(|_| FORMS)?;
     let wish = match (say.is_some() || attach.is_some(), withdraw, read) {
         (true, None, false) => {
             Wish::Say(Draft { text: say.unwrap_or_default(), file: attach.map(Source::Path) })
         }
         (false, Some(id), false) => {
-            Wish::Withdraw(id.parse().map_err(|_| "That is not the id of a message.")?)
+            Wish::Withdraw(id.parse().map_err(|_| "The message ID is not valid.")?)
         }
         (false, None, true) => Wish::ReadAll,
         _ => return Err(FORMS),

@@ -1,4 +1,4 @@
-//! The patient's screen comes by itself: whoever is ill does not start programs.
+//! Starts the patient app automatically at login, because an ill patient cannot be expected to start it.
 
 use std::{
     env, fs,
@@ -15,7 +15,7 @@ use host::{
 use protocol::id::PatientId;
 use serde::Serialize;
 
-/// In the folder of what a desktop starts.
+/// The file name of the entry in the desktop's autostart directory.
 const ENTRY: &str = "vitalward-patient.desktop";
 
 #[derive(Debug, Serialize)]
@@ -23,26 +23,27 @@ struct Installed<'a> {
     file: &'a Path,
 }
 
-/// Terminals that take a command behind `-e`: what Debian calls whichever is there, then those of the desktops.
+/// Terminal emulators that accept `-e COMMAND`, in order of preference. The first is Debian's alias for the default
+/// one.
 const TERMINALS: [&str; 3] = ["x-terminal-emulator", "konsole", "xterm"];
 
-/// Has the desktop open the screen of this patient whenever somebody logs in.
+/// Installs an autostart entry that opens this patient's app at desktop login.
 ///
 /// # Errors
-/// A [`Stop`] that says what to do where there is no desktop, or which patients there are.
+/// A [`Stop`] with advice if there is no desktop, or if several patients are stored and none was chosen.
 pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), Stop> {
     let has_desktop = ["WAYLAND_DISPLAY", "DISPLAY", "XDG_CURRENT_DESKTOP"];
     if !has_desktop.iter().any(|name| env::var_os(name).is_some_and(|value| !value.is_empty())) {
         let id = id.map_or_else(String::new, |id| format!(" --id {id}"));
         let said = format!(
-            "this machine shows no desktop. Let it log you in by itself when it starts, and put this line at the end of ~/.profile: patient{id}"
+            "this machine has no desktop. Enable automatic login, and put this line at the end of ~/.profile: patient{id}"
         );
         return Err(Stop::new(Exit::Unavailable, said).coded("no_desktop"));
     }
     let kept = datadir::home().map(|home| datadir::existing(&home, "patient")).unwrap_or_default();
     if let ([_, _, ..], None) = (&*kept, id) {
         let said = format!(
-            "several patients are kept here; say which: patient install --id {}",
+            "several patients use this computer; choose one: patient install --id {}",
             kept.join(" or --id ")
         );
         return Err(Stop::new(Exit::Usage, said));
@@ -55,14 +56,14 @@ pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), Stop> {
     tell(
         as_json,
         &file,
-        "From now on this computer opens the window with your messages when you log in. To have it now: patient",
+        "From now on this computer opens the window with your messages when you log in. To open it now, run: patient",
     )
 }
 
-/// Takes that back.
+/// Removes the autostart entry.
 ///
 /// # Errors
-/// The disk's.
+/// Fails if the entry cannot be located or deleted.
 pub fn uninstall(as_json: bool) -> Result<(), Stop> {
     let file = file()?;
     match fs::remove_file(&file) {
@@ -83,27 +84,27 @@ fn failed(error: &io::Error) -> Stop {
 fn file() -> Result<PathBuf, Stop> {
     let given = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let config = given("XDG_CONFIG_HOME").or_else(|| Some(given("HOME")?.join(".config")));
-    let config = config.ok_or_else(|| Stop::new(Exit::Configuration, "nothing says where HOME is"))?;
+    let config = config.ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
     Ok(config.join("autostart").join(ENTRY))
 }
 
-/// The terminal of this desktop.
+/// Finds a terminal emulator on `PATH`.
 fn terminal() -> Result<PathBuf, Stop> {
     let folders: Vec<PathBuf> = env::var_os("PATH").iter().flat_map(env::split_paths).collect();
     let mut places = TERMINALS.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name)));
     places.find(|place| place.is_file()).ok_or_else(|| {
         Stop::new(
             Exit::Unavailable,
-            "this computer has no window for it; install one, for instance: sudo apt install xterm",
+            "no terminal emulator was found; install one, for example: sudo apt install xterm",
         )
     })
 }
 
-/// Opens a window with the screen in it, and again if the program fails. Desktops start programs without one, and whatever comes then
-/// would be taken for seen.
+/// Runs the app in a terminal window and restarts it on failure. Autostart provides no terminal, and without one alerts
+/// would count as delivered although never displayed.
 ///
 /// # Errors
-/// A [`Stop`] if there is none.
+/// A [`Stop`] if no terminal emulator can be started.
 pub fn open_window(id: Option<&PatientId>) -> Result<(), Stop> {
     const AGAIN: &str = r#"until "$0" "$@"; do sleep 5; done"#;
     let program = env::current_exe().map_err(|error| failed(&error))?;
@@ -112,13 +113,13 @@ pub fn open_window(id: Option<&PatientId>) -> Result<(), Stop> {
     if let Some(id) = id {
         window.args(["--id", id.as_str()]);
     }
-    // It only returns if it fails.
+    // `exec` returns only on failure.
     Err(failed(&window.exec()))
 }
 
-/// What the desktop reads.
+/// Builds the contents of the `.desktop` autostart file.
 fn entry(program: &Path, id: Option<&PatientId>) -> String {
-    // Two kinds of quoting lie over one another there: that of an argument, and that of every text.
+    // An `Exec` value needs two layers of escaping: one for the argument, and one for desktop entry strings.
     let mut quoted = String::new();
     for character in program.display().to_string().chars() {
         match character {
@@ -139,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_in_a_folder_with_any_name_is_what_the_desktop_starts() {
+    fn desktop_entry_escapes_program_path() {
         let id = "P001".parse().unwrap();
         let entry = entry(Path::new(r"/home/a b/$5\x/patient"), Some(&id));
         assert!(entry.contains(r#"Exec="/home/a b/\\$5\\\\x/patient" window --id P001"#), "{entry}");

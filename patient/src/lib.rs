@@ -1,9 +1,11 @@
-//! The patient's client: logs in with ElGamal signatures, receives encrypted alerts and returns receipts.
+//! The patient client: logs in with ElGamal signatures, receives encrypted alerts and returns receipts.
 //!
-//! An alert's way through here: [`link`] (TLS to the pinned gateway, [`trust`]) -> the endpoint of `protocol`, which
-//! opens it and checks its signature -> [`agent`], whose inbox says whether it is new -> [`store`] (kept, synced) ->
-//! shown by [`console`] or printed by [`report`] -> receipt. What a person is told when something is refused stands
-//! in [`wording`]. What patient and clinic write to each other is kept by [`conversation`], who read their data by [`audit`].
+//! An alert arrives over [`link`] (TLS to the gateway pinned by [`trust`]), and `protocol` decrypts and verifies it.
+//! The [`agent`] checks for duplicates and saves it in [`store`]. It is then shown by [`console`] or printed by
+//! [`report`], and a receipt is sent.
+//!
+//! [`wording`] holds the error messages, [`conversation`] the messages between patient and clinic, and [`audit`] the
+//! log of who read the patient's data.
 
 pub mod agent;
 pub mod audit;

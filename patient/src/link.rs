@@ -1,5 +1,4 @@
-//! One connection to the gateway: dialled, inside TLS, bound to its channel. It decides nothing: who waits how long
-//! before the next try is the agent's business.
+//! Opens a TLS connection to the gateway and derives its channel binding. Retries are left to the agent.
 
 use std::{io, time::Duration};
 
@@ -13,21 +12,21 @@ use crate::{
     trust::{self, Secured, Trust},
 };
 
-/// How the gateway is reached.
+/// The gateway's address and the connection timeouts.
 #[derive(Debug, Clone)]
 pub struct LinkSettings {
-    /// `HOST:PORT`.
+    /// The gateway address, as `HOST:PORT`.
     pub gateway: String,
-    /// Whether somebody said so; otherwise it is where the gateway was last, and it may have moved.
+    /// Whether the user specified the address. Otherwise it is the default or last known one and may be outdated.
     pub is_given: bool,
-    /// Longest wait for TCP and TLS together.
+    /// Combined timeout for the TCP connection and TLS handshake.
     pub dial_limit: Duration,
-    /// Wait before the next try where only the clinic can help (not paired any more, another version).
+    /// Retry delay after a refusal that only the clinic can fix, such as a revoked pairing or a version mismatch.
     pub patience: Duration,
 }
 
 impl LinkSettings {
-    /// The usual settings for a gateway.
+    /// Returns the default settings for the given gateway address.
     #[must_use]
     pub const fn to(gateway: String) -> Self {
         Self {
@@ -38,37 +37,37 @@ impl LinkSettings {
         }
     }
 
-    /// The same where it may not have been said.
+    /// Returns the default settings, using the local default address if none is given.
     pub(crate) fn at(gateway: Option<String>) -> Self {
         gateway.map_or_else(|| Self { is_given: false, ..Self::to(DEFAULT_GATEWAY.to_owned()) }, Self::to)
     }
 }
 
-/// No connection.
+/// Why connecting to the gateway failed.
 #[derive(Debug, Error)]
 pub enum LinkError {
-    /// Nobody answers there, or not in time.
+    /// The address is unreachable or the connection timed out.
     #[error("no connection to {address}: {source}")]
     Unreachable { address: String, source: io::Error },
-    /// Somebody answers, but not the gateway that was paired. Nothing but a TLS hello was sent.
+    /// The server is not the paired gateway. Only a TLS hello was sent to it.
     #[error("the server at {address} does not have the pinned key")]
     Stranger { address: String },
-    /// Somebody answers, but speaks no TLS 1.3.
+    /// The server accepted the connection, but the TLS 1.3 handshake failed.
     #[error(
-        "no secure connection to {address}: no gateway's port for patients (usually 7300) answers there; check the address ({source})"
+        "no secure connection to {address}: check that this is the gateway's patient port, usually 7300 ({source})"
     )]
     Tls { address: String, source: io::Error },
 }
 
-/// A connection inside TLS.
+/// An established TLS connection to the gateway.
 #[derive(Debug)]
 pub struct Connection {
     pub stream: TlsStream<TcpStream>,
-    /// What its handshake says.
+    /// The security properties negotiated in the TLS handshake.
     pub secured: Secured,
 }
 
-/// Dials the gateway.
+/// Opens a TLS connection to the gateway.
 ///
 /// # Errors
 /// [`LinkError`].
@@ -76,7 +75,7 @@ pub async fn dial(settings: &LinkSettings, trust: Trust) -> Result<Connection, L
     dial_with(settings, trust, None).await
 }
 
-/// Dials the gateway that a binding pins, with its certificate if it has one.
+/// Connects to the gateway pinned in `binding`, presenting the client certificate if there is one.
 pub(crate) async fn dial_as(settings: &LinkSettings, binding: &Binding) -> Result<Connection, LinkError> {
     dial_with(settings, Trust::Pinned(binding.gateway.tls_spki), binding.certified.as_ref()).await
 }

@@ -1,4 +1,4 @@
-//! The patient's client as a program: parse, log, run, exit code.
+//! Entry point of the patient client: parses arguments, sets up logging and runs the command.
 
 use std::{
     io::{self, Write},
@@ -33,7 +33,7 @@ fn main() -> ExitCode {
     log_to_stderr(args.flags.form() == Form::Screen);
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
-        Err(error) => return complain(&format!("no runtime: {error}"), Exit::Failed),
+        Err(error) => return complain(&format!("cannot start the async runtime: {error}"), Exit::Failed),
     };
     let ended = match args.verb {
         Some(Verb::Ctl(ctl)) => runtime.block_on(control::ask(ctl)).map(|()| Exit::Done),
@@ -47,7 +47,7 @@ fn main() -> ExitCode {
 }
 
 fn complain(message: &str, exit: Exit) -> ExitCode {
-    // With standard error closed the exit code still tells.
+    // If standard error is closed, the exit status still reports the failure.
     let _unread = writeln!(io::stderr(), "patient: {}", without_numbers(message)).is_err();
     exit.into()
 }

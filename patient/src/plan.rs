@@ -1,5 +1,5 @@
-//! Which agents a command line starts. A patient's folder belongs to the first clinic, as it always has; each further one has
-//! `doctor-ID` in it, with keys of its own.
+//! Decides which agents to start for a command line. The first clinic uses the patient's data directory; each
+//! additional clinic has a `doctor-ID` subdirectory with its own keys.
 
 use std::path::PathBuf;
 
@@ -13,27 +13,28 @@ use crate::{
     store::{Place, further, patients},
 };
 
-/// What an agent is started with.
+/// The configuration, storage location and connection settings for one agent.
 pub(crate) type Start = (AgentConfig, Place, LinkSettings);
 
-/// `said`: what the command line says of the first doctor that it names, if it names one; `more`: the others.
+/// Returns the settings of every agent to start, given the command-line settings for the first clinic and any further
+/// doctors in `more`.
 pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> Result<Vec<Start>, Stop> {
     let (config, place, link) = &said;
-    // A code alone may be another patient's.
+    // A pairing code given without a patient ID may be for a new patient.
     let may_be_new = more.is_empty() && (config.code.is_some() || provisions);
     let Some(folder) = place.folder(config.id.as_ref(), may_be_new) else {
-        let unknown = || Stop::new(Exit::Usage, "with several clinics, say with --id who this is");
+        let unknown = || Stop::new(Exit::Usage, "with several clinics, give the patient ID with --id");
         return if more.is_empty() { Ok(vec![said]) } else { Err(unknown()) };
     };
     let kept = further::kept(&folder);
     let Some(doctor) = config.doctor.clone() else {
         let others = kept.into_iter().map(|(id, folder)| beside(config, id, folder, LinkSettings::at(None)));
         let mut starts: Vec<_> = others.collect();
-        // The first clinic may have erased what was its own.
+        // The first clinic may have erased its pairing while other clinics remain paired.
         if starts.is_empty() || may_be_new {
             starts.insert(0, said);
         } else if further::is_paired(&folder) {
-            // So that it has a name beside the others from the first line on.
+            // Load the doctor ID now, so that even the first output line identifies its clinic.
             let first = AgentConfig { doctor: further::doctor(&folder), ..config.clone() };
             starts.insert(0, (first, place.clone(), link.clone()));
         }
@@ -49,7 +50,7 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
     let mut named = vec![(doctor, link.clone())];
     for DoctorAddress { id, address } in more {
         if named.iter().any(|(other, _)| same(other, &id)) {
-            return Err(Stop::new(Exit::Usage, format!("{id} is named twice")));
+            return Err(Stop::new(Exit::Usage, format!("--doctor_id {id} is given twice")));
         }
         named.push((id, LinkSettings::at(address)));
     }
@@ -67,7 +68,7 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
         beside(config, id, own, link)
     };
     let mut starts: Vec<_> = named.into_iter().map(start).collect();
-    // One code pairs one: the first that needs it, else the last.
+    // A pairing code applies to one clinic: the first unpaired one, or else the last.
     let needs = |(_, place, _): &Start| !matches!(place, Place::Folder(own) if further::is_paired(own));
     let at = starts.iter().position(needs).unwrap_or(starts.len() - 1);
     if let Some((paired, ..)) = starts.get_mut(at) {
@@ -76,11 +77,11 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
     Ok(starts)
 }
 
-/// Clinics that are paired and not started, for each patient whom the first agent may turn out to be for (none: whoever it is).
+/// The paired clinics that this run does not connect to, listed per possible patient. A patient of `None` matches any.
 pub(crate) struct LeftOut(Vec<(Option<PatientId>, Vec<DoctorId>)>);
 
 impl LeftOut {
-    /// `place` and `id`: as the command line says.
+    /// Finds the paired clinics missing from `starts`. `place` and `id` come from the command line.
     pub(crate) fn by(starts: &[Start], place: &Place, id: Option<&PatientId>) -> Self {
         let whose: Vec<Option<PatientId>> = match starts.first() {
             Some((_, Place::Home { home, .. }, _)) if id.is_none() => {
@@ -111,7 +112,7 @@ impl LeftOut {
     }
 }
 
-/// A further clinic, which may know the patient by another id.
+/// Builds the settings for an additional clinic, which may know the patient by a different ID.
 fn beside(config: &AgentConfig, doctor: DoctorId, folder: PathBuf, link: LinkSettings) -> Start {
     (
         AgentConfig { id: None, doctor: Some(doctor), code: None, ..config.clone() },

@@ -1,4 +1,4 @@
-//! The program around the agent: where the code comes from, screen or lines, signals, exit code.
+//! Runs the patient app: reads the pairing code, selects the interface, handles signals and starts the agents.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -21,14 +21,14 @@ use crate::{
     store,
 };
 
-/// Runs until the person, a signal or the agent ends it.
+/// Runs the app until the user quits, a signal arrives or the agent stops.
 ///
 /// # Errors
-/// [`Stop`] with the exit code and a sentence for the person.
+/// [`Stop`] with the exit status and a message for the user.
 pub fn run(mut args: Args) -> BoxedHere<'static, Result<(), Stop>> {
     Box::pin(async move {
         let on_page = args.web;
-        // A page needs no terminal.
+        // The browser interface works without a terminal.
         let form = if on_page { Form::Plain } else { args.flags.form() };
         if form != Form::Json && plain::is_terminal() && args.id.is_none() && args.flags.data_dir.is_none() {
             args.id = whose(args.pair.is_some() || args.invite.is_some())?;
@@ -37,7 +37,7 @@ pub fn run(mut args: Args) -> BoxedHere<'static, Result<(), Stop>> {
             None => None,
             Some(given) => {
                 if given == GivenCode::FromStdin && io::stdin().is_terminal() {
-                    // Where the question cannot be shown it can still be answered.
+                    // Ignore a failure to print the prompt, because the code can still be entered.
                     let _unseen = write!(io::stderr(), "Pairing code: ").is_err();
                 }
                 Some(given.read(&mut io::stdin().lock())?)
@@ -63,7 +63,7 @@ pub fn run(mut args: Args) -> BoxedHere<'static, Result<(), Stop>> {
     })
 }
 
-/// Whose messages somebody wants to see, where several patients use this computer.
+/// Prompts the user to choose a patient if several use this computer.
 fn whose(is_new: bool) -> Result<Option<PatientId>, Stop> {
     let kept = datadir::home().map(|home| store::patients(&home)).unwrap_or_default();
     if is_new || kept.len() < 2 {
@@ -79,7 +79,7 @@ fn whose(is_new: bool) -> Result<Option<PatientId>, Stop> {
         plain::print("Type the number, then Enter:").map_err(said)?;
         let mut typed = String::new();
         if io::stdin().read_line(&mut typed).map_err(said)? == 0 {
-            return Err(Stop::new(Exit::Usage, "nobody was chosen; --id says who"));
+            return Err(Stop::new(Exit::Usage, "no patient was chosen; choose one with --id"));
         }
         let typed = typed.trim();
         let chosen = typed.parse::<usize>().ok().and_then(|number| kept.get(number.checked_sub(1)?));

@@ -1,5 +1,5 @@
-//! This computer's provisioning as people reach it: from its screen, its command line, or by an order of the clinic. What comes of it
-//! is the agent's business.
+//! Starts and controls provisioning on request from the screen, the command line or the clinic. The agent handles the
+//! resulting credentials.
 
 use host::{
     Clock,
@@ -16,18 +16,19 @@ use tokio::sync::mpsc;
 
 use crate::agent::AgentConfig;
 
-/// At rest, and nobody's unless `config` says whose.
+/// Creates an idle provisioner, tied to a patient only if `config` names one.
 pub(crate) fn open(config: &AgentConfig, flags: Flags, clock: Clock) -> (Provisioner, mpsc::Receiver<Push>) {
-    // A machine without an id shows no code, so nobody sees its serial.
+    // The placeholder serial number is never displayed, because a machine without an ID cannot show a provisioning
+    // code.
     let machine = MachineKey::own().map_or_else(|_| "0".to_owned(), |machine| machine.fingerprint());
-    #[expect(clippy::expect_used, reason = "a few letters and digits are a name")]
-    let serial = format!("PC-{machine}").parse().expect("a name");
+    #[expect(clippy::expect_used, reason = "a short alphanumeric serial number is always a valid name")]
+    let serial = format!("PC-{machine}").parse().expect("the serial number is a valid name");
     let id = config.id.clone().map(ClientId::Patient);
     let identity = Identity { id, serial, firmware: env!("CARGO_PKG_VERSION").to_owned() };
     Provisioner::new(identity, config.doctor.clone(), None, flags, clock)
 }
 
-/// Does what somebody asks for. No code is shown whose keys could not be sealed.
+/// Performs a provisioning action. Refuses to show a code if this machine could not encrypt the resulting keys.
 pub(crate) async fn act(provisioner: &Provisioner, action: Action) -> Result<View, Stop> {
     if matches!(action, Action::Start | Action::Regenerate) {
         MachineKey::own().map_err(|error| Stop::new(Exit::Configuration, error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Event lines: what scripts read from a headless patient, one JSON object per line.
+//! Formats agent events as JSON lines for scripts that run the client headless.
 
 use protocol::{
     alert::Priority,
@@ -17,7 +17,7 @@ use crate::{
     wording,
 };
 
-/// The lines of an event.
+/// Converts an event to zero or more JSON lines.
 #[must_use]
 pub fn lines(event: &AgentEvent) -> Vec<Value> {
     match event {
@@ -29,8 +29,8 @@ pub fn lines(event: &AgentEvent) -> Vec<Value> {
     }
 }
 
-/// An alert from before this start, as a screen shows it again: its line may have died with the program that kept it and gave the
-/// receipt.
+/// Builds the line for an unread alert from an earlier run, which may have crashed after sending the receipt but before
+/// printing the alert.
 fn unread(alert: &AlertNotice) -> Value {
     json!({
         "event": "unread",
@@ -73,11 +73,11 @@ fn message(letter: &Letter) -> Value {
     })
 }
 
-/// The line of an event; `None` for events that only a screen needs.
+/// Converts an event to a JSON line, or `None` if only the interactive interface uses it.
 #[must_use]
 pub fn line(event: &AgentEvent) -> Option<Value> {
     Some(match event {
-        // Their words follow.
+        // Each of these events is followed by another that carries its message.
         AgentEvent::GatewayRefused(_) | AgentEvent::Ends(_) | AgentEvent::FileRefused => return None,
         AgentEvent::Conversation(_) | AgentEvent::MessageKept => return None,
         AgentEvent::MessageRefused { reason } => json!({"event": "message_refused", "reason": reason}),
@@ -96,7 +96,7 @@ pub fn line(event: &AgentEvent) -> Option<Value> {
         AgentEvent::ConversationFault(None) | AgentEvent::Converses(true) => {
             json!({"event": "messages_go_on"})
         }
-        // Names and vital signs of a person do not belong into logs.
+        // Patient names and vital signs must not appear in logs.
         AgentEvent::CodeWanted { .. }
         | AgentEvent::Identified { .. }
         | AgentEvent::Names(_)
@@ -157,12 +157,13 @@ pub fn line(event: &AgentEvent) -> Option<Value> {
     })
 }
 
-/// What was last said of provisioning.
+/// The provisioning status that was last printed.
 #[derive(Debug, Default)]
 pub(crate) struct Provisioning(Option<View>);
 
 impl Provisioning {
-    /// The line, if more than the countdown has changed. Whoever never uses provisioning gets none.
+    /// Returns a JSON line if the provisioning status changed, ignoring the countdown. Clients that never use
+    /// provisioning print none.
     pub(crate) fn line(&mut self, view: &View) -> Option<Value> {
         let is_unused = matches!(view.provisioning_state, State::NotProvisioned | State::Provisioned)
             && view.certificate_status == Status::None;
@@ -177,7 +178,7 @@ impl Provisioning {
     }
 }
 
-/// A priority in one word.
+/// Returns a priority's name in JSON output.
 #[must_use]
 pub const fn priority(priority: Priority) -> &'static str {
     match priority {

@@ -1,7 +1,9 @@
-//! What is kept in the data folder: this computer's keys and the pinned gateway (`identity.json`), the ticket of the
-//! last session (`ticket.json`), whom to call (`names.json`), where the gateway was last (`address.json`) and one file for each alert of the last 30 days
-//! (`alert-ID.json`). Every file is 0600 and replaced as a whole. It knows no connection and no screen.
-//! What provisioning adds stands in `provisioned`, where further clinics are in `further`; a [`crate::conversation`] has a folder in it.
+//! The patient's data directory. It holds this computer's keys and the pinned gateway (`identity.json`), the session
+//! ticket (`ticket.json`), names and the clinic's telephone number (`names.json`), the last gateway address
+//! (`address.json`), and the alerts of the last 30 days (`alert-ID.json`). Every file has mode 0600 and is replaced
+//! atomically.
+//!
+//! Submodules cover provisioned credentials and additional clinics. A [`crate::conversation`] has its own subdirectory.
 
 use std::{
     fs, io,
@@ -42,7 +44,7 @@ pub(crate) mod tests;
 use self::kept::{AlertFile, KeptAddress, KeptBinding, KeptCall, KeptTicket};
 pub use self::provisioned::Certified;
 
-/// How long an alert is remembered, so that it is not shown twice. Older ones are refused.
+/// How long alerts are retained to detect duplicates. Older alerts are rejected.
 pub const MEMORY: Duration = Duration::from_secs(30 * 24 * 3_600);
 
 pub(crate) const PROGRAM: &str = "patient";
@@ -56,43 +58,44 @@ const CALL: &str = "call.json";
 /// An empty file that exists while the patient wears a device.
 const WORN: &str = "worn";
 
-/// What this program announces. A ticket is good only with the list that it was given for.
+/// Returns the message types that this client announces. A session ticket is valid only with the list it was issued
+/// for.
 pub(crate) fn abilities() -> Abilities {
     Abilities::of(ClientKind::Patient).and(Opcode::Provision)
 }
 
-/// The data folder cannot be used.
+/// An error accessing the patient's data directory.
 #[derive(Debug, Error)]
 pub enum StoreError {
-    /// The folder, or a file in it.
+    /// The data directory or one of its files cannot be accessed.
     #[error("{said}")]
     Folder {
-        /// What is wrong, with its cause.
+        /// The error message, including its cause.
         said: String,
         #[source]
         source: DataDirError,
     },
-    /// A file of another version of this program.
+    /// A file has an unsupported format version.
     #[error("{} was written by another version of this program (format {found}, this one reads {VERSION})", .path.display())]
     Version {
         path: PathBuf,
-        /// Its format.
+        /// The format version found in the file.
         found: u32,
     },
-    /// A file that is not what it should be.
+    /// A stored file is corrupt.
     #[error("{} is damaged ({what}); move it away and pair again", .path.display())]
     Damaged {
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the corruption.
         what: String,
     },
-    /// Keys that this machine cannot seal or open.
+    /// The stored keys cannot be encrypted or decrypted with this machine's key.
     #[error("{}: {why}", .path.display())]
     Sealed { path: PathBuf, why: SealError },
-    /// The disk does not answer.
-    #[error("the disk does not answer")]
+    /// A disk operation timed out.
+    #[error("the disk is not responding")]
     Stalled,
-    /// Several identities, and none was named.
+    /// Several patients are stored and none was selected.
     #[error("several patients are stored here: {}; say which one with --id", .0.join(", "))]
     WhichOne(Vec<String>),
 }
@@ -104,30 +107,30 @@ impl From<DataDirError> for StoreError {
     }
 }
 
-/// Where identities are kept.
+/// Where patient data directories are located.
 #[derive(Debug, Clone)]
 pub enum Place {
-    /// In this folder, whoever it is.
+    /// Use exactly this directory, regardless of the patient ID.
     Folder(PathBuf),
-    /// Below this folder, in `patient-ID`.
+    /// Use a `patient-ID` subdirectory of `home`.
     Home {
-        /// The folder above.
+        /// The parent of all patient data directories.
         home: PathBuf,
-        /// Make an identity that is not there, even though others are.
+        /// Whether to allow a new patient ID when other patients are already stored.
         create: bool,
     },
 }
 
 impl Place {
-    /// The identity to use: the one named, in whatever case, else the only one. `None` if there is none yet. `pairing`: a
-    /// code was given, so a new one is wanted on purpose.
+    /// Opens the store for `id` (ignoring case), or the only store if no ID is given. Returns `None` if there is none
+    /// yet. `pairing` means that a code was given, so a new ID is intentional.
     ///
     /// # Errors
-    /// [`StoreError`], also for an unknown id where others are stored (a typing error).
+    /// [`StoreError`], including for an unknown ID when others are stored, which is probably a typo.
     pub fn find(&self, id: Option<&PatientId>, pairing: bool) -> Result<Option<Store>, StoreError> {
         let folder = match (self, id) {
             (Self::Folder(folder), _) => Some(folder.clone()),
-            // What a code is for, the gateway says: it may be a patient whose id differs by its case alone.
+            // Match the ID exactly when pairing: the code may be for another patient whose ID differs only in case.
             (Self::Home { home, .. }, Some(id)) if pairing => Some(folder_of(home, id)),
             (Self::Home { home, .. }, Some(id)) => Some(meant(home, id)?),
             (Self::Home { .. }, None) if pairing => None,
@@ -150,7 +153,7 @@ impl Place {
         Ok(found)
     }
 
-    /// Makes sure that something can be kept here, before a code is spent on it.
+    /// Checks that the location is writable before a single-use pairing code is spent.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -167,7 +170,7 @@ impl Place {
         Ok(datadir::writable(folder)?)
     }
 
-    /// The folder for a patient's new keys: the one that is `held`, unless it bears another patient's name.
+    /// Returns the store for a patient's new keys, reusing `held` unless it is another patient's directory.
     pub(crate) fn take(&self, id: &PatientId, held: Option<Arc<Store>>) -> Result<Arc<Store>, StoreError> {
         let fits = |held: &Arc<Store>| match self {
             Self::Folder(_) => true,
@@ -176,7 +179,7 @@ impl Place {
         held.filter(fits).map_or_else(|| self.open(id).map(Arc::new), Ok)
     }
 
-    /// Opens the folder of a patient, making it if it is not there.
+    /// Opens a patient's data directory, creating it if necessary.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -192,7 +195,7 @@ fn folder_of(home: &Path, id: &PatientId) -> PathBuf {
     home.join(format!("{PROGRAM}-{id}"))
 }
 
-/// The folder of the patient of this id, or of the only one whose id differs from it by its case alone.
+/// Resolves a patient ID to its data directory: the exact match, or else the only case-insensitive match.
 fn meant(home: &Path, id: &PatientId) -> Result<PathBuf, StoreError> {
     let exact = folder_of(home, id);
     let mut alike = known(home);
@@ -205,7 +208,7 @@ fn meant(home: &Path, id: &PatientId) -> Result<PathBuf, StoreError> {
     }
 }
 
-/// Who is kept below a folder: ids, and what the clinic calls them.
+/// Lists the IDs and display names of the patients stored under `home`.
 #[must_use]
 pub fn patients(home: &Path) -> Vec<(String, Option<String>)> {
     let name = |id: &str| {
@@ -216,7 +219,7 @@ pub fn patients(home: &Path) -> Vec<(String, Option<String>)> {
     known(home).into_iter().map(|id| (id.clone(), name(&id))).collect()
 }
 
-/// Ids that have a stored identity; a folder without one is a pairing that failed.
+/// Lists the patient IDs that have a stored identity, skipping directories left by failed pairings.
 fn known(home: &Path) -> Vec<String> {
     let mut ids = datadir::existing(home, PROGRAM);
     ids.retain(|id| {
@@ -226,19 +229,19 @@ fn known(home: &Path) -> Vec<String> {
     ids
 }
 
-/// Who this computer is, and for whom, since pairing.
+/// The credentials established by pairing: the patient's identity and the pinned gateway.
 #[derive(Debug, Clone)]
 pub struct Binding {
     pub patient: PatientId,
-    /// The patient's keys, made here.
+    /// The patient's keys, generated on this computer.
     pub identity: Arc<ClientIdentity>,
     pub gateway: PinnedGateway,
-    /// Its alert keys before that, the oldest first: only for what is kept here since then.
+    /// The gateway's previous alert keys, oldest first. Used only to verify data stored before a key rotation.
     pub former: Vec<identity::VerifyingKey>,
-    /// The latest life of that gateway.
+    /// The gateway's latest known incarnation, which changes at each restore or failover.
     pub life: Life,
     pub paired: UnixMillis,
-    /// What provisioning gave it; none after an invitation.
+    /// The client certificate from provisioning, or `None` if paired by invitation.
     pub certified: Option<Certified>,
 }
 
@@ -249,39 +252,39 @@ impl Binding {
     }
 }
 
-/// An alert that was accepted once, and how far it came.
+/// A stored alert and its acknowledgement status.
 #[derive(Debug, Clone)]
 pub struct KeptAlert {
     /// The alert, as signed.
     pub alert: Alert,
-    /// When it came first.
+    /// When the alert first arrived.
     pub seen: UnixMillis,
     pub stage: Stage,
-    /// When a person had read it, by this computer's clock; not known of those that earlier releases kept.
+    /// When the patient read the alert, by this computer's clock. Unknown for alerts stored by earlier releases.
     pub read: Option<UnixMillis>,
 }
 
-/// A patient's data folder, locked.
+/// A patient's data directory, locked for this process.
 #[derive(Debug)]
 pub struct Store {
     folder: DataDir,
-    /// Held while keys are written: a write that was given up on a slow disk must not land on a later one.
+    /// Serialises key writes, so that a timed-out write on a slow disk cannot overwrite a later one.
     keys: Mutex<()>,
 }
 
 impl Store {
-    /// Opens and locks a folder. On a read-only disk what is there is read, and nothing can be kept.
+    /// Opens and locks a data directory. On a read-only disk, reads work and writes fail.
     ///
     /// # Errors
     /// [`StoreError`].
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let store = Self { folder: DataDir::open_at_least_to_read(path)?, keys: Mutex::default() };
-        // A write that was cut off leaves its draft behind; what it should have replaced is whole.
+        // Remove temporary files left by interrupted writes. The files that they were to replace are intact.
         for name in store.files()?.iter().filter(|name| name.ends_with(".new")) {
             match store.remove(name) {
-                // It holds keys.
+                // A leftover identity file contains private keys, so failing to delete it is fatal.
                 Err(error) if name.starts_with(IDENTITY) => return Err(error),
-                Err(error) => tracing::warn!(%error, "a draft of earlier stays"),
+                Err(error) => tracing::warn!(%error, "cannot delete a leftover temporary file"),
                 Ok(_) => {}
             }
         }
@@ -293,15 +296,15 @@ impl Store {
         self.folder.path()
     }
 
-    /// Whether anything can be kept.
+    /// Checks that the data directory is writable.
     ///
     /// # Errors
-    /// [`StoreError`] that says why not.
+    /// [`StoreError`] with the reason if it is not.
     pub fn writable(&self) -> Result<(), StoreError> {
         Ok(datadir::writable(self.path())?)
     }
 
-    /// Who this is, if it was paired.
+    /// Loads the pairing credentials, or `None` if this computer is not paired.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -310,7 +313,8 @@ impl Store {
         kept.restore().map(Some).map_err(|what| self.damaged(IDENTITY, what))
     }
 
-    /// Keeps who this is, in place of who it was. What belonged to the old one is gone first.
+    /// Stores new pairing credentials, after deleting the previous pairing's ticket, names, call for help and device
+    /// marker.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -323,7 +327,7 @@ impl Store {
         self.drop_pending()
     }
 
-    /// Keeps what was learnt about the gateway since.
+    /// Saves changes to the current credentials, such as rotated gateway keys.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -332,16 +336,16 @@ impl Store {
         self.write_as(IDENTITY, &KeptBinding::of(binding), binding.certified.is_some())
     }
 
-    /// Takes the ticket out: it is gone from the disk before it is used, because it works once. One that cannot go is not used.
+    /// Deletes and returns the single-use session ticket. A ticket that cannot be deleted is not returned.
     #[must_use]
     pub fn take_ticket(&self, now: UnixMillis) -> Option<Ticket> {
-        // A ticket that cannot be read is worth no more than none: a full login follows.
+        // Treat an unreadable ticket as missing, which leads to a full login.
         let kept = self.read::<KeptTicket>(TICKET).ok().flatten();
         let is_gone = self.remove(TICKET).unwrap_or(false);
         kept.filter(|kept| is_gone && !kept.expired(now)).and_then(KeptTicket::restore)
     }
 
-    /// Keeps a ticket until [`Self::take_ticket`].
+    /// Stores a session ticket for [`Self::take_ticket`].
     ///
     /// # Errors
     /// [`StoreError`].
@@ -357,12 +361,12 @@ impl Store {
         self.remove(TICKET).map(drop)
     }
 
-    /// What people call the clinic and the patient, as far as the gateway has said it. Names that cannot be read are only
-    /// missing from the screen until it says them again.
+    /// Loads the clinic's and patient's display names. If unreadable, they stay empty until the gateway sends them
+    /// again.
     #[must_use]
     pub fn names(&self) -> Names {
         let kept = self.read::<Names>(NAMES).unwrap_or_else(|error| {
-            tracing::warn!(%error, "the names are left out");
+            tracing::warn!(%error, "cannot read the stored clinic and patient names");
             None
         });
         let fits = |names: &Names| {
@@ -371,7 +375,7 @@ impl Store {
         kept.filter(fits).unwrap_or_default()
     }
 
-    /// Keeps the names, so that the screen can say whom to call while there is no connection.
+    /// Stores the names and telephone number, so that the screen can show whom to call while offline.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -379,14 +383,14 @@ impl Store {
         self.write(NAMES, names)
     }
 
-    /// When the patient called for help, if staff have not accepted it.
+    /// Returns the time of a stored call for help that staff have not accepted.
     #[must_use]
     pub fn call(&self) -> Option<UnixMillis> {
         let kept = self.read::<KeptCall>(CALL).ok().flatten();
         kept.map(|kept| kept.called)
     }
 
-    /// Keeps that, or forgets it.
+    /// Stores the time of an unaccepted call for help, or deletes it if `called` is `None`.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -402,14 +406,14 @@ impl Store {
         if is_worn { Ok(self.folder.write(WORN, &[])?) } else { self.remove(WORN).map(drop) }
     }
 
-    /// Where the gateway was when it last let this patient in.
+    /// Returns the gateway address stored at the last successful login.
     #[must_use]
     pub fn address(&self) -> Option<String> {
         let kept = self.read::<KeptAddress>(ADDRESS).ok().flatten();
         kept.map(|kept| kept.gateway).filter(|address| parse_address(address).is_ok())
     }
 
-    /// Keeps it, if it is another one.
+    /// Stores the gateway address if it has changed.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -420,11 +424,11 @@ impl Store {
         self.write(ADDRESS, &KeptAddress { gateway: gateway.to_owned() })
     }
 
-    /// The alerts that are remembered, oldest first; forgets those that are too old. What this gateway did not sign
-    /// is left out, and so is a file that cannot be used: one alert of earlier must not keep new ones away.
+    /// Loads the stored alerts, oldest first, and deletes those past retention. Skips alerts not signed by this
+    /// gateway, and unreadable files, so that one bad file cannot block new alerts.
     ///
     /// # Errors
-    /// [`StoreError`], if the folder cannot be listed.
+    /// [`StoreError`] if the directory cannot be listed.
     pub fn alerts(
         &self,
         gateway: &[identity::VerifyingKey],
@@ -436,20 +440,20 @@ impl Store {
             let Some(id) = id.and_then(|id| id.parse::<AlertId>().ok()) else { continue };
             if created(id) + MEMORY < now {
                 if let Err(error) = self.remove(&name) {
-                    tracing::warn!(%error, "a forgotten alert stays on the disk");
+                    tracing::warn!(%error, "cannot delete an alert that is past retention");
                 }
                 continue;
             }
             match self.read::<AlertFile>(&name) {
                 Ok(kept) => alerts.extend(kept.and_then(|kept| kept.restore(gateway))),
-                Err(error) => tracing::warn!(%error, "an alert of earlier is left out"),
+                Err(error) => tracing::warn!(%error, "skipping an unreadable stored alert"),
             }
         }
         alerts.sort_by_key(|kept| kept.alert.id());
         Ok(alerts)
     }
 
-    /// Keeps an alert and how far it came. Once this returns it survives a power cut.
+    /// Stores an alert and its acknowledgement status durably, so that they survive a power cut.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -473,7 +477,7 @@ impl Store {
     }
 
     fn write_as<T: Serialize>(&self, name: &str, content: &T, is_sealed: bool) -> Result<(), StoreError> {
-        // Large enough that it does not grow and leave copies of keys behind.
+        // Preallocate the buffer, because growing it would leave unwiped copies of keys in memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(16 * 1024));
         serde_json::to_writer(&mut *bytes, &Versioned { version: VERSION, content })
             .map_err(|error| self.damaged(name, error.to_string()))?;
@@ -486,7 +490,7 @@ impl Store {
         Ok(self.folder.write(name, &bytes)?)
     }
 
-    /// Whether it is gone: what lies on a read-only disk stays there.
+    /// Deletes a file and returns whether it is gone. Returns false on a read-only disk.
     fn remove(&self, name: &str) -> Result<bool, StoreError> {
         let path = self.path().join(name);
         let removed = match fs::remove_file(&path) {
@@ -513,7 +517,7 @@ impl Store {
     }
 }
 
-/// When an alert's id was made: the first 48 bits of a version 7 UUID.
+/// Extracts the creation time from an alert ID: the first 48 bits of a version 7 UUID.
 pub(crate) fn created(id: AlertId) -> UnixMillis {
     UnixMillis(id.as_bytes().iter().take(6).fold(0, |time, byte| time << 8 | u64::from(*byte)))
 }

@@ -1,6 +1,6 @@
-//! Which gateway the TLS connection is with. After pairing: the one whose key was pinned, and no certificate
-//! authority has a say. While pairing: anyone, because the code authenticates; then only pairing is spoken. Either
-//! way the server must prove to hold the certificate's private key.
+//! Authenticates the gateway in TLS. After pairing, only the pinned key is accepted; certificate authorities are not
+//! used. During pairing any key is accepted, because the code authenticates the gateway and only pairing messages are
+//! sent. In both cases the server must prove that it holds the certificate's private key.
 
 use std::{fmt, io, sync::Arc};
 
@@ -26,12 +26,12 @@ use crate::store::Certified;
 /// Label of the exported value that ties a login to its TLS session (RFC 9266).
 const EXPORTER_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 
-/// Whom to accept at the other end.
+/// Which TLS server keys to accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trust {
-    /// Whoever answers: only pairing may be spoken.
+    /// Accept any server. The connection may be used only for pairing.
     Anyone,
-    /// The holder of the key whose SubjectPublicKeyInfo has this SHA-256.
+    /// Accept only the key whose `SubjectPublicKeyInfo` has this SHA-256 hash.
     Pinned([u8; 32]),
 }
 
@@ -40,15 +40,17 @@ pub enum Trust {
 #[error("the server's key is not the pinned one")]
 struct NotPinned;
 
-/// TLS 1.3 towards a gateway: X25519MLKEM768 preferred, no tickets (they would outlive a revocation).
+/// Builds the TLS 1.3 client configuration. It prefers X25519MLKEM768 and disables TLS tickets, which would outlive a
+/// revocation.
 ///
 /// # Errors
-/// [`enum@Error`] if the provider has no TLS 1.3, which ours has.
+/// [`enum@Error`] if the crypto provider lacks TLS 1.3; the bundled provider supports it.
 pub fn client_config(trust: Trust) -> Result<Arc<ClientConfig>, Error> {
     config_as(trust, None)
 }
 
-/// The same, showing this computer's certificate if it has one. TLS 1.3 shows it only to a server that was accepted.
+/// Builds the TLS configuration with an optional client certificate, which TLS 1.3 sends only after verifying the
+/// server.
 pub(crate) fn config_as(trust: Trust, own: Option<&Certified>) -> Result<Arc<ClientConfig>, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier = PinVerifier { trust, provider: Arc::clone(&provider) };
@@ -67,7 +69,7 @@ pub(crate) fn config_as(trust: Trust, own: Option<&Certified>) -> Result<Arc<Cli
     Ok(Arc::new(config))
 }
 
-/// Says which of its certificates the gateway is to show; it is not compared with that.
+/// Returns the SNI name that selects the gateway's certificate. The name is not checked against the certificate.
 pub(crate) fn server_name(trust: Trust) -> io::Result<ServerName<'static>> {
     let pinned = match &trust {
         Trust::Anyone => None,
@@ -76,22 +78,22 @@ pub(crate) fn server_name(trust: Trust) -> io::Result<ServerName<'static>> {
     ServerName::try_from(protocol::keys::server_name(pinned)).map_err(io::Error::other)
 }
 
-/// Whether an error means that somebody else than the pinned gateway answered.
+/// Whether a TLS error means that the server is not the pinned gateway.
 #[must_use]
 pub fn is_stranger(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(_))
 }
 
-/// Why the gateway does not take this computer's certificate.
+/// Why the gateway rejected this computer's certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rejection {
     Expired,
-    /// Revoked, or none of its own.
+    /// The certificate is revoked or was not issued by this gateway.
     Void,
 }
 
 impl Rejection {
-    /// Out of the error of the first read, which is where TLS 1.3 tells it.
+    /// Extracts a certificate rejection from an I/O error. TLS 1.3 reports it on the first read after the handshake.
     pub(crate) fn of(error: &io::Error) -> Option<Self> {
         let Error::AlertReceived(alert) = error.get_ref()?.downcast_ref()? else { return None };
         match alert {
@@ -109,19 +111,19 @@ impl Rejection {
     }
 }
 
-/// What a finished TLS handshake says about its connection.
+/// The security properties of a completed TLS handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Secured {
     /// Binds the login to this connection.
     pub channel: Channel,
     /// SHA-256 of the server's SubjectPublicKeyInfo.
     pub spki: [u8; 32],
-    /// Whether recorded traffic stays closed to a later quantum computer (X25519MLKEM768 was agreed).
+    /// Whether the post-quantum key exchange X25519MLKEM768 was negotiated.
     pub post_quantum: bool,
 }
 
 impl Secured {
-    /// Reads it off a connection whose handshake is complete.
+    /// Reads the security properties from an established TLS connection.
     ///
     /// # Errors
     /// [`enum@Error`] if the handshake is not complete.

@@ -1,4 +1,4 @@
-//! What a person is told: every refusal as a sentence that says what to do next. Local times, no jargon.
+//! User-facing error messages and local time formatting. Each refusal is explained with what to do next.
 
 use std::time::Duration;
 
@@ -12,27 +12,27 @@ use protocol::{
 
 use crate::trust::Rejection;
 
-/// After a factory reset.
+/// The message shown after a factory reset.
 pub(crate) const ERASED: &str = "The clinic has erased its keys and messages from this computer. To set it up again, start with --provision.";
 
-/// The gateway is of a release that knows no conversations.
+/// The message shown if the gateway is too old to support conversations.
 pub(crate) const NO_CONVERSATION: &str =
     "This clinic cannot get messages from you yet: its program is too old. Please telephone.";
 
-/// The gateway does not take this computer's certificate.
+/// Explains why the gateway rejected this computer's certificate.
 pub(crate) fn rejected(why: Rejection) -> String {
     let why = match why {
         Rejection::Expired => {
-            "This computer was away for too long, and its permission to reach the clinic has run out"
+            "This computer was offline for too long, and its permission to reach the clinic has expired"
         }
-        Rejection::Void => "The clinic has taken back this computer's permission to reach it",
+        Rejection::Void => "The clinic has withdrawn this computer's permission to connect",
     };
     format!(
         "{why}. Ask the clinic to set it up again (patient ctl provision start). Trying again every minute."
     )
 }
 
-/// How to get a first code, or a new one.
+/// Returns instructions for obtaining and using a pairing code.
 #[must_use]
 pub fn how_to_pair(patient: Option<&PatientId>) -> String {
     let patient = patient.map_or("P001", PatientId::as_str);
@@ -41,20 +41,20 @@ pub fn how_to_pair(patient: Option<&PatientId>) -> String {
     )
 }
 
-/// What to do about a code that cannot be used.
+/// Returns instructions for replacing an unusable pairing code.
 fn how_to_get_a_code(patient: Option<&PatientId>) -> String {
     let patient = patient.map_or("P001", PatientId::as_str);
     format!("Ask the clinic for a new one (they run: gateway pair --patient {patient}).")
 }
 
-/// There is no stored identity and nobody to ask.
+/// Returns the error message for an unpaired client that cannot prompt for a code.
 #[must_use]
 pub fn not_paired_yet(patient: Option<&PatientId>, doctor: Option<&DoctorId>) -> String {
     let whose = doctor.map_or_else(|| "a".to_owned(), |doctor| format!("{doctor}'s"));
     format!("This computer is not paired with {whose} gateway: {}.", how_to_pair(patient))
 }
 
-/// Somebody else answers at the gateway's address.
+/// Returns the error message for a server that is not the paired gateway.
 #[must_use]
 pub fn not_the_gateway(address: &str, patient: &PatientId) -> String {
     format!(
@@ -64,23 +64,24 @@ pub fn not_the_gateway(address: &str, patient: &PatientId) -> String {
     )
 }
 
-/// The clinic's gateway was restored on another machine then, and the one that answers is the old one.
+/// Returns the warning for a superseded gateway, which another machine replaced at `since`.
 #[must_use]
 pub fn old_copy(since: UnixMillis) -> String {
     format!(
-        "This gateway is an old copy. Your clinic has worked on another machine since {}. Emergencies do NOT reach you until that \
-         one answers here: tell the clinic. Trying again every minute.",
+        "This gateway is an old copy: your clinic moved to another server on {}. Emergency alerts will NOT \
+         reach you until this app connects to the new server. Please contact the clinic. Trying again every \
+         minute.",
         local_time(since)
     )
 }
 
-/// What the gateway does not give now, while this computer is logged in.
+/// Explains a restriction that the gateway applies to an open session.
 #[must_use]
 pub fn notice(why: &Refusal) -> String {
     match why {
         Refusal::Clock { client, gateway, .. } => format!(
-            "The clocks differ by {}: this computer says {}, the gateway {}. Emergencies reach you all the same, nothing else \
-             does. If this computer is wrong, set it: sudo timedatectl set-ntp true",
+            "The clocks differ by {}: this computer says {}, the gateway {}. Until this is fixed, only \
+             emergency alerts reach you. If this computer is wrong, set it: sudo timedatectl set-ntp true",
             Readable(client.abs_diff(*gateway)),
             local_time(*client),
             local_time(*gateway),
@@ -89,13 +90,13 @@ pub fn notice(why: &Refusal) -> String {
     }
 }
 
-/// What the gateway said no to.
+/// Explains why the gateway refused a login or pairing, and what to do.
 #[must_use]
 pub fn refusal(refusal: &Refusal, patient: Option<&PatientId>) -> String {
     match refusal {
         Refusal::Clock { client, gateway, tolerance_ms } => format!(
-            "The clocks differ by {}; {} are allowed. This computer says {}, the gateway {}. If this computer is \
-             wrong, set it: sudo timedatectl set-ntp true. Trying again by itself.",
+            "The clocks differ by {}; the limit is {}. This computer says {}, the gateway {}. If this \
+             computer is wrong, set it: sudo timedatectl set-ntp true. Retrying automatically.",
             Readable(client.abs_diff(*gateway)),
             Readable(Duration::from_millis(u64::from(*tolerance_ms))),
             local_time(*client),
@@ -109,7 +110,7 @@ pub fn refusal(refusal: &Refusal, patient: Option<&PatientId>) -> String {
             let who = patient.map_or("This patient", PatientId::as_str);
             let id = patient.map_or("ID", PatientId::as_str);
             let seen = last_seen.map_or_else(
-                || "never seen since".to_owned(),
+                || "not connected since then".to_owned(),
                 |seen| format!("last seen {}", local_time(seen)),
             );
             format!(
@@ -127,38 +128,38 @@ pub fn refusal(refusal: &Refusal, patient: Option<&PatientId>) -> String {
             format!("Wrong code; {tries_left} {tries} left.")
         }
         Refusal::CodeUnknown => {
-            format!("This code is not open (mistyped, used or expired). {}", how_to_get_a_code(patient))
+            format!("This code is not valid (mistyped, used or expired). {}", how_to_get_a_code(patient))
         }
         other => sentence(&other.to_string()),
     }
 }
 
-/// A time of day on this computer's clock.
+/// Formats a date and time in the local time zone.
 #[must_use]
 pub fn local_time(time: UnixMillis) -> String {
     format_time(time, "%Y-%m-%d %H:%M:%S %Z")
 }
 
-/// Hours, minutes and seconds on this computer's clock.
+/// Formats a local time as hours, minutes and seconds.
 #[must_use]
 pub fn time_of_day(time: UnixMillis) -> String {
     format_time(time, "%H:%M:%S")
 }
 
-/// `15:25`; only what is not of today says its day: `yesterday 15:25`, `20 Dec 15:25`.
+/// Formats a local time, with the day unless it is today: `15:25`, `yesterday 15:25`, `20 Dec 15:25`.
 #[must_use]
 pub fn moment(time: UnixMillis, now: UnixMillis) -> String {
     let day = day(time, now).map(|day| format!("{day} ")).unwrap_or_default();
     format!("{day}{}", format_time(time, "%H:%M"))
 }
 
-/// `15:25`, `yesterday` or `20 Dec`.
+/// Formats a time compactly: `15:25` for today, otherwise `yesterday` or `20 Dec`.
 #[must_use]
 pub fn shortly(time: UnixMillis, now: UnixMillis) -> String {
     day(time, now).unwrap_or_else(|| format_time(time, "%H:%M"))
 }
 
-/// The day of a time on this computer's calendar, if it is not today.
+/// Formats the local date of `time`, or returns `None` if it is today.
 fn day(time: UnixMillis, now: UnixMillis) -> Option<String> {
     let (then, today) = (local(time)?.date(), local(now)?.date());
     if then == today {
@@ -171,15 +172,15 @@ fn day(time: UnixMillis, now: UnixMillis) -> Option<String> {
 }
 
 fn format_time(time: UnixMillis, format: &str) -> String {
-    local(time).map_or_else(|| "an impossible time".to_owned(), |local| local.strftime(format).to_string())
+    local(time).map_or_else(|| "an invalid time".to_owned(), |local| local.strftime(format).to_string())
 }
 
-/// When it was, that long ago.
+/// Returns the time `age` before `now`.
 pub(crate) fn before(now: UnixMillis, age: Duration) -> UnixMillis {
     UnixMillis(now.0.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)))
 }
 
-/// With a capital letter and a full stop.
+/// Capitalises a text and adds a full stop if needed.
 pub(crate) fn sentence(text: &str) -> String {
     let mut characters = text.chars();
     let first = characters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
@@ -187,12 +188,12 @@ pub(crate) fn sentence(text: &str) -> String {
     format!("{first}{}{stop}", characters.as_str())
 }
 
-/// That a run does not reach these clinics of the patient's.
+/// Returns the warning that this run does not connect to some of the patient's clinics.
 pub(crate) fn left_out(doctors: &[DoctorId]) -> String {
     let named: Vec<_> = doctors.iter().map(|doctor| format!("Clinic {doctor}")).collect();
     format!(
-        "NOT REACHED: {}. No emergency comes from there, and no call for help goes there. To reach all your clinics, close this \
-         program and start it with \"patient\" alone.",
+        "NOT REACHED: {}. You get no emergency alerts from there, and calls for help do not go there. To \
+         reach all your clinics, close this app and run \"patient\" without options.",
         named.join(", ")
     )
 }
@@ -209,16 +210,16 @@ mod tests {
         tolerance_ms: 30_000,
     };
 
-    /// The first who comes to a gateway that lost the time cannot be told whose clock it is.
+    /// The gateway's clock may be the wrong one, and the first client to connect has no way of knowing.
     #[test]
-    fn nobody_is_told_to_set_a_clock_that_is_right() {
+    fn clock_advice_does_not_assume_client_is_wrong() {
         for said in [notice(&CLOCKS), refusal(&CLOCKS, None)] {
             assert!(said.contains("If this computer is wrong, set it"), "{said}");
         }
     }
 
     #[test]
-    fn a_clock_refusal_names_both_times_the_difference_the_tolerance_and_the_command() {
+    fn clock_refusal_shows_times_skew_tolerance_and_command() {
         let said = refusal(&CLOCKS, None);
         let times = [1_800_000_090_000, 1_800_000_000_000].map(|time| local_time(UnixMillis(time)));
         for part in [&*times[0], &*times[1], "90 s", "30 s", "timedatectl"] {
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_zone_is_known_by_its_name() {
+    fn time_zones_resolve_by_name() {
         if !std::path::Path::new("/usr/share/zoneinfo/Europe/Berlin").exists() {
             eprintln!("SKIP: this machine has no time zones; install tzdata");
             return;
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn every_sentence_about_codes_says_what_to_do() {
+    fn pairing_code_errors_include_next_step() {
         let id: PatientId = "P007".parse().unwrap();
         let said = |said| refusal(&said, Some(&id));
         assert_eq!(said(Refusal::CodeWrong { tries_left: 1 }), "Wrong code; 1 try is left.");

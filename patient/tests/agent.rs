@@ -1,9 +1,9 @@
-//! The patient's rules against a gateway over real TLS: one test, one sentence about what a patient may rely on.
+//! Integration tests of the patient agent against a gateway over real TLS.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "clippy.toml allows them in tests"
+    reason = "unwrap, expect and indexing are acceptable in tests"
 )]
 
 #[path = "agent/alerts.rs"]
@@ -29,7 +29,7 @@ use tokio::net::TcpListener;
 use crate::support::{Patient, TlsIdentity, Ward, config, ending, folder, names, vitals};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pairs_logs_in_on_the_same_connection_and_receipts_an_alert() {
+async fn pairs_logs_in_and_sends_receipts_on_one_connection() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::start(config(Some(ward.code_for("P001").await)), &folder, ward.address);
@@ -40,9 +40,9 @@ async fn pairs_logs_in_on_the_same_connection_and_receipts_an_alert() {
         })
         .await;
     assert_eq!(paired, ("P001".to_owned(), "D001".to_owned()));
-    assert!(folder.join("identity.json").exists(), "stored before the login");
+    assert!(folder.join("identity.json").exists(), "the identity is stored before the login");
     assert_eq!(patient.next_session().await, (false, true), "a full login, post-quantum TLS");
-    assert_eq!(ward.tried.load(Ordering::SeqCst), 1, "one connection");
+    assert_eq!(ward.tried.load(Ordering::SeqCst), 1, "pairing and login share one connection");
     patient.until_in_group().await;
 
     let id = ward.raise("Leave the building", None).await;
@@ -51,7 +51,7 @@ async fn pairs_logs_in_on_the_same_connection_and_receipts_an_alert() {
         (alert.id, &*alert.text, alert.repeated, alert.late),
         (id, "Leave the building", false, false)
     );
-    assert!(alert.epoch.is_some(), "a broadcast");
+    assert!(alert.epoch.is_some(), "the alert arrives as a broadcast");
     ward.until_receipt(id, Stage::Decrypted).await;
     patient.tell(AgentCommand::Acknowledge(id)).await;
     ward.until_receipt(id, Stage::Acknowledged).await;
@@ -60,7 +60,7 @@ async fn pairs_logs_in_on_the_same_connection_and_receipts_an_alert() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn comes_back_by_itself_with_a_ticket_that_works_once() {
+async fn reconnects_with_single_use_ticket() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -83,7 +83,7 @@ async fn comes_back_by_itself_with_a_ticket_that_works_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_gateway_is_told_nothing() {
+async fn no_data_is_sent_to_wrong_gateway() {
     let (ward, stranger) = (Ward::start().await, Ward::start().await);
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -98,17 +98,17 @@ async fn another_gateway_is_told_nothing() {
     stranger.until_tried(1).await;
     assert_eq!(stranger.heard.load(Ordering::SeqCst), 0);
     assert!(matches!(told.last(), Some(AgentEvent::Stopped { .. })));
-    assert!(folder.join("ticket.json").exists(), "the ticket was not spent on a stranger");
+    assert!(folder.join("ticket.json").exists(), "the ticket must not be used on the wrong gateway");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_a_screen_it_goes_on_trying_after_another_gateway_has_answered() {
+async fn interactive_client_retries_after_wrong_gateway() {
     let (ward, stranger) = (Ward::start().await, Ward::start().await);
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
     let on_a_screen = AgentConfig { asks_for_code: true, ..config(None) };
     let mut patient = Patient::start(on_a_screen, &folder, stranger.address);
-    patient.next("that it waits", |event| matches!(event, AgentEvent::Waiting { .. }).then_some(())).await;
+    patient.next("the retry delay", |event| matches!(event, AgentEvent::Waiting { .. }).then_some(())).await;
     patient.tell(AgentCommand::Return).await;
     stranger.until_tried(2).await;
     assert_eq!(stranger.heard.load(Ordering::SeqCst), 0);
@@ -116,7 +116,7 @@ async fn on_a_screen_it_goes_on_trying_after_another_gateway_has_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_right_certificate_with_another_key_is_another_gateway() {
+async fn pinned_certificate_with_wrong_private_key_is_rejected() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -129,7 +129,7 @@ async fn the_right_certificate_with_another_key_is_another_gateway() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_right_tls_key_with_other_login_keys_is_another_gateway() {
+async fn pinned_tls_key_with_wrong_login_keys_is_rejected() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -141,19 +141,19 @@ async fn the_right_tls_key_with_other_login_keys_is_another_gateway() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_pairing_too_the_server_must_hold_its_key() {
+async fn pairing_requires_server_to_hold_its_private_key() {
     let tls = TlsIdentity::new();
     let acceptor = tls.acceptor_signing_with(&TlsIdentity::new().key);
     let thief = Ward::start_with(tls, acceptor).await;
     let (_parent, folder) = folder();
     let mut patient = Patient::start(config(Some(thief.code_for("P001").await)), &folder, thief.address);
-    patient.next("a wait", |event| matches!(event, AgentEvent::Waiting { .. }).then_some(())).await;
+    patient.next("the retry delay", |event| matches!(event, AgentEvent::Waiting { .. }).then_some(())).await;
     assert_eq!(thief.heard.load(Ordering::SeqCst), 0);
     patient.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_clock_that_is_off_is_explained_and_emergencies_come_all_the_same() {
+async fn clock_skew_is_reported_and_alerts_still_arrive() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -162,9 +162,9 @@ async fn a_clock_that_is_off_is_explained_and_emergencies_come_all_the_same() {
         let mut patient = Patient::start(config(None), &folder, ward.address);
         patient.next_session().await;
         let said = patient.next_refusal().await;
-        // Give or take the way.
+        // Allow a few seconds for network latency.
         assert!((85..=95).any(|off| said.contains(&format!("differ by {off} s"))), "{said}");
-        for part in ["computer says 20", "the gateway 20", "Emergencies reach you", "timedatectl"] {
+        for part in ["computer says 20", "the gateway 20", "only emergency alerts reach you", "timedatectl"] {
             assert!(said.contains(part), "{part} in {said}");
         }
         let id = ward.raise("Fire", None).await;
@@ -175,18 +175,18 @@ async fn a_clock_that_is_off_is_explained_and_emergencies_come_all_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_identity_and_code_it_says_how_to_pair() {
+async fn unpaired_client_explains_how_to_pair() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let (_, ended) = Patient::start(config(None), &folder, ward.address).end().await;
     let error = ended.unwrap_err();
     assert_eq!(error.exit(), Exit::Configuration);
     assert!(error.to_string().contains("gateway pair --patient P001"), "{error}");
-    assert!(!folder.exists(), "nothing is left behind");
+    assert!(!folder.exists(), "no data directory is created");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_code_says_how_many_tries_are_left_and_a_person_is_asked_again() {
+async fn wrong_code_reports_remaining_tries_and_prompts_again() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let right = ward.code_for("P001").await;
@@ -206,23 +206,23 @@ async fn a_wrong_code_says_how_many_tries_are_left_and_a_person_is_asked_again()
         AgentEvent::CodeWanted { why } => Some(why.clone()),
         _ => None,
     };
-    assert_eq!(patient.next("a question", wanted).await, None);
+    assert_eq!(patient.next("the code prompt", wanted).await, None);
     patient.tell(AgentCommand::Code(wrong)).await;
-    assert_eq!(patient.next("a question", wanted).await.unwrap(), "Wrong code; 1 try is left.");
+    assert_eq!(patient.next("the code prompt", wanted).await.unwrap(), "Wrong code; 1 try is left.");
     patient.tell(AgentCommand::Code(right)).await;
     patient.until_in_group().await;
     patient.stop().await;
 
     let (_, ended) = Patient::start(config(Some(right)), &folder, ward.address).end().await;
     let said = ended.unwrap_err().to_string();
-    for part in ["not open", "gateway pair --patient", "already paired as P001", "leave --pair out"] {
+    for part in ["not valid", "gateway pair --patient", "already paired as P001", "leave --pair out"] {
         assert!(said.contains(part), "{part} in {said}");
     }
     Patient::start(config(None), &folder, ward.address).next_session().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn somebody_who_starts_it_again_with_the_code_of_the_first_time_is_logged_in() {
+async fn reusing_spent_code_logs_in_with_existing_pairing() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let first = AgentConfig { asks_for_code: true, ..config(Some(ward.code_for("P001").await)) };
@@ -234,8 +234,8 @@ async fn somebody_who_starts_it_again_with_the_code_of_the_first_time_is_logged_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_patient_or_doctor_than_asked_for_is_refused() {
-    // A ward for each try: for some seconds the place is kept for a computer whose pairing was broken off.
+async fn mismatched_patient_or_doctor_is_rejected() {
+    // Use a new gateway for each attempt, because an aborted pairing reserves the patient for a few seconds.
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let other_patient =
@@ -263,7 +263,7 @@ async fn another_patient_or_doctor_than_asked_for_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_for_the_screen_is_told_and_whom_to_call_is_known_before_there_is_a_connection() {
+async fn names_and_device_status_are_available_offline() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -290,7 +290,7 @@ async fn what_is_for_the_screen_is_told_and_whom_to_call_is_known_before_there_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ids_are_typed_in_any_case() {
+async fn ids_are_case_insensitive() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let typed = |code| AgentConfig {
@@ -307,7 +307,7 @@ async fn ids_are_typed_in_any_case() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_computer_that_is_no_longer_paired_is_told_so_and_tries_on() {
+async fn unpaired_client_reports_refusal_and_keeps_retrying() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -322,12 +322,12 @@ async fn a_computer_that_is_no_longer_paired_is_told_so_and_tries_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_copy_of_the_gateway_is_left_and_says_itself_from_then_on_that_it_is_one() {
+async fn client_disconnects_from_superseded_gateway() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
     let began = UnixMillis(1_800_000_000_000);
-    // This computer was in session with the copy that the clinic works with now.
+    // Simulate a client that has already connected to this gateway's successor.
     let store = Store::open(&folder).unwrap();
     let binding = store.binding().unwrap().unwrap();
     store.update_binding(&Binding { life: ward.life(began), ..binding }).unwrap();
@@ -341,7 +341,7 @@ async fn an_old_copy_of_the_gateway_is_left_and_says_itself_from_then_on_that_it
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_revoked_in_a_session_stops_and_is_told_how_to_come_back() {
+async fn revocation_stops_agent_with_pairing_instructions() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let patient = Patient::paired(&ward, &folder).await;
@@ -359,20 +359,20 @@ async fn who_is_revoked_in_a_session_stops_and_is_told_how_to_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_that_was_opened_twice_takes_over_when_the_first_is_closed() {
+async fn second_instance_takes_over_when_first_exits() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let first = Patient::paired(&ward, &folder).await;
     let on_a_screen = AgentConfig { asks_for_code: true, ..config(None) };
     let mut second = Patient::start(on_a_screen, &folder, ward.address);
-    second.next("that it waits", |event| matches!(event, AgentEvent::Stopped { .. }).then_some(())).await;
+    second.next("the second instance to start waiting", |event| matches!(event, AgentEvent::Stopped { .. }).then_some(())).await;
     first.stop().await;
     second.until_in_group().await;
     second.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_agents_on_one_folder_and_a_copied_folder_are_noticed() {
+async fn shared_or_copied_data_directory_is_detected() {
     let ward = Ward::start().await;
     let (parent, folder) = folder();
     let first = Patient::paired(&ward, &folder).await;
@@ -391,7 +391,7 @@ async fn two_agents_on_one_folder_and_a_copied_folder_are_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_leaves_stays_out_until_the_person_returns() {
+async fn client_stays_offline_until_patient_reconnects() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -403,14 +403,14 @@ async fn who_leaves_stays_out_until_the_person_returns() {
     let missed = ward.raise("Fire", None).await;
     patient.tell(AgentCommand::Return).await;
     assert_eq!(patient.next_session().await, (false, true), "a full login");
-    assert_eq!(ward.tried.load(Ordering::SeqCst), tried + 1, "no try in between");
+    assert_eq!(ward.tried.load(Ordering::SeqCst), tried + 1, "no connection attempt is made while offline");
     let alert = patient.next_alert().await;
-    assert_eq!((alert.id, alert.epoch), (missed, None), "from the store");
+    assert_eq!((alert.id, alert.epoch), (missed, None), "the missed alert is delivered directly from the gateway's store");
     patient.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_sent_away_by_the_doctor_stays_out_and_a_shutdown_is_waited_out() {
+async fn reconnects_after_shutdown_but_not_after_doctor_disconnect() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -425,12 +425,12 @@ async fn who_was_sent_away_by_the_doctor_stays_out_and_a_shutdown_is_waited_out(
     assert_eq!(sessions(&patient.told), 3);
     patient.tell(AgentCommand::Return).await;
     let (told, ended) = patient.end().await;
-    assert_eq!(sessions(&told), 4, "only after the person asked");
+    assert_eq!(sessions(&told), 4, "the client reconnects only on request");
     assert!(matches!(ended, Err(AgentError::Displaced(_))));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pairing_waits_for_a_gateway_that_is_not_there_yet() {
+async fn pairing_retries_while_gateway_is_unreachable() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
@@ -439,15 +439,15 @@ async fn pairing_waits_for_a_gateway_that_is_not_there_yet() {
         AgentEvent::Waiting { reason, .. } => Some(reason.clone()),
         _ => None,
     };
-    assert!(patient.next("a wait", waiting).await.contains("No connection to"));
+    assert!(patient.next("the retry delay", waiting).await.contains("No connection to"));
     patient.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_computer_needs_the_clinics_word_and_then_takes_the_place() {
+async fn new_computer_requires_replacement_code() {
     let ward = Ward::start().await;
     let ((_parent, folder), (_other, new_folder)) = (folder(), folder());
-    // Given while nobody had the place.
+    // Issue this code before any computer is paired for the patient.
     let code = ward.code_for("P001").await;
     let old = Patient::paired(&ward, &folder).await;
     let named = |code| AgentConfig { id: Some("P001".parse().unwrap()), ..config(Some(code)) };
@@ -461,7 +461,7 @@ async fn another_computer_needs_the_clinics_word_and_then_takes_the_place() {
     new.until_in_group().await;
     assert!(matches!(old.end().await.1, Err(AgentError::Revoked(_))));
 
-    // The same computer may pair anew, too.
+    // A replacement code also lets the same computer pair again.
     new.stop().await;
     let again = ward.invite("P001", true).await;
     let mut new = Patient::start(config(Some(again)), &new_folder, ward.address);
@@ -470,7 +470,7 @@ async fn another_computer_needs_the_clinics_word_and_then_takes_the_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_without_post_quantum_key_exchange_is_used_and_shown_as_not_protected() {
+async fn classical_key_exchange_is_accepted_but_flagged() {
     let tls = TlsIdentity::new();
     let acceptor = tls.acceptor_with(&tls.key, &[rustls::crypto::aws_lc_rs::kx_group::X25519]);
     let ward = Ward::start_with(tls, acceptor).await;
@@ -488,36 +488,36 @@ const fn called(event: &AgentEvent) -> Option<&Call> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_for_help_is_said_until_the_clinic_hears_it_and_the_patient_reads_who_comes() {
+async fn call_for_help_is_resent_until_confirmed() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
     ward.deaf(true);
     patient.tell(AgentCommand::Help(true)).await;
     let lost =
-        patient.next("whom to call", |event| called(event).filter(|call| **call != Call::Sent).cloned());
+        patient.next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
     assert_eq!(lost.await, Call::NotReached { phone: String::new() });
-    // What was said is lost with the connection; nobody presses again.
+    // The first call is lost with the connection; the client must resend it without user action.
     ward.deaf(false);
     ward.cut();
     let next = |event: &AgentEvent| called(event).cloned();
     assert_eq!(patient.next("heard", next).await, Call::Heard);
     ward.answer_at_once().await;
     let unanswered = Call::Unanswered { phone: String::new() };
-    assert_eq!(patient.next("whom else to call", next).await, unanswered);
+    assert_eq!(patient.next("the call to be reported as unanswered", next).await, unanswered);
     ward.take_call().await;
-    assert_eq!(patient.next("who comes", next).await, Call::Coming { by: String::new() });
+    assert_eq!(patient.next("the call to be accepted", next).await, Call::Coming { by: String::new() });
     ward.cut();
     patient.next_session().await;
     patient.tell(AgentCommand::Help(false)).await;
-    assert_eq!(patient.next("the end", next).await, Call::Over);
-    ward.until("no call", async |ward| ward.monitoring().alarms().iter().all(|alarm| alarm.owner.is_none()))
+    assert_eq!(patient.next("the call to end", next).await, Call::Over);
+    ward.until("the call's alarm to clear", async |ward| ward.monitoring().alarms().iter().all(|alarm| alarm.owner.is_none()))
         .await;
     patient.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_calls_without_a_connection_reads_the_clinics_number_and_a_patient_who_had_left_is_back() {
+async fn offline_call_reconnects_and_shows_clinic_phone() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
@@ -525,12 +525,12 @@ async fn who_calls_without_a_connection_reads_the_clinics_number_and_a_patient_w
     let mut patient = Patient::start(config(None), &folder, address);
     patient.next_disconnect().await;
     patient.tell(AgentCommand::Help(true)).await;
-    patient.next("another try", |event| matches!(event, AgentEvent::Connecting { .. }).then_some(())).await;
+    patient.next("a reconnection attempt", |event| matches!(event, AgentEvent::Connecting { .. }).then_some(())).await;
     let lost =
-        patient.next("whom to call", |event| called(event).filter(|call| **call != Call::Sent).cloned());
+        patient.next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
     assert_eq!(lost.await, Call::NotReached { phone: names().phone });
     patient.stop().await;
-    // The next run of the program goes on calling.
+    // The call for help resumes after the client restarts.
     let heard = |event: &AgentEvent| called(event).filter(|call| **call == Call::Heard).cloned();
     let mut patient = Patient::start(config(None), &folder, ward.address);
     patient.next("heard", heard).await;
@@ -548,7 +548,7 @@ async fn a_call_for_help_stays_on_disk_until_staff_accept_it() {
     patient.stop().await;
     assert!(folder.join("call.json").exists());
     let mut patient = Patient::start(config(None), &folder, ward.address);
-    patient.next("heard again", heard).await;
+    patient.next("the resumed call to be confirmed", heard).await;
     ward.take_call().await;
     patient.next("accepted", |event| matches!(called(event), Some(Call::Coming { .. })).then_some(())).await;
     patient.stop().await;

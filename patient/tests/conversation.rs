@@ -1,9 +1,9 @@
-//! The patient's side of a conversation against the real gateway: one test, one sentence about what a patient may rely on.
+//! Integration tests of the patient's side of a conversation, against the real gateway.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "clippy.toml allows them in tests"
+    reason = "unwrap, expect and indexing are acceptable in tests"
 )]
 
 mod support;
@@ -76,13 +76,13 @@ fn picture(size: usize) -> Vec<u8> {
     b"\x89PNG\r\n\x1a\n".iter().copied().chain((0..=250).cycle()).take(size).collect()
 }
 
-/// The files of the one conversation in a folder.
+/// Lists the files of the only conversation in a data directory.
 fn files(folder: &Path) -> Vec<PathBuf> {
     let paths = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     paths(folder).filter(|path| path.is_dir()).flat_map(|path| paths(&path)).collect()
 }
 
-/// An address of this test's at which nobody answers.
+/// Binds a local address that never responds.
 fn silent() -> (std::net::TcpListener, SocketAddr) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -90,7 +90,7 @@ fn silent() -> (std::net::TcpListener, SocketAddr) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_write_and_nothing_counts_as_read_before_a_person_says_so() {
+async fn messages_flow_both_ways_and_need_explicit_read() {
     let (ward, (_parent, folder)) = (Ward::start().await, folder());
     let mut patient = Patient::paired(&ward, &folder).await;
     patient.say("It itches", None).await;
@@ -98,11 +98,11 @@ async fn both_write_and_nothing_counts_as_read_before_a_person_says_so() {
     patient.until(is("It itches", Status::Delivered)).await;
     ward.write("Do not scratch", None).await;
     let answer = patient.until(Letter::is_new).await;
-    ward.until("it is delivered", async |_| ward.messages().await[1].state == MessageState::Delivered).await;
+    ward.until("the message to be delivered", async |_| ward.messages().await[1].state == MessageState::Delivered).await;
     patient.until(is("It itches", Status::Read)).await;
     assert_eq!(ward.messages().await[1].state, MessageState::Delivered);
     patient.wish(Wish::Read(vec![answer.id])).await;
-    ward.until("it is read", async |_| ward.messages().await[1].state == MessageState::Read).await;
+    ward.until("the message to be read", async |_| ward.messages().await[1].state == MessageState::Read).await;
     patient.wish(Wish::Withdraw(answer.id)).await;
     assert!(patient.refusal().await.contains("that you wrote"));
     let told = format!("{:?}", patient.stop().await);
@@ -110,7 +110,7 @@ async fn both_write_and_nothing_counts_as_read_before_a_person_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_written_without_a_connection_goes_later_and_a_torn_end_of_the_log_is_cut_off() {
+async fn offline_messages_are_sent_later_despite_torn_log_tail() {
     let (ward, (parent, folder), (_held, nowhere)) = (Ward::start().await, folder(), silent());
     Patient::paired(&ward, &folder).await.stop().await;
     let original = parent.path().join("rash.png");
@@ -126,7 +126,7 @@ async fn what_is_written_without_a_connection_goes_later_and_a_torn_end_of_the_l
     }
     let log = files(&folder).into_iter().find(|path| path.ends_with("log")).unwrap();
     let mut bytes = fs::read(&log).unwrap();
-    // The length is there, and the last sector is not.
+    // Simulate a torn write: the file has its full length, but its last bytes are zero.
     bytes.iter_mut().rev().take(20).for_each(|byte| *byte = 0);
     fs::write(&log, bytes).unwrap();
 
@@ -141,40 +141,40 @@ async fn what_is_written_without_a_connection_goes_later_and_a_torn_end_of_the_l
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_picture_goes_on_where_the_link_was_dropped_and_an_emergency_overtakes_it() {
+async fn upload_resumes_after_disconnect_without_delaying_alerts() {
     let (ward, (_parent, folder)) = (Ward::start().await, folder());
     let mut patient = Patient::paired(&ward, &folder).await;
     patient.say("", Some(Source::Bytes("rash.png".into(), Private(picture(20 * MB))))).await;
     let heard = || ward.heard.load(Ordering::SeqCst);
-    ward.until("a part", async |_| heard() > 4 * MB).await;
+    ward.until("a partial upload", async |_| heard() > 4 * MB).await;
     ward.cut();
     patient.next_session().await;
     let alert = ward.raise("Fire", None).await;
     ward.until_receipt(alert, Stage::Decrypted).await;
-    assert!(heard() < 20 * MB, "the receipt has waited for the picture");
+    assert!(heard() < 20 * MB, "the upload delayed the alert's receipt");
     patient.until(is_whole).await;
-    assert!(heard() < 22 * MB, "it began again: {}", heard());
+    assert!(heard() < 22 * MB, "the upload restarted instead of resuming: {} bytes sent", heard());
     assert_eq!(ward.messages().await[0].attachment.as_ref().unwrap().received, Some(20 << 20));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_picture_that_comes_goes_on_after_a_restart_is_checked_and_goes_when_it_is_withdrawn() {
+async fn download_resumes_is_verified_and_is_deleted_on_withdrawal() {
     let (ward, (_parent, folder), bytes) = (Ward::start().await, folder(), picture(16 * MB));
     let mut patient = Patient::paired(&ward, &folder).await;
     let number = ward.write("Look", Some(&bytes)).await;
     let path = patient.until(Letter::is_new).await.file.unwrap().path;
     let part = || files(&folder).into_iter().find(|path| path.metadata().unwrap().len() > MB as u64);
-    ward.until("a part", async |_| part().is_some()).await;
+    ward.until("a partial download", async |_| part().is_some()).await;
     patient.stop().await;
-    assert!(!path.exists(), "it has its name only when it is whole");
-    // Only a download that goes on from here can meet this.
+    assert!(!path.exists(), "an incomplete file must not have its final name");
+    // Corrupt the partial file. Detecting this proves that the download resumed instead of restarting.
     let mut spoilt = fs::read(part().unwrap()).unwrap();
     spoilt[100] ^= 1;
     fs::write(part().unwrap(), spoilt).unwrap();
 
     let mut patient = Patient::start(config(None), &folder, ward.address);
     let is_damaged = |event: &AgentEvent| matches!(event, AgentEvent::ConversationFault(Some(why)) if why.contains("damaged"));
-    patient.next("the damage", |event| is_damaged(event).then_some(())).await;
+    patient.next("the corruption report", |event| is_damaged(event).then_some(())).await;
     patient.until(is_whole).await;
     assert!(fs::read(&path).unwrap() == bytes);
     ward.inner()
@@ -187,7 +187,7 @@ async fn a_picture_that_comes_goes_on_after_a_restart_is_checked_and_goes_when_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_another_pairing_nothing_of_before_is_shown_or_sent() {
+async fn new_pairing_neither_shows_nor_sends_old_messages() {
     let (ward, other, (_parent, folder), (_held, nowhere)) =
         (Ward::start().await, Ward::start().await, folder(), silent());
     Patient::paired(&ward, &folder).await.stop().await;
@@ -203,7 +203,7 @@ async fn after_another_pairing_nothing_of_before_is_shown_or_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_sent_is_refused_with_a_sentence_and_leaves_nothing() {
+async fn invalid_message_is_rejected_and_not_stored() {
     let (ward, (parent, folder)) = (Ward::start().await, folder());
     let mut patient = Patient::paired(&ward, &folder).await;
     let program = Source::Bytes("a.png".into(), Private(b"\x7fELF\x02".to_vec()));
@@ -211,7 +211,7 @@ async fn what_cannot_be_sent_is_refused_with_a_sentence_and_leaves_nothing() {
         (" ", None, "empty"),
         (&*"a".repeat(3_501), None, "too long"),
         ("a", Some(program), "no picture"),
-        ("a", Some(Source::Path(parent.path().to_owned())), "no file"),
+        ("a", Some(Source::Path(parent.path().to_owned())), "not a file"),
         ("a", Some(Source::Path(parent.path().join("none"))), "cannot be read"),
     ] {
         patient.say(text, file).await;
@@ -222,7 +222,7 @@ async fn what_cannot_be_sent_is_refused_with_a_sentence_and_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_unread_is_told_again_after_a_start() {
+async fn unread_messages_are_reported_again_after_restart() {
     let (ward, (_parent, folder), (_held, nowhere)) = (Ward::start().await, folder(), silent());
     let mut patient = Patient::paired(&ward, &folder).await;
     ward.write("Look", None).await;

@@ -1,9 +1,9 @@
-//! The program itself: its lines, its signals, its exit codes.
+//! Tests of the `patient` binary: JSON output, signals and exit statuses.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "clippy.toml allows them in tests"
+    reason = "unwrap, expect and indexing are acceptable in tests"
 )]
 
 mod support;
@@ -45,7 +45,7 @@ impl Program {
         Self { child, lines, told: Vec::new() }
     }
 
-    /// The next line of this event.
+    /// Waits for the next JSON line with this event name.
     async fn next(&mut self, event: &str) -> Value {
         let waiting = async {
             while let Some(line) = self.lines.next_line().await.unwrap() {
@@ -58,10 +58,10 @@ impl Program {
             None
         };
         let found = timeout(PATIENCE, waiting).await.ok().flatten();
-        found.unwrap_or_else(|| panic!("no {event}; told {:#?}", self.told))
+        found.unwrap_or_else(|| panic!("no {event} event; received {:#?}", self.told))
     }
 
-    /// The line that says that the message with this text is in this state.
+    /// Waits for the JSON line reporting that the message with this text has reached `state`.
     async fn message(&mut self, text: &str, state: &str) -> Value {
         loop {
             let line = self.next("message").await;
@@ -80,7 +80,7 @@ impl Program {
         assert!(Command::new("kill").args([name, &pid]).status().await.unwrap().success());
     }
 
-    /// Exit code and what it said on standard error.
+    /// Waits for the process to exit and returns its exit status and standard error.
     async fn end(mut self) -> (i32, String) {
         let ending = async {
             while self.lines.next_line().await.unwrap().is_some() {}
@@ -88,12 +88,12 @@ impl Program {
             self.child.stderr.take().unwrap().read_to_string(&mut said).await.unwrap();
             (self.child.wait().await.unwrap().code().unwrap(), said)
         };
-        timeout(PATIENCE, ending).await.expect("it never ended")
+        timeout(PATIENCE, ending).await.expect("the process did not exit")
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_headless_patient_tells_its_story_in_lines_and_says_goodbye() {
+async fn headless_client_prints_events_and_exits_cleanly() {
     let ward = Ward::start().await;
     let home = tempfile::tempdir().unwrap();
     let arguments = format!("--doctor_id D001@{} --pair - --headless --acknowledge", ward.address);
@@ -102,7 +102,7 @@ async fn a_headless_patient_tells_its_story_in_lines_and_says_goodbye() {
     program.child.stdin.as_mut().unwrap().write_all(code.as_bytes()).await.unwrap();
     let paired = program.next("paired").await;
     assert_eq!((&paired["patient"], &paired["doctor"]), (&"P001".into(), &"D001".into()));
-    assert!(home.path().join("patient-P001/identity.json").exists(), "named after the granted id");
+    assert!(home.path().join("patient-P001/identity.json").exists(), "the directory is named after the paired patient ID");
     let session = program.next("session").await;
     assert_eq!((&session["resumed"], &session["protected"]), (&false.into(), &true.into()));
     program.next("group").await;
@@ -127,7 +127,7 @@ async fn a_headless_patient_tells_its_story_in_lines_and_says_goodbye() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_refusal_has_its_exit_code_and_a_sentence() {
+async fn each_refusal_has_exit_status_and_message() {
     let (ward, other) = (Ward::start().await, Ward::start().await);
     let home = tempfile::tempdir().unwrap();
     let at = |ward: &Ward| format!("--doctor_id D001@{} --headless", ward.address);
@@ -145,8 +145,8 @@ async fn every_refusal_has_its_exit_code_and_a_sentence() {
 
     let unknown = Program::start(home.path(), &format!("{} --pair 222-222-222", at(&ward))).end().await;
     assert_eq!(unknown.0, 78);
-    assert!(unknown.1.contains("not open"), "{}", unknown.1);
-    assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "nothing is left behind");
+    assert!(unknown.1.contains("not valid"), "{}", unknown.1);
+    assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "no data directory is created");
 
     let mut program =
         Program::start(home.path(), &format!("{} --pair {}", at(&ward), ward.code_for("P001").await));
@@ -154,7 +154,7 @@ async fn every_refusal_has_its_exit_code_and_a_sentence() {
     let (code, said) = Program::start(home.path(), &at(&ward)).end().await;
     assert_eq!((code, said.contains("in use")), (69, true), "{said}");
     let (code, said) = Program::start(home.path(), &format!("{} --id P010", at(&ward))).end().await;
-    assert_eq!((code, said.contains("there is: P001")), (64, true), "{said}");
+    assert_eq!((code, said.contains("available: P001")), (64, true), "{said}");
     ward.revoke("P001").await;
     assert_eq!(program.next("disconnected").await["reason"], "revoked");
     let (code, said) = program.end().await;
@@ -169,7 +169,7 @@ async fn every_refusal_has_its_exit_code_and_a_sentence() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_headless_patient_that_the_doctor_sent_away_ends_because_nobody_can_ask_to_return() {
+async fn headless_client_exits_when_doctor_ends_session() {
     let ward = Ward::start().await;
     let home = tempfile::tempdir().unwrap();
     let pair = format!("--doctor_id D001@{} --headless --pair {}", ward.address, ward.code_for("P001").await);
@@ -185,7 +185,7 @@ async fn a_headless_patient_that_the_doctor_sent_away_ends_because_nobody_can_as
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn help_and_version_are_no_mistakes() {
+async fn help_and_version_exit_successfully() {
     let home = tempfile::tempdir().unwrap();
     for argument in ["--help", "--version"] {
         let mut child = Command::new(env!("CARGO_BIN_EXE_patient"));
@@ -196,7 +196,7 @@ async fn help_and_version_are_no_mistakes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_gateways_never_mix_and_one_that_revokes_does_not_stop_the_other() {
+async fn two_clinics_operate_independently() {
     let (first, second) = (Ward::start().await, Ward::start_as("D002").await);
     let home = tempfile::tempdir().unwrap();
     let both = format!(
@@ -206,7 +206,7 @@ async fn two_gateways_never_mix_and_one_that_revokes_does_not_stop_the_other() {
     for (ward, doctor) in [(&first, "D001"), (&second, "D002")] {
         let mut program =
             Program::start(home.path(), &format!("{both} --pair {}", ward.code_for("P001").await));
-        assert_eq!(program.next("paired").await["doctor"], doctor, "a code is for the first that needs one");
+        assert_eq!(program.next("paired").await["doctor"], doctor, "the code pairs the first unpaired clinic");
         while program.next("group").await["doctor"] != doctor {}
         program.signal("-TERM").await;
         program.end().await;
@@ -250,5 +250,5 @@ async fn two_gateways_never_mix_and_one_that_revokes_does_not_stop_the_other() {
     assert_eq!(program.next("alert").await["doctor"], "D002");
     assert!(program.told.iter().all(|line| line.get("doctor").is_some()));
     program.signal("-TERM").await;
-    assert_eq!(program.end().await.0, 78, "its end says that one clinic was lost");
+    assert_eq!(program.end().await.0, 78, "the exit status reports that one clinic revoked access");
 }

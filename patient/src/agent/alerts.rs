@@ -1,4 +1,4 @@
-//! Alerts of the pinned gateway: kept before they are shown, and receipted once they are kept.
+//! Handles alerts from the gateway. Each alert is stored before it is shown and before its receipt is sent.
 
 use protocol::{
     alert::{Alert, NoReceipt, Receipt, Stage},
@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Agent {
-    /// An alert of the pinned gateway: kept, then told, then receipted.
+    /// Handles an incoming alert: stores it, passes it to the user interface, then sends the receipt.
     pub(super) async fn take(
         &mut self,
         member: &mut Member,
@@ -29,7 +29,7 @@ impl Agent {
             Verdict::New => false,
             Verdict::Repeated => true,
             Verdict::Refused(why) => {
-                let reason = format!("A message of {} is {why}.", wording::local_time(alert.created()));
+                let reason = format!("A message sent at {} was {why}.", wording::local_time(alert.created()));
                 self.tell(AgentEvent::AlertRefused { reason }).await;
                 return link.say(&FromClient::NoReceipt(id, why));
             }
@@ -43,7 +43,8 @@ impl Agent {
         let notice = AlertNotice { repeated, ..member.notice(&kept, now, epoch) };
         self.tell(AgentEvent::Alert(notice)).await;
         if !stored {
-            // It is shown all the same. Without a receipt the gateway will send it again, and it is kept then.
+            // The alert was shown but not stored. Withhold the receipt so that the gateway resends it and storing is
+            // retried.
             return link.say(&FromClient::NoReceipt(id, NoReceipt::NOT_KEPT));
         }
         self.say_receipt(member, link, id, Stage::Decrypted).await?;
@@ -55,7 +56,7 @@ impl Agent {
         self.say_owed(member, link).await
     }
 
-    /// A person has read it. The receipt is owed once that is kept.
+    /// Marks an alert as read by the patient, and queues the read receipt once that is stored.
     pub(super) async fn acknowledge(&mut self, member: &mut Member, id: AlertId) {
         let Some(kept) = member.inbox.get(id).filter(|kept| kept.stage == Stage::Decrypted) else { return };
         let read = Some(self.clock.now().wall);
@@ -68,7 +69,8 @@ impl Agent {
         self.tell(AgentEvent::Acknowledged(id)).await;
     }
 
-    /// Whether the alert is on the disk now. A disk that takes nothing is said, not fatal: alerts must be seen.
+    /// Stores an alert and returns whether the write succeeded. A failure is reported but not fatal, because alerts
+    /// must still be shown.
     pub(super) async fn keep(&self, member: &mut Member, kept: KeptAlert) -> bool {
         let stored = member.with_store(move |store| store.keep_alert(&kept)).await;
         let fault = stored.err().map(|error| {
@@ -82,7 +84,7 @@ impl Agent {
         is_stored
     }
 
-    /// Keeps what the disk did not take before, as soon as it does.
+    /// Retries failed alert writes once the disk is writable again.
     pub(super) async fn keep_again(&self, member: &mut Member) {
         if member.stores || member.is_stalled() || member.with_store(Store::writable).await.is_err() {
             return;
@@ -99,7 +101,7 @@ impl Agent {
         self.tell_storage(member, None).await;
     }
 
-    /// Says it once when alerts can be kept no more, and once when they can again.
+    /// Emits an event when alert storage starts failing or recovers, once per change.
     pub(super) async fn tell_storage(&self, member: &mut Member, fault: Option<String>) {
         if member.stores == fault.is_some() {
             member.stores = fault.is_none();

@@ -1,4 +1,4 @@
-//! How a session ends, and what follows from it.
+//! Handles the end of a session and decides whether and when to reconnect.
 
 use protocol::{
     error::{Fault, Refusal},
@@ -9,7 +9,7 @@ use super::{After, Agent, AgentError, AgentEvent, Halt, Link, Member, OWN_LOGIN}
 use crate::{trust::Rejection, wording};
 
 impl Agent {
-    /// The gateway ended the session on purpose.
+    /// Handles a deliberate disconnect by the gateway.
     pub(super) async fn disconnected(&mut self, member: &mut Member, said: Farewell) -> Result<After, Halt> {
         if said == Farewell::Revoked {
             self.try_pending(member).await?;
@@ -26,11 +26,11 @@ impl Agent {
                 Ok(After::Out)
             }
             Farewell::Displaced if self.gave_up_lately() => {
-                Ok(After::Again("An earlier login of this computer was late.".to_owned()))
+                Ok(After::Again("A delayed login from this computer replaced the current session.".to_owned()))
             }
             Farewell::Displaced => Err(AgentError::Displaced(format!(
-                "Another session of {patient} was opened with the same keys, so this one ended. Only one computer \
-                 may use them: stop the other one, or pair this one anew ({}).",
+                "Another session of {patient} was opened with the same keys, so this one ended. Only one \
+                 computer may use them: stop the other one, or pair this one again ({}).",
                 wording::how_to_pair(Some(patient))
             ))
             .into()),
@@ -38,7 +38,7 @@ impl Agent {
             Farewell::Revoked => {
                 member.drop_ticket().await;
                 Err(AgentError::Revoked(format!(
-                    "The clinic has taken this computer off its list. To come back, {}.",
+                    "The clinic has removed this computer's access. To reconnect, {}.",
                     wording::how_to_pair(Some(patient))
                 ))
                 .into())
@@ -46,12 +46,12 @@ impl Agent {
         }
     }
 
-    /// Whether a provisioning may still give this computer other keys: then the end of the old ones is not the program's.
+    /// Whether provisioning may still deliver new keys, in which case losing the old keys must not stop the client.
     fn expects_keys(&self) -> bool {
         self.trial.is_open() || self.provisioner.is_open()
     }
 
-    /// The connection broke before there was a session.
+    /// Handles a connection failure that occurred before the session was established.
     pub(super) async fn broken(
         &mut self,
         member: &mut Member,
@@ -67,13 +67,14 @@ impl Agent {
         Ok(After::Slowly(reason))
     }
 
-    /// Whether a session may have been displaced by a login of this very program; asked once for each that was given up.
+    /// Whether this client recently abandoned a login that could have displaced its own session. Returns true at most
+    /// once per abandoned login.
     pub(super) fn gave_up_lately(&mut self) -> bool {
         let now = self.clock.now().mono;
         self.given_up.take().is_some_and(|at| now.since(at) < OWN_LOGIN)
     }
 
-    /// The conversation ended because of a fault.
+    /// Handles a session or login that ended with a protocol error or refusal.
     pub(super) async fn closed(&mut self, member: &mut Member, fault: Fault) -> Result<After, Halt> {
         if matches!(fault, Fault::Refused(Refusal::NotPaired)) {
             self.try_pending(member).await?;
@@ -122,7 +123,8 @@ impl Agent {
     pub(super) async fn not_the_gateway(&mut self, member: &Member) -> Result<After, Halt> {
         let reason = wording::not_the_gateway(&self.link.gateway, &member.binding.patient);
         self.tell_refusal(&reason, None).await;
-        // Who sits at a screen would not know to start again when the right one is back, as after a restore.
+        // Keep retrying in interactive mode: the patient would not know to restart once the right gateway is back, for
+        // example after a restore.
         if self.expects_keys() || self.config.asks_for_code {
             self.trial.again();
             return Ok(After::Slowly(reason));
@@ -130,7 +132,7 @@ impl Agent {
         Err(AgentError::NotTheGateway(reason).into())
     }
 
-    /// The person leaves an established session.
+    /// Ends the session at the patient's request.
     pub(super) async fn leave(&self, member: &Member, link: Link) -> Result<(), Halt> {
         if !link.is_established() {
             return self.leave_unheard(member).await;
@@ -142,19 +144,19 @@ impl Agent {
         Ok(())
     }
 
-    /// The person leaves while there is no session.
+    /// Goes offline at the patient's request when there is no session in which to notify the gateway.
     pub(super) async fn leave_unheard(&self, member: &Member) -> Result<(), Halt> {
         member.drop_ticket().await;
-        let reason = format!("{}; the gateway could not be told", Farewell::EndedByPatient);
+        let reason = format!("{}; the gateway could not be notified", Farewell::EndedByPatient);
         self.tell(AgentEvent::Disconnected { reason, stays_out: true }).await;
         Ok(())
     }
 }
 
 pub(super) async fn farewell(link: Link, farewell: Farewell) {
-    // The gateway notices the end of the connection in any case.
+    // A failed close is harmless, because the gateway detects the dropped connection.
     if let Err(error) = Box::pin(link.close(farewell)).await {
-        tracing::debug!(%error, "the goodbye may not have arrived");
+        tracing::debug!(%error, "the disconnect message may not have reached the gateway");
     }
 }
 

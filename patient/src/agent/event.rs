@@ -1,4 +1,4 @@
-//! What the agent tells and what it can be told.
+//! The events that the agent emits and the commands that it accepts.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -22,12 +22,12 @@ use crate::{
     store::StoreError,
 };
 
-/// What happened. Reasons are sentences for a person.
+/// An event from the agent to the user interface. Reasons are complete sentences, ready to display.
 #[derive(Debug, Clone)]
 pub enum AgentEvent {
-    /// A code is needed; answer with [`AgentCommand::Code`].
+    /// A pairing code is needed; reply with [`AgentCommand::Code`].
     CodeWanted {
-        /// Why the code before was refused.
+        /// Why the previous pairing code was rejected.
         why: Option<String>,
     },
     /// This computer has a stored identity.
@@ -37,215 +37,215 @@ pub enum AgentEvent {
         /// Alerts of the last 30 days, oldest first.
         kept: Vec<AlertNotice>,
     },
-    /// What people call the clinic and the patient: as it was kept, then as the gateway says it.
+    /// The display names of the clinic and the patient, emitted first from storage and then as the gateway sends them.
     Names(Names),
-    /// How the patient's own devices stand.
+    /// The status and latest readings of the patient's own devices.
     OwnVitals(OwnVitals),
-    /// What became of the patient's call for help, on this computer or on a device.
+    /// The status of the patient's call for help changed. The call may come from this computer or a wearable.
     Help(Call),
-    /// The gateway is dialled.
+    /// The agent is connecting to the gateway.
     Connecting { gateway: String },
-    /// Paired, and that is stored.
+    /// Pairing succeeded and the credentials are stored.
     Paired {
-        /// Who this computer now is.
+        /// The patient that this computer is now paired as.
         patient: PatientId,
         doctor: DoctorId,
         gateway: GatewayId,
-        /// Where the keys are.
+        /// The directory in which the keys are stored.
         folder: PathBuf,
     },
-    /// Logged in.
+    /// Login succeeded and a session is open.
     Session {
         session: SessionId,
-        /// Whether a ticket opened it.
+        /// Whether the session was resumed with a ticket instead of a full login.
         resumed: bool,
-        /// Whether recorded traffic stays closed to a later quantum computer.
+        /// Whether the connection uses post-quantum key exchange.
         protected: bool,
     },
-    /// Broadcasts of this epoch can be opened.
+    /// The group key for this epoch arrived, so its broadcasts can be decrypted.
     Group(Epoch),
-    /// An alert came, or came again.
+    /// An alert arrived, possibly as a duplicate.
     Alert(AlertNotice),
-    /// An alert came that is not shown.
+    /// An incoming alert was rejected and will not be shown.
     AlertRefused { reason: String },
-    /// The person has read it, and that is stored.
+    /// The patient confirmed reading the alert.
     Acknowledged(AlertId),
-    /// A receipt was sent.
+    /// A receipt for an alert was sent to the gateway.
     Receipt {
         alert: AlertId,
-        /// How far it came.
+        /// The stage that the receipt confirms: decrypted or acknowledged.
         stage: Stage,
     },
-    /// How the conversation with the clinic stands. While it is empty this may never be told.
+    /// The current state of the conversation with the clinic. May never be emitted for an empty conversation.
     Conversation(Conversation),
-    /// What the patient wanted to say is on the disk, and will be sent.
+    /// The patient's message is stored and queued for sending.
     MessageKept,
-    /// What the patient wanted to say, or to withdraw, is not.
+    /// The patient's request to send or withdraw a message was rejected.
     MessageRefused { reason: String },
-    /// It is the file that cannot be sent. [`Self::MessageRefused`] follows.
+    /// The message was rejected because of its attachment. [`Self::MessageRefused`] follows.
     FileRefused,
-    /// Something of the conversation does not go, or come, by itself any more.
+    /// A message or attachment was not transferred and will not be retried automatically.
     MessagesLost { reason: String },
-    /// The patient has these further clinics, and this run of the program does not reach them.
+    /// Clinics that the patient is paired with but that this run of the client does not connect to.
     LeftOut(Vec<DoctorId>),
-    /// Why the conversation is held up; `None` if it goes on again.
+    /// Why messaging is paused, or `None` when it resumes.
     ConversationFault(Option<String>),
-    /// The gateway is of a release that knows no conversations; or it knows them now.
+    /// Whether the gateway's version supports conversations. Emitted when this changes.
     Converses(bool),
-    /// How the clinic's journal stands with this computer.
+    /// The result of verifying the clinic's audit journal.
     Audit(crate::audit::Standing),
-    /// The gateway, or this program, said no.
+    /// The gateway or this client rejected a login or request.
     Refused {
-        /// Why, and what to do.
+        /// The reason for the rejection and how to resolve it.
         reason: String,
     },
-    /// What the gateway said no to. [`Self::Refused`] follows, with the words for whoever helps.
+    /// The gateway's refusal as a typed value. [`Self::Refused`] follows with the technical explanation.
     GatewayRefused(Refusal),
-    /// Alerts cannot be kept on this computer any more, or can again.
+    /// Storing alerts on this computer started failing, or recovered.
     Storage {
-        /// Why not, and what to do; `None` if they can again.
+        /// The storage error and its remedy, or `None` after recovery.
         fault: Option<String>,
     },
     /// The session is over.
     Disconnected {
         reason: String,
-        /// Whether nothing is tried until [`AgentCommand::Return`].
+        /// Whether automatic reconnection is suspended until [`AgentCommand::Return`].
         stays_out: bool,
     },
-    /// The next try comes by itself.
+    /// The agent is waiting before it reconnects automatically.
     Waiting {
-        /// Why there is no session.
+        /// Why the client is not connected.
         reason: String,
-        /// After how long.
+        /// The delay before the next connection attempt.
         retry: Duration,
     },
-    /// The agent has ended, not because it was asked to.
+    /// The agent stopped because of an error.
     Stopped {
-        /// Why, and what to do.
+        /// The error and how to resolve it.
         message: String,
     },
-    /// What it means for the patient that the agent ends. [`Self::Stopped`] follows.
+    /// The category of the error that stops the agent, used to explain it to the patient. [`Self::Stopped`] follows.
     Ends(Ending),
     /// Whether a device sends the patient's vital signs: at the start if one did in the last run, then at each change.
     Worn(bool),
 }
 
-/// How a patient's call for help stands.
+/// The status of a patient's call for help.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Call {
-    /// It is on its way.
+    /// The call for help is being sent to the clinic.
     Sent,
-    /// The clinic has not answered. It is said again until the clinic does.
+    /// The gateway has not confirmed the call for help. The client resends it until confirmed.
     NotReached {
         /// The clinic's telephone number; empty if it is not known.
         phone: String,
     },
-    /// People at the clinic are asked to come.
+    /// The gateway received the call for help and is notifying staff.
     Heard,
-    /// All of them were, and nobody has answered.
+    /// The call for help was escalated to all staff, and none has accepted it.
     Unanswered {
-        /// As in `NotReached`.
+        /// The clinic's telephone number; empty if unknown.
         phone: String,
     },
-    /// Somebody comes.
+    /// A staff member accepted the call for help.
     Coming {
-        /// Who; empty: somebody without a name.
+        /// The staff member's name; empty if unknown.
         by: String,
     },
-    /// It is over.
+    /// The call for help was resolved or cancelled.
     Over,
 }
 
-/// What it means for the patient that an agent has ended.
+/// Why the agent stopped, in the categories that are explained to the patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// The clinic sends nothing to this computer any more.
+    /// The clinic revoked this computer's access.
     Revoked,
-    /// The program runs on this computer already, and goes on.
+    /// Another instance of the client is already running on this computer.
     RunsAlready,
-    /// Another computer gets what came here.
+    /// Another computer took over the session and now receives the patient's alerts.
     Displaced,
-    /// Somebody else answers in the gateway's place.
+    /// The server is not the gateway that this computer paired with.
     Stranger,
-    /// What was kept on this computer cannot be used.
+    /// The client's stored data cannot be read or used.
     Unreadable,
-    /// It was started, or set up, in a way that cannot work.
+    /// The command-line arguments or configuration are invalid.
     Misused,
 }
 
-/// An alert as a person sees it.
+/// An alert with the details that the user interface displays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlertNotice {
     pub id: AlertId,
     pub text: String,
     pub priority: Priority,
-    /// When it was raised, by the gateway's clock.
+    /// When the alert was raised, by the gateway's clock.
     pub created: UnixMillis,
-    /// How old it was when it came.
+    /// The alert's age on arrival.
     pub age: Duration,
-    /// The group epoch it came under; `None` if it came in this patient's own session.
+    /// The group key epoch of the broadcast, or `None` if the alert was sent directly in this patient's session.
     pub epoch: Option<Epoch>,
-    /// Whether it came long after it was raised.
+    /// Whether the alert's delivery was noticeably delayed.
     pub late: bool,
-    /// Whether it was seen before; it is not to be shown again.
+    /// Whether the alert is a duplicate, which must not be shown again.
     pub repeated: bool,
-    /// Whether a person has acknowledged it.
+    /// Whether the patient has acknowledged the alert.
     pub acknowledged: bool,
-    /// When that was, by this computer's clock, if it is known.
+    /// When the patient acknowledged the alert, by this computer's clock, if known.
     pub read: Option<UnixMillis>,
-    /// Whether another alert calls it off.
+    /// Whether a later alert cancelled this one.
     pub cancelled: bool,
-    /// The alert that it calls off.
+    /// The earlier alert that this one cancels, if any.
     pub cancels: Option<AlertId>,
 }
 
-/// What the agent can be told.
+/// A command from the user interface to the agent.
 #[derive(Debug, Clone)]
 pub enum AgentCommand {
-    /// The code that was asked for.
+    /// The pairing code that the user entered.
     Code(PairingCode),
-    /// A person has read this alert.
+    /// The patient has read this alert.
     Acknowledge(AlertId),
-    /// The patient calls for help, or needs none any more.
+    /// Calls for help (`true`) or cancels the call (`false`).
     Help(bool),
-    /// The patient writes to the clinic, or reads.
+    /// Sends, withdraws or reads messages in the conversation with the clinic.
     Talk(Wish),
-    /// The person leaves: tell the gateway and stay out.
+    /// Disconnects at the patient's request and stays offline.
     Leave,
-    /// The person wants back in; while waiting for the next try: try now.
+    /// Reconnects now, whether the client is offline by choice or waiting to retry.
     Return,
-    /// The program ends: say goodbye and end.
+    /// Closes the session and stops the agent.
     Stop,
 }
 
-/// Why an agent ended by itself. Each is a sentence that says what to do.
+/// An error that stopped the agent. Each message includes the remedy.
 #[derive(Debug, Error)]
 pub enum AgentError {
-    /// No identity is stored, there is no code, and nobody to ask.
+    /// This computer is not paired, no code was given, and the client cannot prompt for one.
     #[error("{0}")]
     NotPaired(String),
-    /// The code was refused and there is nobody to ask for another.
+    /// The pairing code was rejected and the client cannot prompt for another.
     #[error("{0}")]
     Code(String),
-    /// This computer was to show a code, and cannot.
+    /// The requested provisioning code cannot be shown.
     #[error("{0}")]
     NoCode(Stop),
-    /// The stored identity, or the gateway that answers, is another one than was asked for.
+    /// The stored identity or the gateway does not match the requested patient or doctor ID.
     #[error("{0}")]
     Another(String),
-    /// Somebody else than the pinned gateway answers.
+    /// The server is not the pinned gateway.
     #[error("{0}")]
     NotTheGateway(String),
-    /// Another session of this identity is open.
+    /// Another session with the same identity replaced this one.
     #[error("{0}")]
     Displaced(String),
-    /// The clinic took this computer off its list.
+    /// The clinic revoked this computer's access.
     #[error("{0}")]
     Revoked(String),
-    /// The data folder cannot be used.
+    /// The data directory cannot be used.
     #[error("{0}")]
     Store(StoreError),
-    /// Gateway and program do not fit together.
+    /// The gateway and this client are incompatible.
     #[error("{0}")]
     Protocol(String),
 }
@@ -257,7 +257,7 @@ impl From<StoreError> for AgentError {
 }
 
 impl AgentError {
-    /// What it means for the patient.
+    /// Returns the error's category, used to explain it to the patient.
     #[must_use]
     pub const fn ending(&self) -> Ending {
         match self {
@@ -277,7 +277,7 @@ impl AgentError {
         }
     }
 
-    /// The exit code of a program that ends with this.
+    /// Returns the process exit status for this error.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {

@@ -1,5 +1,5 @@
-//! The patient's call for help: said until the clinic has heard it, over as many connections as that takes. Without an answer the patient
-//! is told to telephone.
+//! The patient's call for help. It is resent, across reconnections, until the gateway confirms it. Without
+//! confirmation, the patient is advised to telephone.
 
 use std::time::Duration;
 
@@ -12,40 +12,42 @@ use protocol::{
 
 use super::{Agent, AgentEvent, Call, Link, Member};
 
-/// Longest wait for the clinic's answer, while there is a connection.
+/// How long to wait, while connected, for the gateway to confirm a call for help.
 const ANSWER: Duration = Duration::from_secs(5);
-/// Longest wait for a connection.
+/// How long a new call for help waits for a connection before the patient is advised to telephone.
 const CONNECTION: Duration = Duration::from_secs(2);
-/// The same once the clinic has heard the call: its alarm stands there.
+/// How long a call that the gateway has confirmed waits for reconnection before the patient is warned. Its alarm stays
+/// active meanwhile.
 const HEARD: Duration = Duration::from_secs(10);
-/// The same while somebody is on the way.
+/// How long a call that staff have accepted waits for reconnection before the patient is warned.
 const COMING: Duration = Duration::from_secs(60);
-/// For so long a call is remembered that staff have not accepted.
+/// Maximum age of an unaccepted call for help that is resumed after a restart.
 const REMEMBERED: Duration = Duration::from_secs(86_400);
-/// How often a call is said that has no answer.
+/// Interval at which an unconfirmed call for help is resent.
 const AGAIN: Duration = Duration::from_secs(2);
-/// Presses that follow one another faster are one: the key is held down.
+/// Presses of the help key within this interval count as one, because the key is probably held down.
 const HELD: Duration = Duration::from_secs(2);
 
-/// A call that is not over.
+/// The state of an active call for help.
 #[derive(Debug)]
 pub(super) struct OwnCall {
-    /// False: the patient has taken it back, and the clinic may not know.
+    /// False if the patient cancelled the call and the gateway has not confirmed that yet.
     is_needed: bool,
-    /// When the patient said so; and how long before, if it was an earlier run of this program.
+    /// When this run made or resumed the call. `before` is the age that a resumed call already had.
     said: Monotonic,
     before: Duration,
-    /// Since when it waits for an answer; absent: it has one.
+    /// When the wait for the gateway's confirmation began; `None` once confirmed.
     waits: Option<Monotonic>,
-    /// When it is said next; absent: there is no session.
+    /// When to resend the call; `None` while there is no session.
     next: Option<Monotonic>,
-    /// Whether the clinic has said since that there is no call. The first time it may not have heard this one.
+    /// Whether the gateway has already reported once that no call is active. The first such report is ignored, because
+    /// it may predate this call.
     is_denied: bool,
     told: Call,
 }
 
 impl Agent {
-    /// When something is to be done about a call.
+    /// Returns a future that completes when the call for help is due to be resent or to time out.
     pub(super) fn call_due(&self) -> impl Future<Output = ()> + use<> {
         let now = self.clock.now().mono;
         let due = self.call.as_ref().and_then(OwnCall::due).map(|due| due.since(now));
@@ -57,12 +59,13 @@ impl Agent {
         }
     }
 
-    /// The patient calls for help, or needs none any more.
+    /// Starts or cancels a call for help.
     pub(super) async fn want_help(&mut self, member: &Member, is_needed: bool, in_session: bool) {
         let now = self.clock.now().mono;
         let told = if is_needed { Call::Sent } else { Call::Over };
         let is_same = self.call.as_ref().is_some_and(|call| {
-            // Who was told that somebody comes, or that nobody has heard, and calls again, waits in vain.
+            // Calling again after the call was accepted, undelivered or unanswered means that help has not arrived, so
+            // start a new call.
             let waits =
                 matches!(call.told, Call::Coming { .. } | Call::NotReached { .. } | Call::Unanswered { .. });
             call.is_needed == is_needed && (!is_needed || !waits || now.since(call.said) < HELD)
@@ -90,7 +93,7 @@ impl Agent {
         member.keep_call(open.map(|call| call.made(self.clock.now()))).await;
     }
 
-    /// A call that staff had not accepted when this program ended goes on.
+    /// Resumes a call for help that staff had not accepted when the client last exited.
     pub(super) async fn resume_call(&mut self, member: &Member) {
         let now = self.clock.now();
         let Some(called) = member.store.call().filter(|called| now.wall.since(*called) < REMEMBERED) else {
@@ -108,12 +111,12 @@ impl Agent {
         self.tell(AgentEvent::Help(Call::Sent)).await;
     }
 
-    /// Whether nobody has heard a call.
+    /// Whether a call for help is awaiting the gateway's confirmation.
     pub(super) fn is_calling(&self) -> bool {
         self.call.as_ref().is_some_and(|call| call.is_needed && call.waits.is_some())
     }
 
-    /// Says a call that has no answer, and tells the patient if that takes too long.
+    /// Resends an unconfirmed call for help, and warns the patient if confirmation times out.
     pub(super) async fn go_on_calling(
         &mut self,
         member: &Member,
@@ -125,7 +128,7 @@ impl Agent {
             && call.next.is_some_and(|next| now >= next)
         {
             let ms_ago = u64::try_from(call.ago(now).as_millis()).unwrap_or(u64::MAX);
-            // A gateway that knows of no calls is sent nothing, and so gives no answer.
+            // Nothing is sent to an older gateway that does not support calls for help, so the call times out.
             link.say(&FromClient::Help(Help { is_needed: call.is_needed, ms_ago }))?;
             call.next = Some(now + AGAIN);
         }
@@ -138,7 +141,7 @@ impl Agent {
         Ok(())
     }
 
-    /// A session begins. What nobody has taken is said again: a gateway that lost its memory hears of it.
+    /// Schedules an unaccepted call for help to be resent in a new session, in case the gateway lost it.
     pub(super) fn call_again(&mut self) {
         let now = self.clock.now().mono;
         if let Some(call) = &mut self.call {
@@ -147,7 +150,7 @@ impl Agent {
         }
     }
 
-    /// The session is over, and how the call stands is in doubt.
+    /// Marks the call for help as unconfirmed after the session is lost.
     pub(super) fn lose_call(&mut self) {
         let now = self.clock.now().mono;
         if let Some(call) = &mut self.call {
@@ -156,7 +159,7 @@ impl Agent {
         }
     }
 
-    /// The clinic says what became of a call, perhaps of one that was made on a device.
+    /// Applies the gateway's status update for a call for help, which may have been made from a wearable.
     pub(super) async fn hear_of_call(&mut self, member: &Member, HelpState { stage, by }: HelpState) {
         let is_over = stage == HelpStage::OVER;
         let told = match &mut self.call {
@@ -200,18 +203,18 @@ impl Agent {
 }
 
 impl OwnCall {
-    /// When the patient called.
+    /// Returns the wall-clock time at which the patient called for help.
     fn made(&self, now: Now) -> UnixMillis {
         let ago = u64::try_from(self.ago(now.mono).as_millis()).unwrap_or(u64::MAX);
         UnixMillis(now.wall.0.saturating_sub(ago))
     }
 
-    /// How long ago the patient said it.
+    /// Returns the time elapsed since the patient made or cancelled the call.
     fn ago(&self, now: Monotonic) -> Duration {
         now.since(self.said).saturating_add(self.before)
     }
 
-    /// When the patient is told that the clinic was not reached.
+    /// Returns the deadline after which the patient is warned that the clinic was not reached.
     fn given_up(&self) -> Option<Monotonic> {
         let wait = match (&self.told, self.next) {
             (Call::NotReached { .. }, _) => return None,

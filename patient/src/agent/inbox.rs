@@ -1,5 +1,5 @@
-//! Which alerts are new, which were seen, which come too late, and which receipts the gateway may not have. A value:
-//! it knows no file, clock or connection.
+//! Classifies incoming alerts as new, duplicate or expired, and tracks unconfirmed receipts. Does no I/O and reads no
+//! clock.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,36 +13,36 @@ use protocol::{
 
 use crate::store::{self, KeptAlert, MEMORY};
 
-/// From this age on an alert is called late.
+/// An alert at least this old on arrival is marked as late.
 const LATE: Duration = Duration::from_secs(10);
 
-/// What an alert is to this patient.
+/// Whether an incoming alert is new, a duplicate or rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     New,
     Repeated,
-    /// It may not be shown any more.
+    /// The alert is expired or too old and must not be shown.
     Refused(NoReceipt),
 }
 
 #[derive(Debug)]
 struct Entry {
     kept: KeptAlert,
-    /// Whether the data folder has it as it is here.
+    /// Whether the alert's current state is saved on disk.
     stored: bool,
 }
 
-/// All alerts that are remembered.
+/// The alerts received within the retention period.
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
     entries: BTreeMap<AlertId, Entry>,
-    /// Acknowledgements that the gateway may not have, and when they were said in this session.
+    /// Read receipts that may not have reached the gateway, each with the time it was sent in this session, if any.
     unconfirmed: BTreeMap<AlertId, Option<Monotonic>>,
 }
 
 impl Inbox {
-    /// What the data folder remembers. Whether acknowledgements of earlier arrived is not known, so those that still
-    /// matter are said again.
+    /// Builds the inbox from stored alerts. Read receipts for unexpired alerts are queued again, because they may not
+    /// have been delivered.
     pub(super) fn new(kept: Vec<KeptAlert>, now: UnixMillis) -> Self {
         let mut inbox = Self::default();
         for kept in kept {
@@ -54,10 +54,14 @@ impl Inbox {
         inbox
     }
 
-    /// What comes in this patient's own session is what the gateway says now, whatever clocks say. What comes under the group key
-    /// any member could have kept and sealed anew; if it is refused wrongly the gateway misses the receipt, and sends it directly.
+    /// Classifies an incoming alert.
+    ///
+    /// Expiry applies only to broadcasts, which any holder of the group key could replay; an alert in the patient's own
+    /// session cannot be replayed. If clock skew wrongly rejects a broadcast, the gateway gets no receipt and resends
+    /// the alert directly.
     pub(super) fn judge(&self, alert: &Alert, epoch: Option<Epoch>, now: UnixMillis) -> Verdict {
-        // Ids are forgotten by the time in them, so that time counts too: nothing forgotten may look new.
+        // Alerts are pruned by the timestamp in their ID, so check that too. Otherwise a pruned alert could be
+        // accepted as new.
         let created = alert.created().min(store::created(alert.id()));
         if self.entries.contains_key(&alert.id()) {
             Verdict::Repeated
@@ -86,12 +90,12 @@ impl Inbox {
         self.entries.get(&id).is_some_and(|entry| entry.stored)
     }
 
-    /// What the data folder does not have yet.
+    /// Returns the alerts whose current state is not yet saved on disk.
     pub(super) fn unstored(&self) -> Vec<KeptAlert> {
         self.entries.values().filter(|entry| !entry.stored).map(|entry| entry.kept.clone()).collect()
     }
 
-    /// Oldest first.
+    /// Iterates over the alerts, oldest first.
     pub(super) fn iter(&self) -> impl Iterator<Item = &KeptAlert> {
         self.entries.values().map(|entry| &entry.kept)
     }
@@ -100,12 +104,12 @@ impl Inbox {
         self.iter().any(|kept| kept.alert.cancels() == Some(id))
     }
 
-    /// A receipt of acknowledgement is due, in this session or the next.
+    /// Queues a read receipt for sending in this session or the next.
     pub(super) fn owe(&mut self, id: AlertId) {
         self.unconfirmed.insert(id, None);
     }
 
-    /// Receipts to say now.
+    /// Returns the alerts whose read receipts are waiting to be sent.
     pub(super) fn owed(&self) -> Vec<AlertId> {
         self.unconfirmed.iter().filter(|(_, said)| said.is_none()).map(|(id, _)| *id).collect()
     }
@@ -116,19 +120,20 @@ impl Inbox {
         }
     }
 
-    /// The gateway was heard. It drops a client that it has not heard for [`SILENCE_LIMIT`], so what was said that
-    /// long before (and a heartbeat, and some way) has arrived.
+    /// Treats old receipts as delivered when the gateway shows activity. The gateway drops a client after
+    /// [`SILENCE_LIMIT`] of silence, so a receipt sent that long ago (plus a heartbeat and transit time) must have
+    /// arrived.
     pub(super) fn heard(&mut self, now: Monotonic) {
         let certain = SILENCE_LIMIT + HEARTBEAT_INTERVAL + HEARTBEAT_INTERVAL;
         self.unconfirmed.retain(|_, said| said.is_none_or(|said| now.since(said) < certain));
     }
 
-    /// The session is over; what was said last may be lost.
+    /// Queues all unconfirmed receipts again, because they may have been lost with the session.
     pub(super) fn lost(&mut self) {
         self.unconfirmed.values_mut().for_each(|said| *said = None);
     }
 
-    /// Forgets what is too old to be accepted again.
+    /// Removes alerts that are too old to be accepted again.
     pub(super) fn forget(&mut self, now: UnixMillis) {
         self.entries.retain(|id, _| store::created(*id) + MEMORY >= now);
         let entries = &self.entries;
@@ -144,7 +149,7 @@ mod tests {
     const BROADCAST: Option<Epoch> = Some(Epoch { generation: 1, step: 1 });
 
     #[test]
-    fn an_alert_is_new_once() {
+    fn second_delivery_is_a_duplicate() {
         let mut inbox = Inbox::default();
         let alert = alert(NOW, 1, "Fire");
         assert_eq!(inbox.judge(&alert, BROADCAST, NOW), Verdict::New);
@@ -153,12 +158,12 @@ mod tests {
         assert_eq!(
             inbox.judge(&alert, BROADCAST, NOW + MEMORY),
             Verdict::Repeated,
-            "seen, though expired: receipted again"
+            "a known alert is a duplicate even after it expires"
         );
     }
 
     #[test]
-    fn expired_and_forgotten_ones_are_refused() {
+    fn expired_and_outdated_broadcasts_are_rejected() {
         let inbox = Inbox::default();
         let alert = alert(NOW, 1, "Fire");
         let minute = Duration::from_secs(60);
@@ -167,12 +172,12 @@ mod tests {
         assert_eq!(
             inbox.judge(&alert, BROADCAST, NOW + MEMORY + minute),
             Verdict::Refused(NoReceipt::OLD),
-            "whatever it says about its expiry"
+            "an alert past the retention period is rejected regardless of its expiry"
         );
     }
 
     #[test]
-    fn what_the_gateway_itself_sends_now_is_new_though_it_has_expired() {
+    fn direct_alert_is_accepted_after_expiry() {
         let mut inbox = Inbox::default();
         let alert = alert(NOW, 1, "Fire");
         for later in [Duration::from_secs(25 * 3_600), MEMORY] {
@@ -185,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_is_refused_from_then_on() {
+    fn pruned_alert_is_never_accepted_as_new() {
         let mut inbox = Inbox::default();
         inbox.put(kept(NOW, 1), true);
         let alert = alert(NOW, 1, "Fire");
@@ -198,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_is_owed_until_the_gateway_has_surely_heard_it() {
+    fn read_receipt_is_resent_until_delivery_is_certain() {
         let mut inbox = Inbox::default();
         inbox.put(kept(NOW, 1), true);
         let id = alert(NOW, 1, "Fire").id();
@@ -208,7 +213,7 @@ mod tests {
         assert!(inbox.owed().is_empty());
         inbox.heard(Monotonic(5_000));
         inbox.lost();
-        assert_eq!(inbox.owed(), [id], "lost with the session");
+        assert_eq!(inbox.owed(), [id], "the receipt must be resent after the session is lost");
         inbox.said(id, Monotonic(10_000));
         inbox.heard(Monotonic(40_000));
         inbox.lost();
@@ -216,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_restart_acknowledgements_that_still_matter_are_owed() {
+    fn restart_resends_read_receipts_for_unexpired_alerts() {
         let acknowledged = KeptAlert { stage: Stage::Acknowledged, ..kept(NOW, 1) };
         let id = acknowledged.alert.id();
         assert_eq!(Inbox::new(vec![acknowledged.clone(), kept(NOW, 2)], NOW).owed(), [id]);

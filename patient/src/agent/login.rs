@@ -1,4 +1,4 @@
-//! A login on its way, which whoever began it can hand on.
+//! A login in progress, which one task can start and another can complete.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -20,7 +20,7 @@ use crate::{
 pub(crate) struct Login {
     pub(crate) link: Link,
     pub(super) post_quantum: bool,
-    /// What was taken from the link, and nothing has followed from yet.
+    /// Events already read from the connection but not yet handled.
     pub(super) heard: VecDeque<Event>,
 }
 

@@ -1,4 +1,4 @@
-//! A paired identity at work: what it is, what it keeps, and how it uses the disk.
+//! The runtime state of a paired client, and its time-limited disk access.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use protocol::{alert::Stage, group::Epoch, own::Names, time::UnixMillis};
 use super::{AlertNotice, DISK_LIMIT, inbox::Inbox};
 use crate::store::{Binding, KeptAlert, Store, StoreError};
 
-/// A paired identity at work.
+/// A paired client's credentials, storage and received alerts.
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) store: Arc<Store>,
@@ -16,14 +16,14 @@ pub(super) struct Member {
     /// Whether a device was sending the patient's vital signs when the gateway last reported.
     pub(super) is_worn: bool,
     pub(super) inbox: Inbox,
-    /// Whether alerts can be kept, as far as it is known.
+    /// Whether alert storage worked at the last attempt.
     pub(super) stores: bool,
-    /// Each use of the disk holds a copy until it is over.
+    /// Counts disk operations in progress: each holds a clone until it finishes.
     uses: Arc<()>,
 }
 
 impl Member {
-    /// Opens what a paired identity has kept.
+    /// Loads a paired client's stored alerts and names.
     pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
         let kept = store.alerts(&binding.alert_keys().cloned().collect::<Vec<_>>(), now)?;
         let (names, is_worn) = (store.names(), store.is_worn());
@@ -38,7 +38,7 @@ impl Member {
         })
     }
 
-    /// Uses the disk off the threads that serve connections, and waits for it no longer than an emergency may.
+    /// Runs a disk operation on a blocking thread, with a timeout so that it cannot hold up an emergency alert.
     pub(super) async fn with_store<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
@@ -52,22 +52,24 @@ impl Member {
         done.unwrap_or(Err(StoreError::Stalled))
     }
 
-    /// What a stalled disk holds up must come back before it is tried again, or there would be more of it with every try.
+    /// Whether an earlier disk operation is still blocked. Callers skip retries meanwhile, so that blocked threads do
+    /// not pile up.
     pub(super) fn is_stalled(&self) -> bool {
         Arc::strong_count(&self.uses) > 1
     }
 
-    /// Deletes the ticket. One that stays works once more at most, and only for who has this folder.
+    /// Deletes the session ticket. A failure is only logged, because the ticket is single-use and readable only from
+    /// this data directory.
     pub(super) async fn drop_ticket(&self) {
         if let Err(error) = self.with_store(Store::drop_ticket).await {
             tracing::warn!(%error, "the ticket could not be deleted");
         }
     }
 
-    /// Keeps when the patient called for help and staff have not accepted it, or forgets it.
+    /// Stores the time of an unaccepted call for help, or deletes it if `called` is `None`.
     pub(super) async fn keep_call(&self, called: Option<UnixMillis>) {
         if let Err(error) = self.with_store(move |store| store.keep_call(called)).await {
-            tracing::warn!(%error, "a call for help is known to this run of the program alone");
+            tracing::warn!(%error, "cannot store the state of the call for help; it will be lost on restart");
         }
     }
 
@@ -94,9 +96,9 @@ impl Member {
 pub(super) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
-        // The runtime ends, and whoever waits here with it.
+        // The runtime is shutting down and will drop this task too.
         Err(error) if error.is_cancelled() => std::future::pending().await,
-        // Let it go on where it can be seen.
+        // Propagate the blocking task's panic so that it is not hidden.
         Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }

@@ -1,5 +1,5 @@
-//! Who this computer is: the stored identity, or a new one out of a pairing code. A pairing is stored before the
-//! login that makes it count.
+//! Loads the stored identity, or creates one from a pairing code. New credentials are stored before the login that
+//! confirms the pairing.
 
 use std::sync::Arc;
 
@@ -22,29 +22,29 @@ use crate::{
     wording,
 };
 
-/// Why a try to pair came to nothing.
+/// Why a pairing attempt failed.
 enum Failed {
-    /// No answer, or none that says anything about the code: try again by itself.
+    /// A temporary failure unrelated to the pairing code; retry automatically.
     Again(String),
-    /// The code does not work, and what the gateway said, if it was that.
+    /// The pairing code was rejected. Includes the gateway's refusal, if it sent one.
     Code(String, Option<Refusal>),
 }
 
-/// What a gateway granted, on a connection that the login can go on with.
+/// The credentials from a successful pairing, and the connection to reuse for login.
 type Granted = (ClientIdentity, PinnedGateway, Connection);
 
-/// Whether a typed id means this one: people type them in any case.
+/// Compares a user-entered ID with a known ID, ignoring case.
 fn same(typed: &str, id: &str) -> bool {
     typed.eq_ignore_ascii_case(id)
 }
 
-/// The doctor that was asked for, if it is not this one.
+/// Returns the requested doctor ID if it differs from `doctor`.
 fn another_doctor<'a>(wanted: Option<&'a DoctorId>, doctor: &DoctorId) -> Option<&'a DoctorId> {
     wanted.filter(|wanted| !same(wanted.as_str(), doctor.as_str()))
 }
 
 impl Agent {
-    /// The identity to work with; after a pairing also the connection on which to log in.
+    /// Loads the stored identity or pairs a new one. After pairing, also returns the connection on which to log in.
     pub(super) async fn identify(&mut self) -> Result<(Member, Option<Connection>), Halt> {
         let (place, id, pairing) = (self.place.clone(), self.config.id.clone(), self.config.code.is_some());
         let found = off_thread(move || {
@@ -54,12 +54,12 @@ impl Agent {
         })
         .await;
         let (store, binding) = match found {
-            // Somebody can say whether it is new here or a typing error: by typing its code, or not.
+            // An unknown ID may be a new patient or a typo. Prompt for a pairing code and let the user decide.
             Err(StoreError::Folder { source: DataDirError::Unknown { wanted, existing }, .. })
                 if self.config.asks_for_code || self.shows_code =>
             {
                 let said =
-                    format!("{wanted} is new on this computer; so far it has {}.", existing.join(" and "));
+                    format!("{wanted} is new on this computer, which is already set up for {}.", existing.join(" and "));
                 return Box::pin(self.pair(None, None, Some(said))).await;
             }
             found => found?,
@@ -80,7 +80,7 @@ impl Agent {
         }
     }
 
-    /// Refuses an identity that is not the one asked for.
+    /// Rejects a stored identity that does not match the requested patient or doctor ID.
     fn check(&self, binding: &Binding, store: &Store) -> Result<(), AgentError> {
         let folder = store.path().display();
         if let Some(id) = self.another_than(&binding.patient) {
@@ -92,8 +92,8 @@ impl Agent {
         }
         if let Some(wanted) = another_doctor(self.config.doctor.as_ref(), &binding.gateway.doctor) {
             let said = format!(
-                "{} on this computer is paired with {}'s gateway, not with {wanted}'s. Check --doctor_id; for a second \
-                 clinic name both, each with a --doctor_id, or give a --data-dir of its own.",
+                "{} on this computer is paired with {}'s gateway, not with {wanted}'s. Check --doctor_id. To \
+                 add a second clinic, pass --doctor_id once for each clinic, or use a separate --data-dir.",
                 binding.patient, binding.gateway.doctor
             );
             return Err(AgentError::Another(said));
@@ -101,7 +101,7 @@ impl Agent {
         Ok(())
     }
 
-    /// The id that was asked for, if it is not this patient's.
+    /// Returns the requested patient ID if it differs from `patient`.
     fn another_than(&self, patient: &PatientId) -> Option<&PatientId> {
         self.config.id.as_ref().filter(|id| !same(id.as_str(), patient.as_str()))
     }
@@ -136,7 +136,7 @@ impl Agent {
                 None => self.ask_for_code(why.take(), waits).await?,
             };
             let tried = match Box::pin(self.pair_once(given)).await {
-                // Whoever answers on the network has no say in how this ends.
+                // A server found by network discovery is untrusted, so its errors must not stop the client.
                 Err(Halt::Error(error)) if self.is_guessing() => Err(Failed::Again(error.to_string())),
                 tried => tried?,
             };
@@ -152,7 +152,8 @@ impl Agent {
                     self.unless_stopped(tokio::time::sleep(retry)).await?;
                 }
                 Err(Failed::Code(reason, refusal)) => {
-                    // Somebody at home may start it every time with the line for the first time. Its code is spent, the pairing not.
+                    // A patient may reuse the first-time command at every start. Its code is used up, so fall back to
+                    // the existing pairing.
                     let is_spent = self.config.asks_for_code && refusal == Some(Refusal::CodeUnknown);
                     if let (Some(earlier), Some(store)) = (earlier, store.take_if(|_| is_spent)) {
                         let (binding, now) = (earlier.clone(), self.clock.now().wall);
@@ -184,8 +185,7 @@ impl Agent {
             let store = place.take(&binding.patient, held)?;
             if let Some(other) = store.binding()?.filter(|kept| !same(kept.gateway.doctor.as_str(), wanted.as_str())) {
                 let said = format!(
-                    "{} on this computer is already paired with {}'s gateway. Give a --data-dir of its own for a \
-                     second clinic.",
+                    "{} on this computer is already paired with {}'s gateway. Use a separate --data-dir for a second clinic.",
                     other.patient, other.gateway.doctor
                 );
                 return Err(AgentError::Another(said));
@@ -209,7 +209,7 @@ impl Agent {
         .await;
     }
 
-    /// One connection, one try. The outer error ends the agent.
+    /// Makes one pairing attempt on a new connection. The outer error stops the agent.
     async fn pair_once(&mut self, code: PairingCode) -> Result<Result<Granted, Failed>, Halt> {
         self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
         let settings = self.link.clone();
@@ -222,7 +222,7 @@ impl Agent {
         let protocol = |fault: Fault| AgentError::Protocol(wording::sentence(&fault.to_string()));
         let candidate = Candidate {
             kind: ClientKind::Patient,
-            // The gateway knows how the id is written; what was typed is compared with what it says.
+            // Let the gateway supply the exact patient ID; the ID that the user typed is compared with it afterwards.
             wanted: None,
             name: None,
             login: LoginKey::generate(ClientKind::Patient, &mut rng).map_err(protocol)?,
@@ -246,7 +246,7 @@ impl Agent {
             Err(Fault::DeniedGateway) => {
                 let address = &self.link.gateway;
                 let said = format!(
-                    "What answers at {address} does not know this code. Check the address and the code."
+                    "The server at {address} does not know this code. Check the address and the code."
                 );
                 Ok(Err(Failed::Code(said, None)))
             }
@@ -275,7 +275,7 @@ impl Agent {
         }
     }
 
-    /// The grant as a binding, if it is for whom and from whom it should be.
+    /// Checks the pairing result against the expected patient, doctor and TLS key, and builds the credentials to store.
     fn binding_of(
         &self,
         identity: ClientIdentity,
@@ -285,7 +285,7 @@ impl Agent {
         earlier: Option<&Binding>,
     ) -> Result<Binding, AgentError> {
         let ClientId::Patient(patient) = identity.id.clone() else {
-            return Err(AgentError::Protocol("The gateway took this computer for a wearable.".to_owned()));
+            return Err(AgentError::Protocol("The gateway paired this computer as a wearable instead of a patient app.".to_owned()));
         };
         if let Some(wanted) = another_doctor(self.config.doctor.as_ref(), &gateway.doctor) {
             return Err(AgentError::Another(format!(
@@ -296,7 +296,8 @@ impl Agent {
         }
         if gateway.tls_spki != connection.secured.spki {
             return Err(AgentError::Protocol(
-                "The gateway names another TLS key than the one it uses. Nothing was stored; tell the clinic.".to_owned(),
+                "The TLS key that the gateway reported differs from the one it uses. Nothing was stored; \
+                 contact the clinic.".to_owned(),
             ));
         }
         if let (Some(store), Some(earlier)) = (store, earlier.filter(|earlier| earlier.patient != patient)) {
@@ -317,7 +318,8 @@ impl Agent {
         })
     }
 
-    /// `waits`: there is somebody to type one, or a technician is expected.
+    /// Waits for a pairing code. `waits` is true if a user can enter one or a technician is expected to provision this
+    /// computer.
     async fn ask_for_code(&mut self, why: Option<String>, waits: bool) -> Result<PairingCode, Halt> {
         if !waits {
             self.unless_stopped(self.trial.over()).await?;
@@ -350,7 +352,7 @@ impl Agent {
         }
     }
 
-    /// Does `work` unless the agent is told to stop. There is nobody yet for whom other commands would mean something.
+    /// Runs `work` unless a stop command or new credentials arrive. Other commands have no effect before pairing.
     pub(super) async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Halt> {
         let mut work = std::pin::pin!(work);
         loop {

@@ -1,5 +1,5 @@
-//! Where the gateway is: as somebody said, where it was last, or where it says on the local network that it is now. Who answers there
-//! is decided by the pinned key, and while pairing by the code.
+//! Finds the gateway: at the configured address, the last known address, or one discovered on the local network. The
+//! server is authenticated by the pinned key, or by the code during pairing.
 
 use std::time::Duration;
 
@@ -10,35 +10,37 @@ use tokio::time::timeout;
 use super::{Agent, Halt, Meanwhile, Member};
 use crate::link::{self, Connection, LinkSettings};
 
-/// For what answers on the network, all together.
+/// Total timeout for discovering and trying gateway addresses on the local network.
 const LONGEST: Duration = Duration::from_secs(10);
 /// Longest wait after meeting a superseded gateway: during a failover its address soon leads to the new one.
 const FAILOVER: Duration = Duration::from_secs(5);
 
-/// What the network has answered.
+/// The state of gateway discovery on the local network.
 #[derive(Debug, Default)]
 pub(super) struct Places {
-    /// The address that was said, or that pairing proved, while another one is tried. At home it is right again.
+    /// The configured or paired gateway address, saved while a discovered one is in use. It applies again on the
+    /// patient's usual network.
     usual: Option<String>,
-    /// When it was last asked where the pinned gateway is.
+    /// When the network was last searched for the pinned gateway.
     asked: Option<Monotonic>,
-    /// When it was last asked for any gateway.
+    /// When the network was last searched for any gateway to pair with.
     asked_for_any: Option<Monotonic>,
-    /// Where nobody has tried the code yet.
+    /// Discovered addresses at which the pairing code has not been tried yet.
     untried: Vec<String>,
-    /// What answered last was an old copy of the gateway, so the right one is looked for first.
+    /// Whether the last server reached was a superseded gateway, so the next attempt starts with discovery.
     pub(super) met_old_copy: bool,
 }
 
 impl Places {
-    /// The address to keep.
+    /// Returns the gateway address to store: the usual one, never a temporarily discovered one.
     pub(super) fn said<'a>(&'a self, link: &'a LinkSettings) -> &'a str {
         self.usual.as_ref().unwrap_or(&link.gateway)
     }
 }
 
 impl Agent {
-    /// How long to wait after a refusal that will not change soon. Beside an old copy the network may know the right one.
+    /// Returns the retry delay after a persistent refusal. It is shorter after reaching a superseded gateway, whose
+    /// successor may soon be found.
     pub(super) fn slowly(&self) -> Duration {
         let said = self.places.said(&self.link);
         if !self.places.met_old_copy {
@@ -52,13 +54,13 @@ impl Agent {
         self.places.asked.map_or(Duration::ZERO, since).min(longest)
     }
 
-    /// A connection with the pinned gateway at another place than where it was last. A gateway of this machine has not moved to
-    /// another one.
+    /// Searches the local network for the pinned gateway and connects to it. Skipped if the gateway runs on this
+    /// machine.
     pub(super) async fn elsewhere(
         &mut self,
         member: &mut Member,
     ) -> Result<Meanwhile<Option<Connection>>, Halt> {
-        // What the network said counts until it is wrong.
+        // The discovered address failed, so revert to the usual gateway address.
         if let Some(usual) = self.places.usual.take() {
             self.link.gateway = usual;
         }
@@ -91,12 +93,13 @@ impl Agent {
         })
     }
 
-    /// Whether the code is being tried where only the network said that there is a gateway.
+    /// Whether pairing is being attempted at an unverified address found by network discovery.
     pub(super) const fn is_guessing(&self) -> bool {
         self.places.usual.is_some()
     }
 
-    /// The next place at which a code may be meant, where nobody said which. After the last one it is the first again.
+    /// Switches to the next discovered address at which to try the pairing code. Returns false if the user gave an
+    /// address, or if none is left and the usual address is restored.
     pub(super) async fn next_place(&mut self) -> Result<bool, Halt> {
         if self.link.is_given {
             return Ok(false);
@@ -117,7 +120,7 @@ impl Agent {
         Ok(found)
     }
 
-    /// The code has proved whose gateway this is: from now on it is the usual one.
+    /// Makes the current gateway address the usual one, after pairing succeeded there.
     pub(super) fn settle(&mut self) {
         self.places.usual = None;
     }

@@ -1,5 +1,5 @@
-//! The clinic tries whether an emergency would arrive. It is answered as one would be, and leaves nothing on the screen, among the
-//! events or on the disk.
+//! Answers the probes with which the gateway tests alert delivery. A probe gets a receipt like an alert, but is never
+//! shown, emitted or stored.
 
 use protocol::{
     alert::{Alert, NoReceipt, Priority, Receipt, Stage},
@@ -12,7 +12,7 @@ use crate::store::{Binding, Store};
 
 impl Agent {
     pub(super) async fn answer(&self, member: &Member, link: &mut Link, probe: &Alert) -> Result<(), Fault> {
-        // In a drill the disk is tried, too.
+        // A test broadcast (high priority) also checks that the disk is writable.
         let keeps = member.stores
             && (probe.priority() < Priority::High || member.with_store(Store::writable).await.is_ok());
         let Binding { patient, identity, gateway, .. } = &member.binding;

@@ -1,4 +1,5 @@
-//! What provisioning means to the agent: it goes over to a configuration that has passed its test, and obeys the gateway's orders.
+//! The agent's part in provisioning: switches to new credentials once they pass a login test, and executes the
+//! gateway's provisioning commands.
 
 use std::{mem, sync::Arc, time::Duration};
 
@@ -24,20 +25,21 @@ use crate::{
     wording,
 };
 
-/// Longest wait for the gateway to have heard the last word.
+/// How long to wait for the gateway to close the session after the client confirms a factory reset.
 const LAST_WORD: Duration = Duration::from_secs(2);
 
-/// How far the next certificate is. It ends with its session: the old one is good until the gateway has heard of the new one.
+/// The progress of a certificate renewal. It can be discarded with the session, because the old certificate stays valid
+/// until the client confirms the new one.
 pub(super) enum Renewal {
     None,
     Requested(Arc<SigningKey>),
-    /// With its serial number; not on the disk yet.
+    /// The new certificate and its serial number, received but not yet stored.
     Issued(Certified, [u8; 16]),
 }
 
 impl Agent {
-    /// From now on a technician can reach this computer, whose folder this is if it has one. Goes on with a provisioning that was cut
-    /// off, and begins the one that the command line asks for.
+    /// Opens the control socket for technicians, resumes interrupted provisioning, and starts provisioning if the
+    /// command line requests it.
     pub(super) async fn open_up(&mut self, store: Option<&Arc<Store>>) -> Result<(), Halt> {
         match (&mut self.control, store, &self.place) {
             (Some(control), Some(store), _) => control.serve_in(store),
@@ -61,7 +63,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Says what this computer works with.
+    /// Reports the current patient ID, gateway address and certificate to the provisioner.
     pub(super) fn stand(&self, binding: &Binding) {
         let server_url = server_url(ClientKind::Patient, self.places.said(&self.link));
         self.provisioner.belongs_to(ClientId::Patient(binding.patient.clone()));
@@ -71,13 +73,13 @@ impl Agent {
         }));
     }
 
-    /// Drops the old binding for one that has logged in.
+    /// Replaces the old credentials with pending ones that have logged in successfully.
     pub(super) async fn go_over(&mut self, Pending { store, binding }: Pending) -> Result<Member, Halt> {
         let now = self.clock.now().wall;
         self.trial.held = Some(Arc::clone(&store));
         let member = off_thread(move || Member::open(store, binding, now)).await?;
         if let Err(error) = member.with_store(Store::promote).await {
-            tracing::warn!(%error, "the old keys may stay until the next start");
+            tracing::warn!(%error, "cannot replace the stored keys; the old keys may remain until the next start");
         }
         self.open_up(Some(&member.store)).await?;
         if let Some(Certified { configuration, .. }) = &member.binding.certified {
@@ -89,7 +91,8 @@ impl Agent {
         Ok(member)
     }
 
-    /// The old keys are refused, perhaps because the gateway has taken new ones: nobody is alarmed before those were tried.
+    /// Tries any pending credentials before reporting that the old ones were rejected, because the gateway may already
+    /// have switched to them.
     pub(super) async fn try_pending(&mut self, member: &mut Member) -> Result<(), Halt> {
         if self.trial.is_open() {
             self.trial.again();
@@ -114,17 +117,17 @@ impl Agent {
             (Some(Order::Show), ..) if !self.provisioner.view().provisioning_state.is_ready() => {
                 if let Err(stop) = provisioning::act(&self.provisioner, Action::Start).await {
                     self.tell_refusal(
-                        &format!("The clinic asks for a code, and none is shown: {stop}."),
+                        &format!("The clinic requested a set-up code, but it cannot be shown: {stop}."),
                         None,
                     )
                     .await;
                 }
             }
-            // There may be nothing to cancel.
+            // Ignore the error if no provisioning is in progress.
             (Some(Order::Cancel), ..) => drop(provisioning::act(&self.provisioner, Action::Cancel).await),
             (Some(Order::Erase), ..) => return Err(self.erase(member, link).await.into()),
             (Some(Order::Renew), Some(_), _) => {
-                // Asked twice, either answer may be the one that is certified.
+                // Reuse the key if renewal is requested twice, because the gateway may certify either signing request.
                 let key = match &*renewal {
                     Renewal::Requested(key) => Arc::clone(key),
                     _ => Arc::new(SigningKey::generate(&mut system_rng())),
@@ -140,7 +143,7 @@ impl Agent {
                     Ok((configuration, issued)) => {
                         *renewal = Renewal::Issued(Certified { configuration, key }, issued.serial);
                     }
-                    Err(error) => tracing::warn!(%error, "the old certificate stays"),
+                    Err(error) => tracing::warn!(%error, "certificate renewal failed; keeping the old certificate"),
                 }
                 self.install(member, link, renewal).await;
             }
@@ -149,23 +152,25 @@ impl Agent {
         Ok(())
     }
 
-    /// Keeps key and certificate in one write, and only then has the old ones revoked.
+    /// Stores the renewed key and certificate atomically, and only then confirms them so that the gateway revokes the
+    /// old ones.
     pub(super) async fn install(&self, member: &mut Member, link: &mut Link, renewal: &mut Renewal) {
         let (Renewal::Issued(certified, serial), false) = (&*renewal, member.is_stalled()) else { return };
         let renewed = Binding { certified: Some(certified.clone()), ..member.binding.clone() };
         let kept = renewed.clone();
         if let Err(error) = member.with_store(move |store| store.update_binding(&kept)).await {
-            return tracing::warn!(%error, "the new certificate is not kept yet");
+            return tracing::warn!(%error, "cannot store the new certificate; will retry");
         }
         say(link, &Answer::Installed(*serial));
         self.stand(&renewed);
         (member.binding, *renewal) = (renewed, Renewal::None);
     }
 
-    /// Erases before it answers: the clinic must not believe in what a power cut has prevented.
+    /// Erases this client's data before confirming, so that a power cut cannot leave data that the clinic believes
+    /// erased.
     async fn erase(&mut self, member: &Member, link: &mut Link) -> AgentError {
         self.trial.give_up().await;
-        // Nothing may be written after it.
+        // Stop the conversation worker first, so that it writes nothing after the erase.
         self.talk.close().await;
         let store = Arc::clone(&member.store);
         if let Err(error) = off_thread(move || store.erase()).await {
@@ -186,8 +191,8 @@ impl Agent {
 }
 
 fn say(link: &mut Link, answer: &Answer) {
-    // A session that can say nothing ends by itself.
+    // Only log the failure: a session that cannot send closes automatically.
     if let Err(fault) = link.say(&FromClient::Provision(&encode(answer))) {
-        tracing::warn!(%fault, "the gateway's order has no answer");
+        tracing::warn!(%fault, "cannot reply to the gateway's provisioning command");
     }
 }

@@ -1,5 +1,5 @@
-//! The agent's end of the conversation: it only carries bytes between the link and the scribe, and never waits for the scribe.
-//! The auditor speaks through the same channel.
+//! Relays messages between the gateway connection and the conversation worker, without ever blocking on the worker. The
+//! audit task shares the worker's output channel.
 
 use std::sync::Arc;
 
@@ -16,25 +16,25 @@ use crate::{
     wording,
 };
 
-/// Orders that may wait for the scribe.
+/// Capacity of the conversation worker's command queue.
 const ORDERS: usize = 1_024;
-/// So many of those places are kept for what the gateway says.
+/// Slots in the conversation worker's queue that are reserved for gateway responses.
 const RESERVED: usize = 64;
 
-/// The way to a scribe, and back.
+/// The channels to and from the conversation worker.
 #[derive(Debug)]
 pub(super) struct Talk {
     orders: mpsc::Sender<Order>,
     output: mpsc::Receiver<Output>,
     audit: Line,
-    /// Counts sessions, so that none says what was meant for the one before.
+    /// Session counter, used to drop requests that belong to an earlier session.
     session: u64,
     is_begun: bool,
-    /// Whether the gateway is of a release that knows no conversations.
+    /// Whether the gateway's version is too old to support conversations.
     is_deaf: bool,
 }
 
-/// With nobody at the other end.
+/// Creates closed channels, with no worker attached.
 impl Default for Talk {
     fn default() -> Self {
         let (orders, output) = (mpsc::channel(1).0, mpsc::channel(1).1);
@@ -43,18 +43,19 @@ impl Default for Talk {
 }
 
 impl Talk {
-    /// What the scribe says next. May be cancelled.
+    /// Receives the conversation worker's next output. Cancel-safe.
     pub(super) async fn next(&mut self) -> Option<Output> {
         self.output.recv().await
     }
 
-    /// Says whether there was room for it.
+    /// Queues a command without using the reserved slots, and returns whether it fitted.
     fn offer(&self, order: Order) -> bool {
         self.orders.capacity() > RESERVED && self.orders.try_send(order).is_ok()
     }
 
     pub(super) fn hear(&mut self, order: Order) {
-        // An answer that is dropped would be waited for for ever: then all begins anew.
+        // If the queue is full, restart synchronisation. Otherwise the worker would wait for the dropped response
+        // forever.
         self.is_begun = self.is_begun && self.orders.try_send(order).is_ok();
     }
 
@@ -67,7 +68,7 @@ impl Talk {
         self.audit.lost();
     }
 
-    /// Lets the scribe finish what it was told, and waits until it has.
+    /// Waits for the conversation worker to finish its queued commands, and returns its remaining events.
     pub(super) async fn close(&mut self) -> Vec<AgentEvent> {
         let (Self { mut output, orders, audit, .. }, mut last) = (std::mem::take(self), Vec::new());
         drop((orders, audit));
@@ -92,12 +93,13 @@ impl Agent {
             reads_all: self.config.acknowledges,
             output: said,
         };
-        // Not one of the runtime's: that would wait for it at the end, however long a disk stalls.
+        // Use a plain thread: at shutdown, the runtime would wait indefinitely for a blocking task stuck on the disk.
         std::thread::spawn(move || desk.work(taken));
         self.talk = Talk { orders, output, audit, ..Talk::default() };
     }
 
-    /// Begins once the gateway has announced that it converses, which is no event. By its first heartbeat it has, or never will.
+    /// Starts synchronising messages once the gateway announces support. The announcement raises no event, so it is
+    /// polled; it always precedes the first heartbeat.
     pub(super) async fn begin_talk(&mut self, member: &Member, link: &Link, is_heartbeat: bool) {
         let (talk, takes) = (&mut self.talk, link.takes(Opcode::Consult));
         talk.audit.follow(link.takes(Opcode::Audit), is_heartbeat && link.is_established());

@@ -1,5 +1,6 @@
-//! A configuration that was pushed is kept beside the old one and tested, while the old session goes on. One whose test fails stays
-//! until it is sure that the gateway has not taken it: the answer may have been lost, and the old keys be void.
+//! Stores newly provisioned credentials beside the old ones and tests them while the old session continues. After a
+//! failed test they are retained until the gateway is known not to use them: its response may have been lost after it
+//! revoked the old keys.
 
 use std::{mem, sync::Arc, time::Duration};
 
@@ -29,21 +30,21 @@ use crate::{
     trust::Rejection,
 };
 
-/// Longest that one attempt takes, from dialling to the session.
+/// Timeout for one test login, from connecting to an established session.
 const ATTEMPT: Duration = Duration::from_secs(10);
-/// Between two attempts.
+/// Delay between test logins.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A binding that is kept beside the one in use.
+/// New credentials that are stored beside the active ones until they pass a login test.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) store: Arc<Store>,
     pub(super) binding: Binding,
 }
 
-/// It has logged in.
+/// Pending credentials that passed the test, with their open login.
 pub(super) type Passed = Box<(Pending, Login)>;
-/// Or why not, and whether it still may.
+/// The result of testing new credentials. A failure includes the credentials if they are worth retrying.
 type Outcome = Result<Passed, (Failure, Option<Pending>)>;
 
 #[derive(Debug)]
@@ -52,13 +53,14 @@ pub(super) struct Trial {
     pushes: mpsc::Receiver<Push>,
     place: Place,
     clock: Clock,
-    /// The folder that the agent has locked.
+    /// The data directory that the agent has locked.
     pub(super) held: Option<Arc<Store>>,
     test: JoinSet<Outcome>,
     is_running: watch::Sender<bool>,
-    /// Whether people wait for this test. One that is repeated must not disturb a code that is shown.
+    /// Whether to report this test's failure to the user. Background retries stay silent so that they do not disturb a
+    /// displayed pairing code.
     is_awaited: bool,
-    /// What failed without a no from the gateway, and when.
+    /// Credentials whose test failed without an explicit rejection by the gateway, and the time of that failure.
     in_doubt: Option<(Pending, Monotonic)>,
 }
 
@@ -83,7 +85,7 @@ impl Trial {
         }
     }
 
-    /// Tests what is pushed until something passes. May be cancelled.
+    /// Tests each newly provisioned configuration and returns the first that logs in. Cancel-safe.
     pub(super) async fn passed(&mut self) -> Passed {
         loop {
             let outcome = tokio::select! {
@@ -91,7 +93,7 @@ impl Trial {
                     let (held, place, clock) = (self.held.clone(), self.place.clone(), self.clock);
                     self.begin(true, async move {
                         let kept = off_thread(move || keep(push, held, &place, clock)).await;
-                        let kept = kept.inspect_err(|error| tracing::warn!("the configuration is not taken: {error}"));
+                        let kept = kept.inspect_err(|error| tracing::warn!("the new configuration was rejected: {error}"));
                         test(kept.map_err(|_| (Failure::Configuration, None))?, clock).await
                     });
                     continue;
@@ -111,7 +113,8 @@ impl Trial {
         }
     }
 
-    /// Tests what a start has found; `is_awaited`: as the provisioning that it was.
+    /// Tests stored pending credentials. If `is_awaited`, the user sees this as the interrupted provisioning
+    /// continuing.
     pub(super) fn resume(&mut self, pending: Pending, is_awaited: bool) {
         if is_awaited {
             self.provisioner.resume();
@@ -119,7 +122,7 @@ impl Trial {
         self.begin(is_awaited, test(pending, self.clock));
     }
 
-    /// Tests once more what is in doubt.
+    /// Retests credentials whose last test was inconclusive.
     pub(super) fn again(&mut self) {
         if let Some((pending, _)) = self.in_doubt.take() {
             self.resume(pending, false);
@@ -131,30 +134,31 @@ impl Trial {
         (self.is_awaited, self.in_doubt) = (is_awaited, None);
         self.is_running.send_replace(true);
         self.test.spawn(async move {
-            // It may hold the folder.
+            // Stop the previous test first, because it may hold the data directory lock.
             earlier.shutdown().await;
             test.await
         });
     }
 
-    /// Until no test runs; somebody must wait for [`Self::passed`] meanwhile.
+    /// Waits until no credential test is running. The caller must poll [`Self::passed`] concurrently.
     pub(super) fn over(&self) -> impl Future<Output = ()> + use<> {
         let mut is_running = self.is_running.subscribe();
         async move { drop(is_running.wait_for(|is_running| !is_running).await) }
     }
 
-    /// Whether there is a binding that may still turn out to be the right one.
+    /// Whether any pending credentials may still prove valid.
     pub(super) fn is_open(&self) -> bool {
         self.in_doubt.is_some() || !self.test.is_empty()
     }
 
-    /// The old session lives. Whether that settles a doubt: a gateway that took the new binding would have ended it by now.
+    /// Discards inconclusive credentials once the old session has outlasted them, and returns whether it did. A gateway
+    /// that had accepted them would have closed that session.
     pub(super) fn is_outlived(&mut self) -> bool {
         let now = self.clock.now().mono;
         self.in_doubt.take_if(|(_, failed)| now.since(*failed) > OWN_LOGIN).is_some()
     }
 
-    /// Tests nothing any more, and lets go of the folder of that.
+    /// Cancels any credential test and releases its data directory.
     pub(super) async fn give_up(&mut self) {
         self.test.shutdown().await;
         self.in_doubt = None;
@@ -167,7 +171,7 @@ impl Trial {
 fn keep(push: Push, held: Option<Arc<Store>>, place: &Place, clock: Clock) -> Result<Pending, String> {
     let Push { granted, configuration, key } = push;
     let ClientId::Patient(patient) = granted.identity.id.clone() else {
-        return Err("it is a wearable's".to_owned());
+        return Err("the credentials are for a wearable, not a patient app".to_owned());
     };
     let said = |error: StoreError| error.to_string();
     let store = place.take(&patient, held).map_err(said)?;
@@ -194,10 +198,10 @@ fn keep(push: Push, held: Option<Arc<Store>>, place: &Place, clock: Clock) -> Re
     Ok(Pending { store, binding })
 }
 
-/// Why an attempt came to nothing.
+/// Why a test login failed.
 enum Missed {
     Unanswered,
-    /// The pinned gateway says that it does not have this binding.
+    /// The pinned gateway explicitly rejected the new credentials.
     Refused(Failure),
 }
 
@@ -216,7 +220,7 @@ async fn test(pending: Pending, clock: Clock) -> Outcome {
         }
     }
     let Missed::Refused(failure) = missed else { return Err((Failure::ConnectionTest, Some(pending))) };
-    // One that stays is refused again after the next start.
+    // If the delete fails, the gateway simply rejects these credentials again at the next start.
     off_thread(move || pending.store.drop_pending()).await.ok();
     Err((failure, None))
 }
@@ -243,6 +247,6 @@ async fn log_in(binding: &Binding, clock: Clock) -> Result<Login, Missed> {
 }
 
 fn unanswered(why: impl std::fmt::Display) -> Missed {
-    tracing::warn!("no login with the new configuration: {why}");
+    tracing::warn!("cannot log in with the new configuration: {why}");
     Missed::Unanswered
 }

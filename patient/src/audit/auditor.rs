@@ -1,5 +1,5 @@
-//! A task beside the agent that asks the gateway for proofs and keeps what comes of them. Nothing that it finds ends a session, and no
-//! emergency waits for it or its disk.
+//! A background task that requests journal proofs from the gateway and stores the results. Its findings never end a
+//! session, and it never delays an emergency alert.
 
 use std::sync::Arc;
 
@@ -19,33 +19,33 @@ use crate::{
     store::{Binding, Store},
 };
 
-/// Orders that may wait. One that finds no room is made up for by asking again.
+/// Capacity of the audit task's queue. A dropped message is recovered by repeating the request.
 const ORDERS: usize = 64;
-/// After so many heartbeats of the gateway without an answer it is asked again, and after so many it has given none: a minute, in however
-/// many sessions.
+/// Gateway heartbeats without an audit response before the request is resent. The next constant is the timeout: one
+/// minute, counted across sessions.
 const AGAIN: u32 = 2;
 const PATIENCE: u32 = 12;
 
 const NO_SESSION: &str = "there is no connection to your clinic (the window of `patient` says why)";
-const TOO_OLD: &str = "your clinic's computer gives no proofs";
+const TOO_OLD: &str = "your clinic's system does not support checking the access log";
 const SILENT: &str = "your clinic's computer does not answer";
 
-/// What the auditor is told.
+/// An input to the audit task.
 #[derive(Debug)]
 pub(crate) enum Order {
-    /// A session has begun with a gateway that takes AUDIT, or with one that does not.
+    /// A session started. The flag is true if the gateway accepts AUDIT messages.
     Begin(bool),
-    /// The body of an AUDIT, and the alert key that is pinned now.
+    /// The body of a received AUDIT message, and the currently pinned key to verify it with.
     Heard(Private, VerifyingKey),
-    /// A heartbeat of the gateway.
+    /// A gateway heartbeat arrived.
     Tick,
     /// The session is over.
     Lost,
-    /// Somebody wants all to be proved again.
+    /// A request to verify all journal entries again and return a report.
     Report(oneshot::Sender<Report>),
 }
 
-/// The way to an auditor; by default to none.
+/// A handle to the audit task. The default handle is not connected to a task.
 #[derive(Debug)]
 pub(crate) struct Line {
     orders: mpsc::Sender<Order>,
@@ -59,7 +59,7 @@ impl Default for Line {
 }
 
 impl Line {
-    /// Starts one, which ends when this is dropped.
+    /// Spawns the audit task, which stops when this handle is dropped.
     pub(crate) fn open(
         store: Arc<Store>,
         binding: Binding,
@@ -83,7 +83,8 @@ impl Line {
         Self { orders, is_begun: false }
     }
 
-    /// After each event of a session. The gateway's announcement is none: by its first heartbeat it has made it, or never will.
+    /// Starts or advances the audit; call it after each session event. The gateway announces audit support without an
+    /// event, and always before its first heartbeat.
     pub(crate) fn follow(&mut self, takes: bool, is_heartbeat: bool) {
         if self.is_begun && is_heartbeat {
             self.order(Order::Tick);
@@ -97,12 +98,12 @@ impl Line {
         self.order(Order::Lost);
     }
 
-    /// Says whether there was room for it.
+    /// Queues a command for the audit task and returns whether it fitted.
     pub(crate) fn order(&self, order: Order) -> bool {
         self.orders.try_send(order).is_ok()
     }
 
-    /// A way that does not keep the auditor alive.
+    /// Returns a weak sender, which does not keep the audit task alive.
     pub(crate) fn shared(&self) -> mpsc::WeakSender<Order> {
         self.orders.downgrade()
     }
@@ -114,9 +115,9 @@ struct Auditor {
     clock: Clock,
     output: mpsc::Sender<Output>,
     witness: Witness,
-    /// Whether the gateway takes AUDIT, while there is a session.
+    /// Whether the gateway accepts AUDIT messages; `None` without a session.
     takes: Option<bool>,
-    /// Heartbeats since it last answered what it was asked.
+    /// Heartbeats since the gateway last answered an audit request.
     waited: u32,
     waiting: Vec<oneshot::Sender<Report>>,
 }
@@ -184,7 +185,7 @@ impl Auditor {
         }
     }
 
-    /// A gateway that never gave a head owes no proof.
+    /// Whether a proof is overdue. None is expected from a gateway that has never sent a signed tree head.
     fn is_unproved(&self) -> bool {
         self.waited >= PATIENCE && self.witness.memory().head.is_some()
     }
@@ -224,7 +225,7 @@ impl Auditor {
             (Arc::clone(&self.store), self.binding.clone(), self.witness.memory().clone());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.keep_audit(&binding, memory)).await
         {
-            tracing::warn!(%error, "what the clinic's journal was is known to this run of the program alone");
+            tracing::warn!(%error, "cannot store the audit state; it will be lost on restart");
         }
     }
 
@@ -267,7 +268,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_gateway_that_gave_a_head_and_then_gives_no_proof_is_told_of_until_it_does() {
+    async fn gateway_is_unproved_until_it_resumes_sending_proofs() {
         let folder = tempfile::tempdir().unwrap();
         let store = Arc::new(Store::open(&folder.path().join("p")).unwrap());
         let (binding, key) = (binding("P001", "D001"), SigningKey::from_secret(&Secret::new([1; 32])));
@@ -281,14 +282,14 @@ mod tests {
                 line.order(Order::Heard(wire::encode(&reply), key.verifying_key()));
             }
         };
-        // One that never took AUDIT owes nothing.
+        // A gateway that has never supported AUDIT is not reported as unproved.
         line.follow(false, true);
         line.lost();
         line.follow(true, false);
         prove(&line, 0);
         assert_eq!(told(&mut heard).await, Verdict::Proved);
         for takes in [true, false] {
-            // Sessions that end early gain it no time.
+            // Ending sessions early does not reset the proof timeout.
             for _ in 0..if takes { PATIENCE } else { 1 } {
                 line.lost();
                 line.follow(takes, false);

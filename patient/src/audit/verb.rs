@@ -1,4 +1,4 @@
-//! `patient audit`: asks the program that runs for each of the patient's clinics; where none does, it logs in itself for a moment.
+//! `patient audit`: gets a report for each clinic from the running client, or logs in briefly if no client is running.
 
 use std::{
     io::{self, Write},
@@ -37,38 +37,38 @@ use crate::{
     store::{Binding, Place, Store, StoreError, further, patients},
 };
 
-/// Longest wait for all proofs: longer than the auditor waits for one.
+/// Timeout for a complete audit. It exceeds the audit task's timeout for a single proof.
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// Whose audit, and how to print it.
+/// Arguments of `patient audit`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(
-    after_help = "Exit codes: 0 all is proved; 1 the record was changed, or is not proved any more; 3 a restore lost entries; \
-                        69 the clinic was not reached."
+    after_help = "Exit status: 0 the access log is verified; 1 it was changed or can no longer be verified; \
+        3 entries were lost in a restore from backup; 69 the clinic was not reached."
 )]
 pub struct Audit {
-    /// Whose, where there are several patients
+    /// Patient ID, if several patients use this computer
     #[arg(long, value_name = "ID")]
     id: Option<PatientId>,
-    /// Only at this doctor's clinic
+    /// Check only this doctor's clinic
     #[arg(long = "doctor_id", alias = "doctor-id", value_name = "ID")]
     doctor: Option<DoctorId>,
-    /// The program's folder, if it is started with one
+    /// Data directory, if the app is started with --data-dir
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Where the gateway is, if the program does not run [default: where it was last]
+    /// Gateway address, used if the app is not running [default: the last address used]
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
     gateway: Option<String>,
-    /// Print JSON, a line for each clinic
+    /// Print JSON, one line per clinic
     #[arg(long)]
     json: bool,
 }
 
 impl Audit {
-    /// Prints the audit of each clinic; the exit code is that of the worst.
+    /// Prints each clinic's audit report and returns the most severe exit status.
     ///
     /// # Errors
-    /// [`Stop`] if this computer is not paired, or cannot read what it has kept.
+    /// [`Stop`] if this computer is not paired or cannot read its stored data.
     pub async fn carry_out(self) -> Result<Exit, Stop> {
         let mut exits = Vec::new();
         for folder in self.folders()? {
@@ -116,7 +116,8 @@ impl Audit {
             });
         }
         if all.is_empty() {
-            let said = "this computer is not paired with such a clinic; check --id, --doctor_id and --data-dir, or start patient to pair it";
+            let said = "this computer is not paired with a matching clinic; check --id, --doctor_id and \
+                --data-dir, or run patient to pair it";
             return Err(Stop::new(Exit::Configuration, said));
         }
         Ok(all)
@@ -140,7 +141,7 @@ async fn alone(folder: &Path, gateway: Option<String>) -> Result<Report, Stop> {
     let why = match session.await {
         Ok(Ok(report)) => return Ok(report),
         Ok(Err(why)) => why,
-        Err(_) => "your clinic's computer does not come to an end".to_owned(),
+        Err(_) => "your clinic's computer took too long to finish the check".to_owned(),
     };
     drop(said);
     let (to, report) = oneshot::channel();
@@ -150,7 +151,8 @@ async fn alone(folder: &Path, gateway: Option<String>) -> Result<Report, Stop> {
     Ok(Report { unchecked: Some(why), ..report })
 }
 
-/// A session for the audit alone. It confirms no alert, so the gateway sends each again when the program is opened.
+/// Runs a session only for the audit. It sends no alert receipts, so the gateway resends those alerts when the app next
+/// starts.
 async fn session(
     settings: &LinkSettings,
     store: &Store,
@@ -185,15 +187,17 @@ async fn session(
         }
         match event {
             Event::Audit(body) => drop(line.order(Order::Heard(body, binding.gateway.alerts.clone()))),
-            // Or an old copy of the gateway would pass for one that has rewritten its journal.
+            // Store the gateway's incarnation. Otherwise a superseded gateway would later appear to have rewritten its
+            // journal.
             Event::Life(life) => drop(store.update_binding(&Binding { life, ..binding.clone() })),
             Event::Alert { .. } if !std::mem::replace(&mut has_alert, true) => {
-                writeln!(io::stderr(), "patient: a message of your clinic waits; start patient to read it")
+                writeln!(io::stderr(), "patient: a message from your clinic is waiting; run patient to read it")
                     .ok();
             }
             Event::Disconnected(farewell) => return Err(format!("the connection ended ({farewell})")),
             Event::Closed(Fault::Refused(Refusal::NotPaired)) => {
-                let said = "your clinic does not know this computer any more, for example after a discharge; ask there for later entries";
+                let said = "your clinic does not know this computer any more, for example because you were \
+                    discharged; ask the clinic for newer entries";
                 return Err(said.to_owned());
             }
             Event::Closed(fault) => return Err(format!("the login failed ({fault})")),

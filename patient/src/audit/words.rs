@@ -1,4 +1,4 @@
-//! The audit in a patient's words, and for scripts.
+//! Formats audit results in everyday language for patients, and as JSON for scripts.
 
 use audit::{
     Row,
@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 
 use super::{Report, Verdict};
 
-/// What screens say of a restore. It is no alarm.
-pub(crate) const RESTORED: &str = "Your clinic's computer says it was restored from a backup: the last entries of who read your data \
-                                   are lost there. Nothing needs to be done. More: patient audit";
+/// The informational notice shown after the gateway was restored from a backup.
+pub(crate) const RESTORED: &str = "Your clinic's computer says it was restored from a backup and lost the \
+    latest records of who read your data. You need not do anything. More: patient audit";
 
-/// What screens warn of. Who `is_shut_out` gets no more proofs, and no emergencies.
+/// Returns the on-screen warning for an audit verdict, if any. `is_shut_out` means that access was revoked, so neither
+/// proofs nor alerts arrive.
 pub(crate) const fn alarm(verdict: Verdict, is_shut_out: bool) -> Option<&'static str> {
     Some(match verdict {
         Verdict::Proved | Verdict::Restored => return None,
@@ -23,17 +24,18 @@ pub(crate) const fn alarm(verdict: Verdict, is_shut_out: bool) -> Option<&'stati
             "Your clinic's record of who read your data WAS CHANGED afterwards. Please tell your clinic. More: patient audit"
         }
         Verdict::Unproved => {
-            "Your clinic does not prove that its record of who read your data is unchanged. If this lasts, tell your clinic. \
-             Emergencies still reach you."
+            "Your clinic has not confirmed that its record of who read your data is unchanged. If this \
+             lasts, tell your clinic. Emergency alerts still reach you."
         }
         Verdict::Altered => {
-            "Your clinic's record of who read your data WAS CHANGED afterwards. Please tell your clinic. Emergencies still \
-             reach you. More: patient audit"
+            "Your clinic's record of who read your data WAS CHANGED afterwards. Please tell your clinic. \
+             Emergency alerts still reach you. More: patient audit"
         }
     })
 }
 
-/// Who, and what they did. It reads a row of any later gateway, too.
+/// Returns the actor and action of a journal entry as text. Unknown event types from newer gateways get a generic
+/// description.
 fn deed(row: &Row) -> (String, String) {
     let told: Value = serde_json::from_str(&row.text).unwrap_or_default();
     let field = |path: &str| told.pointer(path).and_then(Value::as_str).unwrap_or_default();
@@ -46,20 +48,20 @@ fn deed(row: &Row) -> (String, String) {
     let what = match (event, &*detail) {
         ("read", "details") => "read your personal details".to_owned(),
         ("read", "vitals") => "read your vital signs".to_owned(),
-        ("read", "alerts") => "read which messages of the clinic reached you".to_owned(),
+        ("read", "alerts") => "checked which clinic messages reached you".to_owned(),
         ("read", "score") => "read your early warning score".to_owned(),
-        ("read", "limits") => "read the limits of your alarms".to_owned(),
-        ("read", "handover") => "read your part of a shift's handover".to_owned(),
+        ("read", "limits") => "read your alarm limits".to_owned(),
+        ("read", "handover") => "read your part of a shift handover".to_owned(),
         ("read", what) => format!("read your {}", what.replace('_', " ")),
         ("consultation", "read") => "read your conversation with the clinic".to_owned(),
-        ("consultation", "file_opened") => "opened a file of your conversation".to_owned(),
+        ("consultation", "file_opened") => "opened an attachment in your conversation".to_owned(),
         ("access", "granted") => format!("gave {} access to your data", field("/who")),
-        ("access", "revoked") => format!("ended the access of {}", field("/who")),
+        ("access", "revoked") => format!("removed {}'s access to your data", field("/who")),
         ("access", "opened") => "gave the whole ward access to your data".to_owned(),
-        ("access", "emergency") => format!("took EMERGENCY ACCESS: {}", field("/reason")),
-        ("access", "refused") => "asked for your conversation or your access, and was refused".to_owned(),
+        ("access", "emergency") => format!("used EMERGENCY ACCESS: {}", field("/reason")),
+        ("access", "refused") => "tried to use your conversation or access settings, and was refused".to_owned(),
         ("waveform_asked", _) => format!("watched your {}", signal_in_words(field("/signal"))),
-        ("record_exported", _) => "took a copy of your record".to_owned(),
+        ("record_exported", _) => "exported a copy of your record".to_owned(),
         _ => format!("{event} {detail}").trim().replace('_', " "),
     };
     (harmless(&who), harmless(&what))
@@ -67,7 +69,7 @@ fn deed(row: &Row) -> (String, String) {
 
 fn day_and_time(time: UnixMillis) -> String {
     local(time)
-        .map_or_else(|| "at no known time".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M").to_string())
+        .map_or_else(|| "unknown time".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M").to_string())
 }
 
 fn in_a_line(row: &Row) -> String {
@@ -80,13 +82,13 @@ fn found(Finding { n, fate, was, .. }: &Finding) -> String {
         Fate::Changed => "was CHANGED",
         Fate::Removed => "was REMOVED",
         Fate::Moved => "was MOVED",
-        Fate::Lost => "was lost with the restore",
+        Fate::Lost => "was lost when a backup was restored",
     };
-    let was = was.as_ref().map(|was| format!(" It said: {}", in_a_line(was))).unwrap_or_default();
+    let was = was.as_ref().map(|was| format!(" Original entry: {}", in_a_line(was))).unwrap_or_default();
     format!("Entry {n} {fate}.{was}")
 }
 
-/// For a person: the newest last, and below it how all stands.
+/// Formats the audit report for the patient: the entries, oldest first, followed by the verification result.
 pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &Report) -> Vec<String> {
     let mut said = vec![
         format!("Who read your data at your clinic (your number: {patient}, the clinic's: {doctor})"),
@@ -97,7 +99,7 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
     }
     if memory.archived > 0 {
         said.push(format!(
-            "Older entries in your clinic's archive, not seen here: {}. Ask for them there.",
+            "Older entries in your clinic's archive, not shown here: {}. Ask your clinic for them.",
             memory.archived
         ));
     }
@@ -105,7 +107,7 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
     said.extend(memory.rows.iter().map(|(n, row)| format!("{n:>7}  {}", in_a_line(row))));
     if memory.rows.is_empty() {
         said.push(
-            if unchecked.is_some() { "No entry that this computer has seen." } else { "No entry." }
+            if unchecked.is_some() { "This computer has not received any entries." } else { "No entry." }
                 .to_owned(),
         );
     }
@@ -115,42 +117,44 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
         let (size, signed) = (one.before.size, day_and_time(one.before.time));
         if one.is_restore() {
             let when = day_and_time(one.after.life);
-            format!("Your clinic says it went back to a backup on {when}; that lacked the end of the record of {signed}.")
+            format!("Your clinic says it restored a backup on {when}. That backup lacked the latest entries \
+                of the record signed on {signed}.")
         } else {
-            format!("Your clinic signed a record of {size} entries on {signed}, and has shown ANOTHER one since.")
+            format!("Your clinic signed a record of {size} entries on {signed}, but has since shown a DIFFERENT record.")
         }
     }));
-    // Also if nothing is missing of what this computer had seen: it cannot miss what it never saw.
+    // Warn after every restore or failover, because the client cannot detect the loss of entries that it never
+    // received.
     if let Some(head) = memory.head.as_ref().filter(|head| head.life.0 > 0) {
         said.push(format!(
-            "On {} your clinic went on from a copy of its data. Entries of shortly before that MAY BE MISSING in this list.",
+            "On {} your clinic switched to a copy of its data. Entries from shortly before then MAY BE MISSING from this list.",
             day_and_time(head.life)
         ));
     }
     if let Some(why) = unchecked {
-        said.push(format!("NOT CHECKED just now: {why}. This is what this computer has kept."));
+        said.push(format!("NOT CHECKED just now: {why}. This list shows the entries saved on this computer."));
     }
     said.push(match (verdict, &memory.head) {
         (Verdict::Altered, _) => {
             "THE RECORD WAS CHANGED. Please tell your clinic; this computer keeps the evidence.".to_owned()
         }
         (Verdict::Unproved, _) => {
-            "NOT PROVED: your clinic proved its record before, and does not now. If this lasts, tell it."
+            "NOT VERIFIED: your clinic has stopped sending proof that its record is unchanged. If this lasts, tell your clinic."
                 .to_owned()
         }
-        (_, None) => "Your clinic has proved nothing to this computer yet.".to_owned(),
+        (_, None) => "This computer has not verified your clinic's record yet.".to_owned(),
         (_, Some(head)) => {
             format!(
-                "Each entry in the list was proved on this computer, by your clinic's signature of {}.",
+                "This computer verified each entry in the list against your clinic's digital signature of {}.",
                 day_and_time(head.time)
             )
         }
     });
-    said.push("Looks at the overview of all beds are not in this list, and reading the same again within an hour may not be.".to_owned());
+    said.push("This list does not include views of the ward overview, and may omit repeat views within an hour.".to_owned());
     said
 }
 
-/// For a script.
+/// Formats the audit report as JSON.
 pub(super) fn json(Report { patient, doctor, verdict, unchecked, memory }: &Report) -> Value {
     let row = |n: u64, row: &Row| {
         let (who, what) = deed(row);

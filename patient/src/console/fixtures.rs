@@ -1,4 +1,4 @@
-//! Screens and messages for the tests, and what is drawn of them.
+//! Test fixtures: sample screens and alerts, and rendering to text.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(super) fn id(number: u8) -> AlertId {
     AlertId::from_bytes([number; 16])
 }
 
-/// An emergency.
+/// Builds an emergency alert.
 pub(super) fn notice(number: u8, text: &str) -> AlertNotice {
     AlertNotice {
         id: id(number),
@@ -54,7 +54,7 @@ pub(super) fn message(number: u8, text: &str) -> AlertNotice {
     AlertNotice { priority: Priority::Low, ..notice(number, text) }
 }
 
-/// Before anything is known.
+/// Builds a screen in its initial state, before any event.
 pub(super) fn screen() -> Screen {
     let opening = Opening {
         patient: None,
@@ -78,13 +78,13 @@ pub(super) fn connected() -> Screen {
     screen
 }
 
-/// The agent ends.
+/// Simulates the agent stopping with an error.
 pub(super) fn stop(screen: &mut Screen, ending: Ending, message: &str) {
     screen.see(&AgentEvent::Ends(ending), NOW);
     screen.see(&AgentEvent::Stopped { message: message.to_owned() }, NOW);
 }
 
-/// The gateway says no, as the agent tells it.
+/// Simulates the events of a gateway refusal and returns its message.
 pub(super) fn refuse(screen: &mut Screen, refusal: Refusal) -> String {
     let reason = refusal_in_words(&refusal, Some(&"P001".parse().unwrap()));
     screen.see(&AgentEvent::GatewayRefused(refusal), NOW);
@@ -92,7 +92,7 @@ pub(super) fn refuse(screen: &mut Screen, refusal: Refusal) -> String {
     reason
 }
 
-/// What a person sees, row by row; the screen knows then what was shown.
+/// Renders the screen to text and records which content was displayed.
 pub(super) fn look(screen: &mut Screen, (width, height): (u16, u16), now: Now) -> String {
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
     let mut shown = None;

@@ -1,4 +1,5 @@
-//! What a key means. What would cut the patient off from emergencies asks first; Esc goes back and never further.
+//! Keyboard handling. Any action that would stop emergency alerts needs confirmation, and Esc never goes beyond the
+//! home page.
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use host::invitation::Invitation;
@@ -15,23 +16,24 @@ use super::{
 };
 use crate::{agent::AgentCommand, conversation::Draft, wording::sentence};
 
-/// Characters of a code with its dashes.
+/// Length of a pairing code, including dashes.
 const CODE_WITH_DASHES: usize = 11;
 
-/// What a key leads to.
+/// The action that the main loop performs in response to user input.
 #[derive(Debug)]
 pub(super) enum Act {
     Nothing,
     Tell(AgentCommand),
     Provision(Action),
-    /// Show this one of several clinics.
+    /// Switch to the clinic with this index.
     Turn(usize),
-    /// Say something to this one, whichever is shown.
+    /// Send a message to the clinic with this index, even if another is displayed.
     Write(usize, Draft),
     Quit,
 }
 
-/// Takes a code that was pasted, also out of a whole invitation; pasted text presses no other keys.
+/// Enters a pasted pairing code, extracting it from a full invitation if necessary. Pasted text never triggers
+/// shortcuts.
 pub(super) fn paste(screen: &mut Screen, text: &str) {
     let code = text.parse().map(|invitation: Invitation| invitation.code.to_string());
     if let Standing::Asking { typed, .. } = &mut screen.standing {
@@ -39,27 +41,27 @@ pub(super) fn paste(screen: &mut Screen, text: &str) {
     }
 }
 
-/// Carries out a key as far as the screen can, and says what is left to do.
+/// Applies a key press to the screen state and returns any action for the main loop.
 pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
     screen.forget_hint();
     let with_control = key.modifiers.contains(KeyModifiers::CONTROL);
-    // Esc and h in quick succession come as this.
+    // Terminals report Esc quickly followed by h as Alt-h.
     let is_sure = key.modifiers.contains(KeyModifiers::ALT) && matches!(key.code, KeyCode::Char('h' | 'H'));
     if !is_sure && let Some(act) = typing::overtaken(screen, key, now) {
         return act;
     }
     if matches!(key.code, KeyCode::Char('h' | 'H')) && !with_control && (is_sure || !screen.is_typing()) {
         screen.talk.run = typing::Run::default();
-        // Also as the first key after a while, and over whatever is open.
+        // The help key works on every page, even as the first key after the display has gone to sleep.
         screen.wakes(now);
         return screen.call_for_help(now);
     }
     let is_apart = typing::is_apart(screen, now);
-    // Nor does the end of a call wait for a second press.
+    // The key that cancels a call for help also works on the first press after the display has gone to sleep.
     let ends_call = screen.call.is_some() && matches!(key.code, KeyCode::Char('x' | 'X')) && !with_control;
     if screen.wakes(now) && !ends_call {
         let hint = if screen.reading.page == Page::Home || !screen.reading.came_by_itself {
-            "The first key after a while only lights the screen. Press it again."
+            "That key press only woke the screen. Press it again."
         } else {
             "Please read this, then press SPACE."
         };
@@ -67,7 +69,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
         return Act::Nothing;
     }
     if with_control && matches!(key.code, KeyCode::Char('c' | 'd')) {
-        // Also the second time: it may be held down, or meant to copy a text.
+        // A repeated Ctrl-C still asks for confirmation: the key may be held down, or meant to copy text.
         return close(screen);
     }
     if let Some(question) = screen.question.take() {
@@ -91,7 +93,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
     }
     match (&mut screen.standing, screen.reading.page) {
         (_, Page::Talk) => typing::press(screen, key, is_apart, now),
-        // P is a letter of codes.
+        // Tab opens the set-up page here, because the usual key, P, can occur in a pairing code.
         (Standing::Asking { .. }, Page::Home) if key.code == KeyCode::Tab => {
             screen.talk.run = typing::Run::default();
             screen.open(Page::Setup, now);
@@ -112,7 +114,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
     }
 }
 
-/// Asks before a program is closed to which messages come, or on which an emergency stands that nobody has read.
+/// Quits, but asks for confirmation first if alerts would be missed or an emergency alert is unread.
 pub(super) fn close(screen: &mut Screen) -> Act {
     let loses = screen.loses_by_closing() || screen.others().any(|other| other.loses_by_closing);
     if !loses && !screen.is_pressed() {
@@ -164,7 +166,7 @@ fn choose(screen: &mut Screen, key: KeyCode, now: Now) -> Act {
         KeyCode::Char('q' | 'Q' | '2') => return close(screen),
         KeyCode::Char('r' | 'R') if is_away => return Act::Tell(AgentCommand::Return),
         KeyCode::Char('1') if screen.loses_by_closing() => screen.question = Some(Question::Leave),
-        KeyCode::Char('1') if is_out => screen.say("You get none already. Press r to get them again.", now),
+        KeyCode::Char('1') if is_out => screen.say("Messages are already paused. Press r to resume them.", now),
         _ if screen.reading.page == Page::Home => at_home(screen, key, now),
         _ => in_text(screen, key, now),
     }
@@ -184,7 +186,7 @@ fn at_home(screen: &mut Screen, key: KeyCode, now: Now) {
         KeyCode::Char('?') => screen.open(Page::Keys, now),
         KeyCode::Char('d' | 'D') => screen.open(Page::Details, now),
         KeyCode::Char('p' | 'P') if screen.setup.is_some() => screen.open(Page::Setup, now),
-        // What confirms an emergency may come once too often.
+        // Silently ignore extra presses of the keys that confirm an emergency alert.
         KeyCode::Esc | KeyCode::Enter | KeyCode::Char(' ' | 'a' | 'A') => {}
         _ => screen.say("This key does nothing here. ? shows all keys.", now),
     }
@@ -199,7 +201,7 @@ fn in_text(screen: &mut Screen, key: KeyCode, now: Now) {
                 screen.say(hint, now);
             }
         }
-        _ if screen.is_pressed() => screen.say("This stays here until you have read it.", now),
+        _ if screen.is_pressed() => screen.say("This alert stays open until you confirm reading it.", now),
         KeyCode::Esc | KeyCode::Backspace => screen.open(Page::Home, now),
         _ => screen.say("Esc goes back.", now),
     }

@@ -1,29 +1,29 @@
-//! The messages on the screen: which of them are emergencies that nobody has read, what was called off, and which texts
-//! belong together. A value; when something happened it is told.
+//! The list of alerts on screen: tracks unread emergencies and links alerts to their cancellations. The caller supplies
+//! the time.
 
 use protocol::{alert::Priority, id::AlertId, time::Now};
 
 use crate::{agent::AlertNotice, wording::before};
 
-/// One message.
+/// An alert in the on-screen list.
 #[derive(Debug, Clone)]
 pub(super) struct Message {
-    /// What came. Its time of creation is in this computer's time, also when that is not the gateway's.
+    /// The received alert, with its creation time converted from the gateway's clock to this computer's.
     pub(super) notice: AlertNotice,
 }
 
 impl Message {
-    /// Whether it is, or was, an emergency.
+    /// Whether the alert was sent as an emergency, even if since read or cancelled.
     pub(super) fn is_emergency(&self) -> bool {
         self.notice.priority == Priority::High && self.notice.cancels.is_none()
     }
 
-    /// Whether it is an emergency that nobody has read: it rings until somebody confirms it.
+    /// Whether this is an unread emergency alert, which sounds until the patient confirms it.
     pub(super) fn is_pressing(&self) -> bool {
         self.is_emergency() && self.is_new()
     }
 
-    /// Whether it is to be read. What was called off is read with its call-off.
+    /// Whether the alert is unread and not cancelled. A cancelled alert is shown with its cancellation instead.
     pub(super) const fn is_new(&self) -> bool {
         !self.notice.acknowledged && !self.notice.cancelled
     }
@@ -38,7 +38,7 @@ impl Messages {
         Self(kept.iter().cloned().map(|notice| Message { notice }).collect())
     }
 
-    /// Takes in a message that has just come.
+    /// Adds a newly received alert, and marks any alert that it cancels.
     pub(super) fn add(&mut self, notice: &AlertNotice, now: Now) {
         if let Some(called_off) = notice.cancels.and_then(|id| self.get_mut(id)) {
             called_off.notice.cancelled = true;
@@ -67,25 +67,25 @@ impl Messages {
         self.0.iter().rev()
     }
 
-    /// Emergencies that nobody has read, the oldest first.
+    /// Returns the unread emergency alerts, oldest first.
     pub(super) fn pressing(&self) -> impl Iterator<Item = &Message> {
         self.0.iter().filter(|message| message.is_pressing())
     }
 
-    /// Whether it takes the whole screen until somebody confirms it: an emergency, and what calls one off that came here, because
-    /// somebody may be acting on it.
+    /// Whether a message fills the screen until confirmed. Emergency alerts do, and so do their cancellations, because
+    /// the patient may be acting on the alert.
     pub(super) fn takes_screen(&self, message: &Message) -> bool {
         let called_off = message.notice.cancels.and_then(|id| self.get(id));
         message.is_pressing() || message.is_new() && called_off.is_some_and(Message::is_emergency)
     }
 
-    /// What takes the screen next.
+    /// Returns the next message to show full-screen, with emergencies before cancellations.
     pub(super) fn next(&self) -> Option<&Message> {
         self.pressing().next().or_else(|| self.0.iter().find(|message| self.takes_screen(message)))
     }
 
-    /// The message that was called off, as far as it came here, and what called it off. They are shown and confirmed
-    /// together, so that nobody takes the one for news about something else.
+    /// Returns a cancelled alert (if it was received) and its cancellation, given the ID of either. They are shown and
+    /// confirmed together, so that the patient knows which alert was cancelled.
     pub(super) fn call_off(&self, id: AlertId) -> Option<(Option<&Message>, &Message)> {
         let calls_off = |message: &&Message| {
             message.notice.cancels.is_some_and(|called_off| called_off == id || message.notice.id == id)
@@ -94,7 +94,7 @@ impl Messages {
         Some((by.notice.cancels.and_then(|called_off| self.get(called_off)), by))
     }
 
-    /// What is shown, and read, when this message is opened.
+    /// Returns the messages displayed when `id` is opened: the alert and any cancellation of it.
     pub(super) fn together(&self, id: AlertId) -> impl Iterator<Item = &Message> {
         let (message, by) = match self.call_off(id) {
             Some((called_off, by)) => (called_off, Some(by)),
@@ -110,7 +110,7 @@ mod tests {
     use crate::console::fixtures::{NOW, id, message, notice};
 
     #[test]
-    fn an_unread_emergency_takes_the_screen_first_then_what_calls_one_off_and_nothing_else_does() {
+    fn only_emergencies_then_their_cancellations_fill_screen() {
         let mut messages = Messages::default();
         messages.add(&notice(1, "Fire"), NOW);
         messages.add(&notice(2, "Flood"), NOW);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_off_and_what_it_calls_off_are_found_by_either() {
+    fn alert_and_cancellation_are_found_by_either_id() {
         let mut messages = Messages::default();
         messages.add(&notice(1, "Fire"), NOW);
         messages.add(&notice(2, "Ice on the roads"), NOW);
@@ -138,6 +138,6 @@ mod tests {
             assert_eq!((called_off.unwrap().notice.id, by.notice.id), (id(1), id(3)));
         }
         assert!(messages.call_off(id(2)).is_none());
-        assert!(messages.call_off(id(4)).unwrap().0.is_none(), "it never came here");
+        assert!(messages.call_off(id(4)).unwrap().0.is_none(), "the cancelled alert was never received");
     }
 }

@@ -1,7 +1,7 @@
-//! The terminal screen: takes the agent's events and the person's keys, and draws. What is shown is decided in `state`,
-//! `messages` and `reading`, in which words in `words`, `help` and `trouble`, how it looks in `view`, what a key means in `input`;
-//! `plain` says the same in sentences, `web` on a page. The conversation is in `talk` and `typing`, more than one clinic in `several`.
-//! The terminal is restored on every way out.
+//! The patient's user interface: turns agent events and key presses into a display.
+//!
+//! The modules separate state, wording, input handling and rendering (`view`). `plain` presents the same state as lines
+//! of text, and `web` as a browser page. The terminal is restored on every exit path.
 
 #[cfg(test)]
 mod fixtures;
@@ -55,7 +55,7 @@ use crate::{
     wording::sentence,
 };
 
-/// How often ages are counted on.
+/// Redraw interval, which keeps elapsed times up to date.
 const TICK: Duration = Duration::from_millis(500);
 
 /// What the screen shows before the first event.
@@ -72,7 +72,7 @@ impl Opening {
     }
 }
 
-/// How the person is told, and answers.
+/// The active front end: full-screen terminal, plain text or browser page.
 enum Face {
     Screen { page: Page, keys: Receiver<Input>, palette: Palette },
     Plain(Plain),
@@ -89,7 +89,7 @@ impl Face {
         Ok(Self::Screen { page: Page::open()?, keys: keys(), palette: Palette::of_environment() })
     }
 
-    /// Shows how everything stands, or says what is new.
+    /// Renders the current state or, in plain mode, prints what has changed.
     fn show(&mut self, screen: &mut Screen, now: Now) -> io::Result<()> {
         match self {
             Self::Plain(plain) => plain.tell(screen, now),
@@ -111,12 +111,12 @@ impl Face {
         }
     }
 
-    /// Whether nobody is there who could answer.
+    /// Whether standard input has ended in plain mode, so that no user can respond.
     const fn is_alone(&self) -> bool {
         matches!(self, Self::Plain(plain) if plain.is_alone())
     }
 
-    /// Carries out what was typed as far as the screen can, and says what is left to do.
+    /// Applies user input to the screen state and returns any action for the main loop.
     fn take(&mut self, typed: Option<Typed>, screen: &mut Screen, now: Now) -> io::Result<Act> {
         match (typed, self) {
             (Some(Typed::Input(Input::Key(key))), _) => return Ok(input::press(screen, key, now)),
@@ -138,25 +138,25 @@ impl Face {
     }
 }
 
-/// From the person.
+/// User input from any front end.
 enum Typed {
     Input(Input),
     Line(String),
     Said(Said),
 }
 
-/// How somebody wants to be told.
+/// The kind of user interface to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shape {
-    /// A screen in the terminal.
+    /// A full-screen terminal interface.
     Screen,
-    /// Sentences.
+    /// Plain lines of text, suitable for screen readers.
     Plain,
     /// A page in the browser.
     Web,
 }
 
-/// Shows the screen, or says what it would show, until the person or a signal ends it.
+/// Runs the user interface until the user quits or a termination signal arrives.
 pub(crate) async fn run(
     shape: Shape,
     openings: Vec<Opening>,
@@ -172,7 +172,7 @@ pub(crate) async fn run(
     let mut tick = tokio::time::interval(TICK);
     loop {
         let (now, at) = (clock.now(), screens.at);
-        // Without an agent there is nobody to tell, and the text must still go when it was read.
+        // If the agent has stopped, no receipt can be sent, but the patient must still be able to dismiss the alert.
         screens.shown.confirm(now, |id| !clinics.runs(at) || clinics.tell(at, AgentCommand::Acknowledge(id)));
         if let Some(priority) = screens.iter_mut().filter_map(|screen| screen.rings(now)).max() {
             speaker.play(priority);
@@ -191,12 +191,12 @@ pub(crate) async fn run(
                 Some(event) => {
                     screens.see(at, &event, clock.now());
                     if face.is_alone() && matches!(event, AgentEvent::Disconnected { stays_out: true, .. }) {
-                        // Nobody is here who could ask to return.
+                        // Stop the agent, because no user is present to request a reconnection.
                         clinics.tell_surely(at, AgentCommand::Stop);
                     }
                     continue;
                 }
-                // Why an agent has ended stays on the screen until the person has read it.
+                // Keep the interface open after an agent stops, so that the patient can read the reason.
                 None if clinics.any_runs() || screens.iter().any(Screen::is_stopped) && !face.is_alone() => continue,
                 None => Act::Quit,
             },
@@ -223,7 +223,7 @@ pub(crate) async fn run(
     }
     drop(face);
     let ended = clinics.end(|_, _| {}).await;
-    // What the screen said, also where it was: in other words it would seem to be something else.
+    // Exit with the message that the screen showed. Different wording would look like a second problem.
     let stopped = screens.iter().find(|screen| screen.is_stopped());
     ended.map_err(|stop| match stopped.and_then(|screen| trouble::trouble(screen, clock.now())) {
         Some(said) => Stop::new(Stop::exit_of(&stop), said),
@@ -231,7 +231,7 @@ pub(crate) async fn run(
     })
 }
 
-/// Passes a command on to one clinic's agent, a call for help to all; and says so where that fails.
+/// Sends a command to one clinic's agent, or a call for help to all of them, and shows a hint if that fails.
 fn tell(clinics: &Clinics, at: usize, command: AgentCommand, screens: &mut Screens, now: Now) {
     const BUSY: &str = "Busy; press the key again in a moment.";
     let is_taken = match command {
@@ -239,7 +239,8 @@ fn tell(clinics: &Clinics, at: usize, command: AgentCommand, screens: &mut Scree
             let lines = screens.iter().enumerate().filter(|(_, screen)| screen.has_line());
             let is_taken = lines.filter(|(at, _)| !clinics.tell(*at, command.clone())).count() == 0;
             if is_taken && !wanted {
-                // All at once: the screen must not turn to the one that says so last.
+                // Clear the call for all clinics at once, so that the display does not switch to the clinic that
+                // confirms last.
                 screens.iter_mut().for_each(|screen| screen.hear_of_call(&Call::Over, now));
             }
             is_taken
@@ -260,5 +261,5 @@ fn tell(clinics: &Clinics, at: usize, command: AgentCommand, screens: &mut Scree
 }
 
 fn broken(error: &io::Error) -> Stop {
-    Stop::new(Exit::Failed, format!("the terminal cannot be used: {error}; --headless needs none"))
+    Stop::new(Exit::Failed, format!("cannot use the terminal: {error}; use --headless to run without one"))
 }

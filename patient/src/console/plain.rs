@@ -1,5 +1,5 @@
-//! The same in sentences: what the screen would show is read out when it comes, and what is typed stands for keys. What both mean is
-//! decided in the same places.
+//! Plain-text mode: prints changes as lines of text and treats typed lines as key presses. It shares its state and
+//! input logic with the full-screen interface.
 
 mod talk;
 
@@ -27,29 +27,29 @@ use super::{
 use crate::agent::Call;
 
 const KEYS: &str = "\
-Type what you want, then press Enter.
-h, or help: call for help. x: you need none any more.
+Type a command, then press Enter.
+h, or help: call for help. x: cancel the call.
 ?: this list.
 m: read your conversation with the clinic. o: older messages.
-w and your words: write to the clinic. Messages are not for emergencies.
-f and the path of a picture or document: it goes with your next message.
-t: withdraw your last message; t 2 the one before.
+w and your message: write to the clinic. Messages are not for emergencies.
+f and the path of a picture or document: attach it to your next message.
+t: withdraw your last message; t 2 withdraws the one before.
 c: the next clinic, if you have several.
-Enter alone: you have read the message; if there is none, how things are.
-r: try to connect now, or get messages again.
-1: get no more messages until you type r.
-d: details, for somebody who helps you.
+Enter alone: confirm that you have read the message, or show the status.
+r: try to connect now, or resume messages.
+1: pause messages until you type r.
+d: technical details, for support.
 p: set-up, for your clinic's technician.
-q: close this program. Then no messages come.
-Who at the clinic read your data: in another window, type patient audit.";
+q: close this app and stop receiving messages.
+To see who read your data, type patient audit in another window.";
 
 const CONNECTED: &str =
-    "You are connected to your clinic. Leave this program open: messages are read out here.";
+    "You are connected to your clinic. Leave this app open: messages appear here.";
 
-/// How it stands, without what changes all the time.
+/// A snapshot of the connection status without timers, used to detect changes worth printing.
 type Stands = (mem::Discriminant<Standing>, Option<mem::Discriminant<Refusal>>, [bool; 2], Vec<String>);
 
-/// What was read out, and who types.
+/// The plain-text front end: its line input and a record of what it has printed.
 pub(super) struct Plain {
     clock: Clock,
     teller: Teller,
@@ -58,11 +58,11 @@ pub(super) struct Plain {
     open: Option<AlertId>,
     asked: Option<Question>,
     call: Option<Call>,
-    /// Which clinic is meant, and what was said of the others.
+    /// The index of the current clinic. `others` holds the status lines last printed for the other clinics.
     clinic: Option<usize>,
     others: Vec<String>,
     talk: talk::Told,
-    /// The state and the code of a provisioning that is not at rest.
+    /// The state and pairing code last printed while provisioning is in progress.
     setup: Option<(State, Option<String>)>,
 }
 
@@ -89,20 +89,20 @@ impl Plain {
         self.lines.next().await
     }
 
-    /// Whether nobody is there who could answer.
+    /// Whether standard input has ended, so that no user can respond.
     pub(super) const fn is_alone(&self) -> bool {
         self.lines.are_over()
     }
 
-    /// Says what is new.
+    /// Prints everything that has changed since the last call.
     pub(super) fn tell(&mut self, screen: &mut Screen, now: Now) -> io::Result<()> {
         let shown = screen.clinics.iter().position(|clinic| clinic.is_shown);
         if mem::replace(&mut self.clinic, shown) != shown {
             self.talk.drop_question()?;
             (self.stands, self.open, self.talk) = (None, None, talk::Told::of(screen));
-            // Another clinic's call is not over because this one has none.
+            // Reset the call status, so that switching clinics is not announced as the end of a call for help.
             self.call = None;
-            print(&harmless(&format!("Now: {}.", clinic(screen))))?;
+            print(&harmless(&format!("Now showing {}.", clinic(screen))))?;
         }
         let refusal = match &screen.standing {
             Standing::Waiting { refusal, .. } => refusal.as_ref().map(mem::discriminant),
@@ -121,7 +121,7 @@ impl Plain {
         }
         if self.call != screen.call {
             self.call.clone_from(&screen.call);
-            // Who is shut out was told just now whom to call.
+            // If access was revoked, the status just printed already gives the number to call.
             if !screen.is_shut_out() {
                 let said = help::in_full(screen);
                 self.teller.say(now.wall, said.as_deref().unwrap_or("Your call for help is over."))?;
@@ -135,7 +135,7 @@ impl Plain {
             }
         }
         screen.take_up(now);
-        // Nothing is read out into an emergency.
+        // Hold back provisioning updates while an emergency alert awaits confirmation.
         if let Some(view) = screen.setup.as_ref().filter(|_| !screen.is_pressed()) {
             let is_at_rest = matches!(view.provisioning_state, State::NotProvisioned | State::Provisioned);
             let setup = (!is_at_rest).then(|| (view.provisioning_state, view.pairing_code.clone()));
@@ -170,14 +170,14 @@ impl Plain {
     fn tell_others(&mut self, screen: &Screen) -> io::Result<()> {
         let said = screen
             .others()
-            .map(|other| format!("Also {}: {}. Type c to go there.", other.name, other.stands));
+            .map(|other| format!("Also {}: {}. Type c to switch clinic.", other.name, other.stands));
         let before = mem::replace(&mut self.others, said.collect());
         self.others.iter().filter(|said| !before.contains(said)).try_for_each(|said| print(&harmless(said)))
     }
 
     fn tell_standing(&mut self, screen: &Screen, now: Now) -> io::Result<()> {
         let said = match &screen.standing {
-            // It is this computer that shows one.
+            // Do not prompt for a code while this computer is showing its own provisioning code.
             Standing::Asking { .. } if screen.setup_offer().is_some() => return Ok(()),
             Standing::Asking { why, .. } => {
                 let why = why.as_ref().map(|why| format!("{why} ")).unwrap_or_default();
@@ -191,7 +191,7 @@ impl Plain {
         limits(screen).chain(aside(screen)).try_for_each(|limit| print(&limit))
     }
 
-    /// The message that is open, to its end. Only from then on an Enter can mean it.
+    /// Prints the open message in full. Enter can confirm it only afterwards.
     fn read_out(&mut self, screen: &mut Screen, now: Now) -> io::Result<()> {
         let Some(message) = screen.open_message() else { return Ok(()) };
         let (title, text) = said(screen, message, now);
@@ -208,7 +208,7 @@ impl Plain {
         Ok(())
     }
 
-    /// What a line means.
+    /// Interprets a typed line as a command.
     pub(super) fn take(&mut self, screen: &mut Screen, line: &str, now: Now) -> io::Result<Act> {
         let press =
             |screen: &mut Screen, code| input::press(screen, KeyEvent::new(code, KeyModifiers::NONE), now);
@@ -216,12 +216,12 @@ impl Plain {
         if line.is_empty() && is_open {
             let act = press(screen, KeyCode::Enter);
             if !screen.reading.is_end_shown() {
-                // Nobody was there for a while: it is read out again, which says enough.
+                // After an idle period the message is printed again, so no hint is needed.
                 screen.forget_hint();
             }
             return Ok(act);
         }
-        // Whoever types a letter means it.
+        // A typed command is deliberate, so it is never discarded as a key press to wake the display.
         screen.wakes(now);
         let is_asked = screen.question.is_some();
         if screen.patient.is_some()
@@ -232,11 +232,11 @@ impl Plain {
             return Ok(act);
         }
         let has_several = !screen.clinics.is_empty();
-        // Nobody who needs help looks up a letter.
+        // Accept any line containing "help", because a patient in distress will not look up the command.
         let calls = is_cry(line) || line.to_lowercase().contains("help");
         Ok(match line {
             "c" | "C" if has_several && !is_asked => screen.neighbour(true).map_or(Act::Nothing, Act::Turn),
-            // While one clinic waits for its code, another can be called.
+            // A call for help can go to a paired clinic even while another clinic is prompting for its pairing code.
             _ if calls && (screen.can_call() || !screen.is_typing()) => screen.call_for_help(now),
             "" if is_asked => press(screen, KeyCode::Enter),
             "?" => {
@@ -273,7 +273,7 @@ impl Plain {
             _ => match line.chars().next().filter(|_| line.chars().count() == 1) {
                 Some(letter) => press(screen, KeyCode::Char(letter)),
                 None => {
-                    print("That means nothing here. ? says what you can type.")?;
+                    print("Unknown command. Type ? for a list of commands.")?;
                     Act::Nothing
                 }
             },
@@ -281,25 +281,25 @@ impl Plain {
     }
 }
 
-/// How provisioning stands. A QR code would be read out block by block.
+/// Prints the provisioning status. Omits the QR code, which a screen reader would read out block by block.
 fn tell_setup(screen: &Screen) -> io::Result<()> {
     let Some(view) = &screen.setup else {
-        return print("Close this program, and start it with --provision.");
+        return print("Close this app, and start it with --provision.");
     };
     view.sentences().iter().try_for_each(|sentence| print(sentence))?;
     if view.qr_code_data.is_some() {
-        print("The QR code is drawn by: patient ctl provision show")?;
+        print("To show the QR code, run: patient ctl provision show")?;
     }
     view.buttons().iter().try_for_each(|(key, words, _)| print(&format!("Type p{key}: {words}.")))
 }
 
-/// A code, letter by letter as on the screen, up to the first that no code has.
+/// Enters a typed pairing code one character at a time, stopping at the first invalid character.
 fn type_code(screen: &mut Screen, line: &str, press: impl Fn(&mut Screen, KeyCode) -> Act) -> Act {
     if let Standing::Asking { typed, .. } = &mut screen.standing {
         typed.clear();
     }
     for letter in line.chars().filter(char::is_ascii_alphanumeric) {
-        // A whole line is no key that is pressed again and again.
+        // Reset key tracking, so that repeated letters in the code do not trigger a call for help.
         screen.talk.run = Run::default();
         press(screen, KeyCode::Char(letter));
         if screen.has_hint() {

@@ -1,4 +1,5 @@
-//! What is open on the screen, how far it has been shown, and whether a key can mean it. A value; the time is told.
+//! Tracks the open page, its scroll position, and whether a key press counts as confirming it. The caller supplies the
+//! time.
 
 use std::time::Duration;
 
@@ -9,52 +10,52 @@ use protocol::{
 
 use super::talk::Seen;
 
-/// A key that comes sooner after a text was meant for what stood there before, or is still held down: terminals repeat it
-/// after two thirds of a second at the latest.
+/// Minimum time a page must be visible before a key can confirm it. An earlier key was meant for the previous page or
+/// is held down (auto-repeat starts within two thirds of a second).
 const NOTICING: Duration = Duration::from_secs(1);
-/// Keys that come faster are one that is held down: the slowest terminals repeat ten times a second.
+/// Key presses closer together than this are auto-repeat. The slowest terminals repeat ten times a second.
 const REPEATING: Duration = Duration::from_millis(110);
 
-/// Letters of a text that nobody reads in less than a second: people read about 20 in one.
+/// The highest plausible reading speed, in characters per second. A typical speed is about 20.
 const READABLE: u64 = 80;
-/// After so long without a key the display may be dark, and the next key only lights it.
+/// Idle time after which the display may be asleep, so the next key press only wakes it.
 pub(super) const DARK: Duration = Duration::from_secs(120);
 
-/// What fills the screen.
+/// The page that is currently displayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Page {
     Home,
     Message(AlertId),
-    /// The conversation.
+    /// The conversation with the clinic.
     Talk,
     Keys,
     Details,
-    /// Provisioning.
+    /// The provisioning page for technicians.
     Setup,
 }
 
-/// What a drawing has shown of a text. A place in it is the number of letters before it, which is the same in every window.
+/// The part of a text that the last render displayed. Positions are character offsets, so they survive window resizing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Shown {
-    /// Where the first row begins that was shown.
+    /// Character offset of the first visible row.
     pub(super) top: usize,
-    /// Where Up leads, and where Down does.
+    /// The offsets to scroll to when Up or Down is pressed.
     pub(super) up: usize,
     pub(super) down: usize,
-    /// Whether the last row was shown.
+    /// Whether the last row of the text was visible.
     pub(super) is_end: bool,
-    /// How long the whole text is.
+    /// Length of the whole text, in non-whitespace characters.
     pub(super) letters: usize,
     pub(super) talk: Seen,
 }
 
-/// What is open, and how far it was read.
+/// The open page and the patient's progress in reading it.
 #[derive(Debug)]
 pub(super) struct Reading {
     pub(super) page: Page,
-    /// The place in the text to show first. All before it was shown.
+    /// Scroll position as a character offset. All text before it has been displayed.
     pub(super) top: usize,
-    /// Whether nobody asked for it: then only a key says that somebody has read it.
+    /// Whether the page opened automatically, in which case it counts as read only after a key press.
     pub(super) came_by_itself: bool,
     is_agreed: bool,
     is_end_shown: bool,
@@ -64,12 +65,12 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    /// A page that the person opens.
+    /// Creates the state for a page that the user opened.
     pub(super) fn wanted(page: Page, now: Now) -> Self {
         Self { came_by_itself: false, is_agreed: true, ..Self::came(page, now) }
     }
 
-    /// A page that opens by itself.
+    /// Creates the state for a page that opened automatically.
     pub(super) fn came(page: Page, now: Now) -> Self {
         Self {
             page,
@@ -83,19 +84,19 @@ impl Reading {
         }
     }
 
-    /// Takes in what was drawn of it.
+    /// Records which part of the page was rendered.
     pub(super) fn saw(&mut self, shown: Shown) {
         self.shown = shown;
         self.top = shown.top;
         self.is_end_shown |= shown.is_end;
     }
 
-    /// What was drawn of the conversation.
+    /// Returns the part of the conversation that was last rendered.
     pub(super) const fn seen(&self) -> Seen {
         self.shown.talk
     }
 
-    /// Takes in that the window has another size. What stood there too shortly to be read was not seen.
+    /// Handles a window resize. Text that was visible too briefly to be read counts as unseen again.
     pub(super) fn resized(&mut self, now: Now) {
         let open = now.mono.since(self.since);
         if open < self.too_early() {
@@ -105,13 +106,13 @@ impl Reading {
         }
     }
 
-    /// Takes in that the display may have been dark: what it shows comes to the person only now. Keys have led to where it stands.
+    /// Restarts the reading timer because the display may have been asleep. Keeps the scroll position.
     pub(super) const fn begin_again(&mut self, now: Now) {
         self.since = now.mono;
         self.is_end_shown = false;
     }
 
-    /// Moves on by what fits, less a row to go on reading from.
+    /// Scrolls down one screen, with one row of overlap.
     pub(super) const fn down(&mut self) {
         self.top = self.shown.down;
     }
@@ -120,42 +121,43 @@ impl Reading {
         self.top = self.shown.up;
     }
 
-    /// How long nobody can have read it.
+    /// Returns the minimum time needed to read the page.
     fn too_early(&self) -> Duration {
         let letters = u64::try_from(self.shown.letters).unwrap_or(u64::MAX);
         NOTICING + Duration::from_millis(letters.saturating_mul(1_000) / READABLE)
     }
 
-    /// Whether all of it was shown, be it in several windows.
+    /// Whether the text has been displayed through to its end, with scrolling if necessary.
     pub(super) const fn is_end_shown(&self) -> bool {
         self.is_end_shown
     }
 
-    /// Whether a key that is pressed now can mean this page.
+    /// Records a key press and returns whether it is a deliberate response to this page: neither too early nor
+    /// auto-repeat.
     pub(super) fn is_meant(&mut self, now: Now) -> bool {
         let is_held = self.last_key.is_some_and(|last| now.mono.since(last) < REPEATING);
         self.last_key = Some(now.mono);
         !self.came_by_itself || now.mono.since(self.since) >= self.too_early() && !is_held
     }
 
-    /// Somebody says that it is read.
+    /// Records the patient's confirmation of having read the page.
     ///
     /// # Errors
-    /// Why that does not count yet, for the person.
+    /// Returns a hint to display if the confirmation is too early or the end has not been shown.
     pub(super) fn agree(&mut self, now: Now) -> Result<(), String> {
         let is_meant = self.is_meant(now);
         if !self.is_end_shown {
-            return Err("It goes on: Down shows the rest.".to_owned());
+            return Err("There is more: Down shows the rest.".to_owned());
         }
         if !is_meant {
             let left = self.too_early().saturating_sub(now.mono.since(self.since)).as_secs() + 1;
-            return Err(format!("Please read this first. Your answer counts in {left} s."));
+            return Err(format!("Please read this first. You can confirm in {left} s."));
         }
         self.is_agreed = true;
         Ok(())
     }
 
-    /// Whether a person has read all of it.
+    /// Whether the page counts as read: fully displayed, and opened or confirmed by the patient.
     pub(super) const fn is_read(&self) -> bool {
         self.is_agreed && self.is_end_shown
     }

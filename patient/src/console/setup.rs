@@ -1,5 +1,5 @@
-//! Provisioning on a patient's screen: when its page opens and closes by itself, and what is said of it elsewhere. To a patient it is
-//! the set-up; the technician's words stand on its page alone.
+//! Opens and closes the provisioning page automatically, and supplies the hint shown on other pages. Patients see
+//! provisioning as "set-up"; technical terms appear only on its own page.
 
 use protocol::time::Now;
 use provision::{certificate::Status, state::State, view::View};
@@ -11,7 +11,8 @@ use super::{
 };
 
 impl Screen {
-    /// Takes in how provisioning stands. `has_page`: somebody looks at a screen on which its page can open.
+    /// Updates the provisioning status. `has_page` is true in the full-screen interface, where the provisioning page
+    /// can open.
     pub(super) fn see_setup(&mut self, view: View, has_page: bool, now: Now) {
         let state = view.provisioning_state;
         let before = self.setup.as_ref().map(|before| before.provisioning_state);
@@ -22,7 +23,8 @@ impl Screen {
         let begins =
             state.is_ready() && before.is_none_or(|before| is_at_rest(before) || before == State::Error);
         let ends = is_at_rest(state) && before.is_some_and(|before| !is_at_rest(before));
-        // No patient is left with a technician's error while messages come.
+        // Close an unattended provisioning error if the existing credentials still work, so that it does not hide the
+        // patient's messages.
         let is_left = state == State::Error
             && view.is_provisioned
             && now.mono.since(self.setup_since.max(self.pressed)) >= DARK;
@@ -36,13 +38,13 @@ impl Screen {
         }
     }
 
-    /// What a key does on that page, if the state has such a button.
+    /// Returns the action for a key on the provisioning page, if the current state offers one.
     pub(super) fn setup_button(&self, key: char) -> Option<Act> {
         let mut buttons = self.setup.as_ref()?.buttons().into_iter();
         buttons.find(|(own, ..)| own.eq_ignore_ascii_case(&key)).map(|(.., action)| Act::Provision(action))
     }
 
-    /// What is said of it in passing.
+    /// Returns the one-line provisioning hint for other pages, if any.
     pub(super) fn setup_offer(&self) -> Option<&'static str> {
         let view = self.setup.as_ref()?;
         if view.provisioning_state.is_ready() {
@@ -92,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_emergency_goes_over_the_code_and_no_code_over_an_emergency() {
+    fn emergency_takes_precedence_over_setup_code() {
         let mut screen = at(State::Reprovisioning);
         assert!(look(&mut screen, (80, 24), NOW).contains("ABC-DEF-GH2, 8:45 remaining"));
         screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
@@ -104,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_the_buttons_of_its_state_and_the_key_for_help() {
+    fn setup_page_accepts_current_buttons_and_help_key() {
         let mut screen = at(State::Reprovisioning);
         assert!(matches!(press(&mut screen, 's'), Act::Nothing));
         assert!(matches!(press(&mut screen, 'r'), Act::Provision(Action::Regenerate)));
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_certificate_is_offered_one_without_a_sound_or_a_word_of_the_trade() {
+    fn missing_certificate_shows_silent_jargon_free_hint() {
         let mut screen = at(State::Provisioned);
         let said = look(&mut screen, (80, 24), NOW);
         assert!(said.contains("Only for") && !said.contains("ertificate") && screen.rings(NOW).is_none());
@@ -122,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_that_nobody_looks_at_gives_way_to_the_messages() {
+    fn unattended_setup_error_returns_to_home_page() {
         let mut screen = at(State::Reprovisioning);
         for (time, page) in [(600_000, Page::Setup), (720_000, Page::Home)] {
             screen.see_setup(view(State::Error), true, later(time));

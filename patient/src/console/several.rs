@@ -1,5 +1,5 @@
-//! Several clinics: each has a [`Screen`] of its own, and one of them is shown. The others stand above it in a line each, and what cannot
-//! wait turns to its clinic by itself.
+//! Support for several clinics. Each has its own [`Screen`]; one is displayed, below a summary line for each of the
+//! others. Urgent events switch to their clinic automatically.
 
 use std::mem;
 
@@ -13,12 +13,12 @@ use super::{
 };
 use crate::agent::{AgentEvent, Call};
 
-/// A clinic in a line.
+/// A one-line status summary of a clinic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Summary {
     pub(super) name: String,
     pub(super) stands: String,
-    /// Whether somebody should look.
+    /// Whether this clinic's status needs the patient's attention.
     pub(super) is_notable: bool,
     pub(super) is_shown: bool,
     pub(super) can_call: bool,
@@ -28,10 +28,10 @@ pub(super) struct Summary {
 #[derive(Debug)]
 pub(super) struct Screens {
     pub(super) shown: Screen,
-    /// Which clinic that is, and the others in their order.
+    /// The index of the displayed clinic. `others` holds the remaining screens in order.
     pub(super) at: usize,
     others: Vec<Screen>,
-    /// Those that want a code, and were not shown since.
+    /// Clinics that need a pairing code and have not been displayed since requesting it.
     unasked: Vec<usize>,
 }
 
@@ -54,7 +54,7 @@ impl Screens {
         self.iter_mut().skip(at).take(1).for_each(|screen| screen.see(event, now));
         match event {
             AgentEvent::CodeWanted { .. } if at != self.at => self.unasked.push(at),
-            // A call goes to all. Who has it counts more than who was not reached.
+            // A call for help goes to all clinics, so display the one where it has progressed furthest.
             AgentEvent::Help(_) if self.shown.messages.next().is_none() => {
                 let best = self.iter().map(hope).enumerate().max_by_key(|(_, hope)| *hope);
                 if let Some((best, _)) = best.filter(|(_, best)| *best > hope(&self.shown)) {
@@ -65,7 +65,7 @@ impl Screens {
         }
     }
 
-    /// Shows another one, from its first page.
+    /// Switches to another clinic, opening its pending alert or its home page.
     pub(super) fn turn(&mut self, to: usize, now: Now) {
         if to == self.at || to > self.others.len() {
             return;
@@ -74,7 +74,7 @@ impl Screens {
         let mut left = mem::replace(&mut self.shown, next);
         let shown = &mut self.shown;
         (shown.pressed, shown.talk.run, left.question) = (left.pressed, mem::take(&mut left.talk.run), None);
-        // An emergency comes to the person only now.
+        // Start a pending alert's reading timer now, because the patient could not see it before.
         let page = shown.messages.next().map_or(Page::Home, |message| Page::Message(message.notice.id));
         shown.reading = Reading::came(page, now);
         self.others.insert(self.at - usize::from(self.at > to), left);
@@ -82,7 +82,7 @@ impl Screens {
         self.at = to;
     }
 
-    /// Turns to what cannot wait, and tells each screen of the others.
+    /// Switches to any clinic that needs attention, and refreshes the clinic summaries on every screen.
     pub(super) fn arrange(&mut self, now: Now) {
         if self.others.is_empty() {
             return;
@@ -102,7 +102,7 @@ impl Screens {
         };
         let is_busy = self.shown.reading.page == Page::Talk || self.shown.call.is_some();
         let is_paired = self.shown.patient.is_some();
-        // Where a code is typed h is a letter: nobody is left there.
+        // Leave an idle pairing prompt, because the h key types a letter there instead of calling for help.
         let is_left = self.shown.is_typing() && !is_paired && now.mono.since(self.shown.pressed) >= DARK;
         first(|screen| screen.messages.pressing().next().is_some())
             .or_else(|| first(|screen| screen.messages.next().is_some()))
@@ -125,17 +125,17 @@ const fn hope(screen: &Screen) -> u8 {
 fn summary(screen: &Screen, is_shown: bool) -> Summary {
     let is_limited = limits(screen).next().is_some();
     let standing = match screen.standing {
-        Standing::Connected if is_limited => "connected, but not all works",
+        Standing::Connected if is_limited => "connected, with problems",
         Standing::Connected => "connected",
         Standing::Connecting => "not connected yet",
-        Standing::Asking { .. } => "waits for its code",
+        Standing::Asking { .. } => "needs a pairing code",
         Standing::Waiting { .. } => "NO CONNECTION",
-        Standing::Out { .. } | Standing::Stopped { .. } => "NO MESSAGES come",
+        Standing::Out { .. } | Standing::Stopped { .. } => "NO MESSAGES arrive",
     };
     let new = match screen.messages.newest_first().filter(|message| message.is_new()).count()
         + screen.talk.unread
     {
-        _ if screen.messages.pressing().next().is_some() => Some("an EMERGENCY waits".to_owned()),
+        _ if screen.messages.pressing().next().is_some() => Some("unread EMERGENCY".to_owned()),
         0 => None,
         1 => Some("1 new message".to_owned()),
         new => Some(format!("{new} new messages")),
@@ -161,13 +161,13 @@ impl Screen {
         self.clinics.iter().filter(|clinic| !clinic.is_shown)
     }
 
-    /// The next clinic, or the one before; none if there is only one.
+    /// Returns the index of the next or previous clinic, or `None` if there is only one.
     pub(super) fn neighbour(&self, is_next: bool) -> Option<usize> {
         let (at, all) = (self.clinics.iter().position(|clinic| clinic.is_shown)?, self.clinics.len());
         Some((at + if is_next { 1 } else { all - 1 }) % all)
     }
 
-    /// With several, "your clinic" says too little.
+    /// Replaces "your clinic" in a text with the clinic's name if the patient has several clinics.
     pub(super) fn named(&self, said: &str) -> String {
         if self.clinics.is_empty() {
             return said.to_owned();

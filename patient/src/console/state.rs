@@ -1,4 +1,4 @@
-//! What the screen shows, as a plain value: events go in, `view` reads it. It knows no terminal, and is told the time.
+//! The user interface state, updated by events and rendered by `view`. It does no I/O; the caller supplies the time.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -25,38 +25,39 @@ use crate::{
     wording,
 };
 
-/// Events that the log keeps.
+/// Maximum number of entries in the on-screen event log.
 const LOG: usize = 50;
-/// So soon after a key somebody is still choosing.
+/// For this long after a key press, a new message does not change the list selection.
 const USED: Duration = Duration::from_secs(20);
-/// How long a hint stays.
+/// How long a hint stays on screen.
 const HINT: Duration = Duration::from_secs(5);
-/// How often an emergency rings until somebody confirms it.
+/// Interval at which an emergency alert sounds until the patient confirms it.
 const RING: Duration = Duration::from_secs(10);
-/// After so long without a connection it matters that nobody may see how the patient is. A shorter one wakes nobody.
+/// Time offline after which the patient is warned that monitoring may have stopped. Shorter outages make no sound.
 const UNSEEN: Duration = Duration::from_secs(120);
-/// How soon it rings again for that while nobody presses a key: it may be night.
+/// Interval at which the monitoring-lost warning sounds until a key is pressed. It is long because the patient may be
+/// asleep.
 const RARELY: Duration = Duration::from_secs(3_600);
 
-/// How it stands with the gateway.
+/// The state of the connection to the gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// The person types a code.
+    /// The user is entering a pairing code.
     Asking {
         typed: String,
         why: Option<String>,
     },
-    /// The first try.
+    /// The first connection attempt is in progress.
     Connecting,
     Connected,
-    /// There is no connection; it is tried again then, or just now.
+    /// Disconnected. The next attempt is at `retry_at`, or in progress if that is `None`.
     Waiting {
         reason: String,
-        /// What the clinic's gateway said, if it answered.
+        /// The gateway's reason for refusing the connection, if it responded.
         refusal: Option<Refusal>,
         retry_at: Option<Monotonic>,
     },
-    /// Nothing is tried until the person says so.
+    /// Offline until the patient asks to reconnect.
     Out {
         reason: String,
     },
@@ -66,7 +67,7 @@ pub(super) enum Standing {
     },
 }
 
-/// What cuts this computer off from emergencies, and is asked about first.
+/// An action that stops emergency alerts and therefore needs confirmation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Question {
     Close,
@@ -74,14 +75,14 @@ pub(super) enum Question {
 }
 
 impl Question {
-    /// With what follows from a yes.
+    /// Returns the confirmation prompt, including the consequences of answering yes.
     pub(super) fn said(self, call: Option<&Call>) -> String {
         let said = match self {
             Self::Close => {
-                "Close this program? Then no messages come to this computer, emergencies neither, until you start it again."
+                "Close this app? This computer will get no messages or emergency alerts until you start the app again."
             }
             Self::Leave => {
-                "Get no more messages? Then none come to this computer, emergencies neither, until you press r."
+                "Pause messages? This computer will get no messages or emergency alerts until you press r."
             }
         };
         let is_unheard = matches!(call, Some(Call::Sent | Call::NotReached { .. }));
@@ -89,50 +90,50 @@ impl Question {
     }
 }
 
-/// Everything on the screen.
+/// The complete user interface state for one clinic.
 #[derive(Debug)]
 pub(super) struct Screen {
-    /// Who it is said to be, before anything is known.
+    /// The patient ID from the command line, shown until the identity is loaded.
     pub(super) asked_for: Option<String>,
-    /// Once it is paired.
+    /// The patient ID, once this computer is paired.
     pub(super) patient: Option<String>,
     pub(super) doctor: String,
     pub(super) gateway: String,
     pub(super) names: Names,
-    /// How the patient's devices stood, and when that came.
+    /// The latest status of the patient's devices, and when it arrived.
     pub(super) own: Option<(OwnVitals, Monotonic)>,
-    /// Whether a device was sending when the gateway last said how they stood: then somebody counts on being seen.
+    /// Whether a device was sending at the gateway's last report, meaning that the patient relies on being monitored.
     is_watched: bool,
-    /// When the gateway was lost.
+    /// When the connection to the gateway was lost.
     lost: Option<Monotonic>,
-    /// The patient's call for help, until it is over.
+    /// The patient's active call for help, if any.
     pub(super) call: Option<Call>,
-    /// Since when the clinic does not answer it.
+    /// When the call for help was reported as undelivered or unanswered.
     pub(super) unheard: Option<Monotonic>,
     pub(super) standing: Standing,
-    /// Since when it stands so.
+    /// When the current connection state began.
     pub(super) since: UnixMillis,
-    /// What the gateway said no to. The person should know it although there is a connection.
+    /// The gateway's latest refusal, which is shown even while connected.
     pub(super) refused: Option<Refusal>,
-    /// The code that was sent last: who is told to compare it must see it.
+    /// The pairing code submitted last, shown after a rejection so that the user can check it.
     pub(super) tried: Option<String>,
-    /// Whether messages can be kept on this computer. That has nothing to do with the connection.
+    /// Whether this computer can store messages, regardless of the connection state.
     pub(super) stores: bool,
     pub(super) session: Option<String>,
     pub(super) epoch: Option<String>,
     pub(super) messages: Messages,
     pub(super) talk: Talk,
-    /// All of the patient's clinics, this one too; none if it is the only one.
+    /// Summaries of all the patient's clinics, including this one; empty if there is only one.
     pub(super) clinics: Vec<Summary>,
-    /// That the patient has clinics which this run does not reach.
+    /// A warning about paired clinics that this run does not connect to.
     pub(super) left_out: Option<String>,
-    /// How the clinic's journal stands.
+    /// The result of verifying the clinic's audit journal.
     pub(super) audit: Verdict,
-    /// Oldest first.
+    /// The event log for the details page, oldest first.
     pub(super) log: VecDeque<(UnixMillis, String)>,
     pub(super) reading: Reading,
     pub(super) question: Option<Question>,
-    /// How the agent ends, once it does.
+    /// Why the agent stopped; meaningful only after it has.
     ending: Ending,
     chosen: Option<AlertId>,
     hint: Option<(String, Monotonic)>,
@@ -140,7 +141,7 @@ pub(super) struct Screen {
     rung: Monotonic,
     /// When the last key was pressed.
     pub(super) pressed: Monotonic,
-    /// How provisioning stands while the agent runs, and since when it is in that state.
+    /// The provisioning status while the agent runs. `setup_since` is when its state last changed.
     pub(super) setup: Option<View>,
     pub(super) setup_since: Monotonic,
 }
@@ -184,7 +185,7 @@ impl Screen {
         }
     }
 
-    /// Takes an event in.
+    /// Updates the screen state from an agent event.
     pub(super) fn see(&mut self, event: &AgentEvent, now: Now) {
         match event {
             AgentEvent::CodeWanted { why } => {
@@ -236,7 +237,7 @@ impl Screen {
             }
             AgentEvent::Group(epoch) => {
                 self.epoch = Some(epoch.to_string());
-                self.note(now, format!("Emergencies can be opened, epoch {epoch}"));
+                self.note(now, format!("Ready to decrypt emergency alerts, key epoch {epoch}"));
             }
             AgentEvent::Alert(alert) => self.see_alert(alert, now),
             AgentEvent::AlertRefused { reason } => self.note(now, reason.clone()),
@@ -288,11 +289,12 @@ impl Screen {
 
     fn see_alert(&mut self, alert: &AlertNotice, now: Now) {
         if alert.repeated {
-            return self.note(now, "A message came again");
+            return self.note(now, "Duplicate message received");
         }
-        self.note(now, "A message came");
+        self.note(now, "Message received");
         if self.reading.page == Page::Home {
-            // Whoever is about to press Enter means what is chosen now; for whoever comes later it is the new one.
+            // Keep the selection if the user is active and may be about to press Enter. Otherwise select the new
+            // message.
             let is_used = now.mono.since(self.pressed) < USED;
             self.chosen = self.chosen().filter(|_| is_used);
         }
@@ -300,7 +302,7 @@ impl Screen {
         self.hint = None;
         self.bell |= !alert.cancelled;
         if alert.cancels.is_some_and(|id| self.reading.page == Page::Message(id)) {
-            // Whoever is reading it sees at once that it no longer counts.
+            // Reopen the alert, so that the patient reading it sees at once that it is cancelled.
             self.reading = Reading::came(self.reading.page, now);
         }
         self.press_for_attention(now);
@@ -308,13 +310,13 @@ impl Screen {
 
     fn wait(&mut self, reason: &str, retry: Duration, now: Now) {
         self.disconnect(now);
-        // A refusal is told before the wait that follows from it.
+        // Any refusal event arrives just before the waiting event that it causes.
         let refusal = self.refused.take();
         if refusal.is_some() {
-            // It is there, and devices reach it.
+            // A refusal shows that the gateway is running and can monitor devices, so restart the outage timer.
             self.lost = Some(now.mono);
         }
-        // So is the end of a session.
+        // Refusals and disconnects have already been logged by their own events.
         if refusal.is_none() && self.standing != Standing::Connected {
             self.note(now, reason);
         }
@@ -338,7 +340,8 @@ impl Screen {
         self.hint = None;
     }
 
-    /// Adds to the log; what begins like the last line takes its place, so that many tries do not fill it.
+    /// Appends to the event log. An entry that starts like the previous one replaces it, so that retries do not fill
+    /// the log.
     pub(super) fn note(&mut self, now: Now, text: impl Into<String>) {
         const ALIKE: usize = 24;
         let text = text.into();
@@ -353,7 +356,7 @@ impl Screen {
         }
     }
 
-    /// What takes the screen does so one after the other: the next emergency does not push the first away, nor what calls that off.
+    /// Opens the next full-screen alert, unless an earlier alert or cancellation still awaits confirmation.
     fn press_for_attention(&mut self, now: Now) {
         let next = self.messages.next().map(|message| message.notice.id);
         if let Some(next) = next.filter(|_| !self.is_pressed()) {
@@ -362,7 +365,7 @@ impl Screen {
         }
     }
 
-    /// Whether something has taken the screen that nobody has confirmed.
+    /// Whether a full-screen alert is awaiting the patient's confirmation.
     pub(super) fn is_pressed(&self) -> bool {
         let Page::Message(open) = self.reading.page else { return false };
         self.reading.came_by_itself
@@ -377,14 +380,14 @@ impl Screen {
         }
     }
 
-    /// Opens what the person asked for, unless an emergency waits.
+    /// Opens the page that the user requested, unless an emergency alert is waiting.
     pub(super) fn open(&mut self, page: Page, now: Now) {
         self.reading = Reading::wanted(page, now);
         self.offer_new();
         self.press_for_attention(now);
     }
 
-    /// Whether letters are those of a code, or of a message.
+    /// Whether letter keys currently enter text (a pairing code or a message) instead of acting as shortcuts.
     pub(super) fn is_typing(&self) -> bool {
         match self.reading.page {
             Page::Home => matches!(self.standing, Standing::Asking { .. }),
@@ -393,12 +396,13 @@ impl Screen {
         }
     }
 
-    /// Takes note of a key, and says whether it may only have lit a dark display. Then it does nothing else, and what stands there
-    /// comes to the person only now.
+    /// Records a key press and returns whether it may only have woken the display. If so, the reading timer restarts
+    /// and the caller should ignore the key.
     pub(super) fn wakes(&mut self, now: Now) -> bool {
         let was_dark = now.mono.since(self.pressed) >= DARK;
         self.pressed = now.mono;
-        // A code may be told by telephone: none of its letters may be lost, and they do no harm.
+        // Never discard a key during text entry: a pairing code may be dictated slowly, and typed letters are
+        // harmless.
         if !was_dark || self.is_typing() {
             return false;
         }
@@ -410,7 +414,8 @@ impl Screen {
         true
     }
 
-    /// Confirms what was read to its end, as far as `tell` gets it to the agent.
+    /// Acknowledges the open alert once it has been read. The callback forwards each ID to the agent, and returns false
+    /// to have it retried later.
     pub(super) fn confirm(&mut self, now: Now, mut tell: impl FnMut(AlertId) -> bool) {
         let Page::Message(id) = self.reading.page else { return };
         if !self.reading.is_read() {
@@ -424,14 +429,15 @@ impl Screen {
             self.messages.confirm(id, now);
         }
         if self.reading.came_by_itself {
-            // A key that is still held down must open nothing there.
+            // Treat the home page as opened automatically, so that a key still held down does not open another
+            // message.
             self.reading = Reading::came(Page::Home, now);
             self.offer_new();
         }
         self.press_for_attention(now);
     }
 
-    /// Opens the oldest message that nobody has read, as an emergency opens by itself: for who does not look but listens.
+    /// Opens the oldest unread message automatically, for screen reader users in plain mode.
     pub(super) fn take_up(&mut self, now: Now) {
         let new = self.messages.newest_first().filter(|message| message.is_new()).last();
         if let Some(new) = new.filter(|_| self.reading.page == Page::Home) {
@@ -439,21 +445,21 @@ impl Screen {
         }
     }
 
-    /// The message that Enter opens: the one chosen, else the newest that is new, else the newest.
+    /// Returns the message that Enter opens: the selected one, else the newest unread, else the newest.
     pub(super) fn chosen(&self) -> Option<AlertId> {
         let new = self.messages.newest_first().find(|message| message.is_new());
         let next = new.or_else(|| self.messages.newest_first().next());
         self.chosen.or_else(|| next.map(|message| message.notice.id))
     }
 
-    /// Forgets what was chosen if something is new, so that Enter opens that.
+    /// Clears the selection if there is an unread message, so that Enter opens that message.
     fn offer_new(&mut self) {
         if self.reading.page == Page::Home && self.messages.newest_first().any(Message::is_new) {
             self.chosen = None;
         }
     }
 
-    /// Chooses the next older message, or the next newer one.
+    /// Moves the selection to the next older or newer message.
     pub(super) fn choose(&mut self, older: bool) {
         let ids: Vec<_> = self.messages.newest_first().map(|message| message.notice.id).collect();
         let at = ids.iter().position(|id| Some(*id) == self.chosen()).unwrap_or_default();
@@ -461,7 +467,7 @@ impl Screen {
         self.chosen = ids.get(next).or_else(|| ids.last()).copied();
     }
 
-    /// Says something for some seconds, or until something happens.
+    /// Shows a hint for a few seconds, or until the next key press or state change.
     pub(super) fn say(&mut self, hint: impl Into<String>, now: Now) {
         self.hint = Some((hint.into(), now.mono));
     }
@@ -479,7 +485,7 @@ impl Screen {
         hint.map(|(text, _)| text.as_str())
     }
 
-    /// Since when it matters that nobody may see how the patient is, if it does.
+    /// Returns when the monitoring-lost warning became due, or `None` if it does not apply.
     fn unseen(&self, now: Now) -> Option<Monotonic> {
         let is_lost = matches!(self.standing, Standing::Waiting { refusal: None, .. });
         let since = self.lost.filter(|_| is_lost && self.is_watched)? + UNSEEN;
@@ -490,15 +496,16 @@ impl Screen {
         self.unseen(now).is_some()
     }
 
-    /// How urgently it rings now, if it does: once for a message or a call-off, again and again for an emergency that nobody has
-    /// confirmed, rarely while nobody sees the patient.
+    /// Returns the priority of the sound to play now, if any. A message or cancellation sounds once, an unconfirmed
+    /// emergency repeatedly, and lost monitoring hourly.
     pub(super) fn rings(&mut self, now: Now) -> Option<Priority> {
         let quiet = now.mono.since(self.rung);
         let is_emergency = self.messages.pressing().next().is_some();
         let is_unseen = self
             .unseen(now)
             .is_some_and(|since| self.rung < since || (self.pressed < since && quiet >= RARELY));
-        // A key silences it: whoever telephones must be heard. Without a call the page has no button for that.
+        // Any key silences the failed-call sound so that the patient can telephone. It repeats only during a call,
+        // because the web page otherwise has no button to stop it.
         let again = self.call.is_some() && quiet >= RING;
         let is_unheard =
             self.unheard.is_some_and(|since| self.rung < since || (self.pressed < since && again));
@@ -509,7 +516,7 @@ impl Screen {
         }
         self.rung = now.mono;
         if is_unseen && self.reading.is_read() {
-            // Whoever comes must see why.
+            // Return to the home page, so that anyone responding to the sound sees its cause.
             self.reading = Reading::came(Page::Home, now);
         }
         Some(match (is_emergency || is_unheard, is_unseen) {
@@ -523,7 +530,7 @@ impl Screen {
         matches!(self.standing, Standing::Stopped { .. })
     }
 
-    /// Whether the clinic has taken this computer off its list, as at a discharge: told while it ran, or at a later start.
+    /// Whether the clinic has revoked this computer's access, as at discharge, either during this run or earlier.
     pub(super) const fn is_shut_out(&self) -> bool {
         matches!(
             self.standing,
@@ -532,12 +539,12 @@ impl Screen {
         )
     }
 
-    /// Whether there is no connection, and the person can have it tried now.
+    /// Whether the client is disconnected and the user can trigger a reconnection.
     pub(super) const fn can_return(&self) -> bool {
         matches!(self.standing, Standing::Out { .. } | Standing::Waiting { .. })
     }
 
-    /// The lines of a list of keys, without those that lead to a clinic which has shut this computer out.
+    /// Returns the lines of the key help, omitting keys that cannot work after this computer's access is revoked.
     pub(super) fn offered<'a>(&self, keys: &'a str) -> Vec<&'a str> {
         let works = |line: &&str| match line.split([' ', ',', ':']).next() {
             Some("h" | "x") => self.can_call(),
@@ -548,7 +555,8 @@ impl Screen {
         keys.lines().filter(|line| !self.is_shut_out() || works(line)).collect()
     }
 
-    /// Whether messages come here, or will again by themselves: then closing the program loses some.
+    /// Whether closing the app would make the patient miss messages, because it is connected or will reconnect
+    /// automatically.
     pub(super) const fn loses_by_closing(&self) -> bool {
         self.has_line() && !self.is_shut_out() && !matches!(self.standing, Standing::Out { .. })
     }

@@ -1,4 +1,5 @@
-//! The conversation with the clinic as a screen knows it, and in a patient's words. What is typed stays here, whatever else is shown.
+//! The user interface state and wording of the conversation with the clinic. The draft is preserved while other pages
+//! are shown.
 
 use host::text::harmless;
 use protocol::{
@@ -20,37 +21,37 @@ use crate::{
     wording::{NO_CONVERSATION, moment, sentence},
 };
 
-/// A row of a message: which message, and how many of its rows are above.
+/// A scroll position: a message ID and a row index within that message.
 pub(super) type Row = (MessageId, usize);
 
-/// What a drawing has shown of the conversation.
+/// The part of the conversation that the last render displayed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Seen {
-    /// Where Up leads; none: nothing is above.
+    /// The row to scroll to on Up, or `None` if already at the top.
     pub(super) up: Option<Row>,
-    /// Where Down leads; none: to the end.
+    /// The row to scroll to on Down, or `None` to scroll to the end.
     pub(super) down: Option<Row>,
-    /// The first row; none: the end is shown, and stays so.
+    /// The first visible row, or `None` if the view follows the end of the conversation.
     pub(super) top: Option<Row>,
-    /// The first and the last message that were shown to their ends.
+    /// The first and last messages whose final rows were visible.
     pub(super) ended: Option<(MessageId, MessageId)>,
 }
 
-/// What keys mean on its page.
+/// The input mode of the conversation page.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Mode {
     #[default]
     Text,
     File,
-    /// It asks whether to withdraw this.
+    /// Awaiting confirmation to withdraw this message.
     Withdraw(MessageId),
 }
 
-/// What is typed.
+/// The message that the patient is composing.
 #[derive(Clone, Default)]
 pub(super) struct Typed {
     pub(super) text: String,
-    /// The path of a file to go with it.
+    /// The path of the file to attach.
     pub(super) file: String,
 }
 
@@ -60,23 +61,23 @@ pub(super) struct Talk {
     pub(super) letters: Vec<Letter>,
     pub(super) older: usize,
     pub(super) unread: usize,
-    /// The last that changed, for whoever reads them out.
+    /// Recently changed messages, for plain mode to announce.
     pub(super) changed: Vec<Letter>,
     pub(super) fault: Option<String>,
     pub(super) is_deaf: bool,
     pub(super) typed: Typed,
-    /// What the agent has not answered yet: it comes back into the line if it is refused.
+    /// The submitted draft awaiting the agent's response. It returns to the input field if rejected.
     pub(super) sent: Option<Typed>,
-    /// How often the agent has answered, and why it refused last time if it did.
+    /// The number of responses from the agent. `refused` holds the reason if the last one was a rejection.
     pub(super) answers: u64,
     pub(super) refused: Option<String>,
-    /// The last answer that refused a file, counted like `answers`.
+    /// The value of `answers` at the last response that rejected an attachment.
     pub(super) file_refused: Option<u64>,
-    /// What is lost. It is said until the patient has written again.
+    /// Warnings about lost messages, shown until the patient next sends a message.
     pub(super) losses: Vec<String>,
     pub(super) mode: Mode,
     pub(super) top: Option<Row>,
-    /// Whether a key was pressed since it was drawn last: only then somebody looks.
+    /// Whether a key was pressed since the last render, which shows that the patient is present to read.
     pub(super) is_looked_at: bool,
     pub(super) run: Run,
 }
@@ -88,12 +89,12 @@ impl std::fmt::Debug for Talk {
 }
 
 impl Talk {
-    /// Takes in how it stands, and says whether something new has come.
+    /// Applies a conversation update and returns whether a new unread message arrived.
     pub(super) fn see(&mut self, conversation: &Conversation) -> bool {
         let is_known = |letter: &Letter| self.letters.iter().any(|known| known.id == letter.id);
         let first_new = conversation.changed.iter().find(|letter| letter.is_new() && !is_known(letter));
         let has_come = conversation.unread > self.unread;
-        // A long one is read from its beginning.
+        // Scroll to the start of the first new message, in case it is longer than the window.
         self.top = self.top.or_else(|| first_new.map(|letter| (letter.id, 0)));
         self.letters.clone_from(&conversation.shown);
         (self.older, self.unread) = (conversation.older, conversation.unread);
@@ -102,13 +103,13 @@ impl Talk {
         has_come
     }
 
-    /// The computer has other keys, or none: with them goes what was written, but not what is being typed.
+    /// Clears the conversation after this computer's keys are replaced or erased, but keeps the draft.
     pub(super) fn forget(&mut self) {
         self.take_back();
         *self = Self { typed: std::mem::take(&mut self.typed), answers: self.answers, ..Self::default() };
     }
 
-    /// What was not answered comes back into the line.
+    /// Returns a submitted but unconfirmed draft to the input field.
     fn take_back(&mut self) {
         if let Some(Typed { text, file }) = self.sent.take() {
             self.typed = Typed { text: text + &self.typed.text, file };
@@ -121,7 +122,7 @@ impl Talk {
             self.take_back();
             if self.file_refused == Some(self.answers) {
                 self.typed.file.clear();
-                why.push_str(" The file was taken off; your words are kept.");
+                why.push_str(" The file was removed; your text is still here.");
             }
         } else {
             self.sent = None;
@@ -135,19 +136,20 @@ impl Talk {
         self.letters.iter().rev().filter(|letter| letter.is_own() && letter.status != Status::Withdrawn)
     }
 
-    /// That the clinic cannot get messages. It is said where somebody would write: nothing is wrong otherwise.
+    /// Returns a notice if the gateway is too old to receive messages. It appears only on the conversation page,
+    /// because nothing else is affected.
     pub(super) fn deafness(&self) -> Option<String> {
         self.is_deaf.then(|| NO_CONVERSATION.to_owned())
     }
 }
 
 impl Screen {
-    /// Whether what is written here can ever reach the clinic. After a discharge it cannot; what was written can still be read.
+    /// Whether the patient can send messages to this clinic. After discharge, the conversation is read-only.
     pub(super) const fn can_write(&self) -> bool {
         self.has_line() && !self.is_shut_out()
     }
 
-    /// Opens it at the first message that is new.
+    /// Opens the conversation at the first unread message.
     pub(super) fn open_talk(&mut self, now: Now) {
         let talk = &mut self.talk;
         talk.top = talk.letters.iter().find(|letter| letter.is_new()).map(|letter| (letter.id, 0));
@@ -155,29 +157,29 @@ impl Screen {
         self.open(Page::Talk, now);
     }
 
-    /// Nobody is left for long on the one page where h is a letter.
+    /// Leaves an idle conversation page, because the h key types a letter there instead of calling for help.
     pub(super) fn leave_idle_talk(&mut self, now: Now) {
         if self.reading.page == Page::Talk && now.mono.since(self.pressed) >= DARK {
             self.reading = Reading::came(Page::Home, now);
         }
     }
 
-    /// Takes in what was drawn.
+    /// Records which content the last render displayed.
     pub(super) fn saw(&mut self, shown: Shown) {
         self.reading.saw(shown);
-        // The end stays in view, unless somebody waits there for older messages.
+        // Adopt the rendered scroll position, unless the user is at the top waiting for older messages to load.
         if self.reading.page == Page::Talk && (shown.talk.up.is_some() || self.talk.older == 0) {
             self.talk.top = shown.talk.top;
         }
     }
 
-    /// What was new in the last drawing, if somebody had asked for that with a key.
+    /// Returns a command to mark the visible messages as read, but only if a key press brought them into view.
     pub(super) fn take_read(&mut self) -> Option<Wish> {
         let is_looked_at = std::mem::take(&mut self.talk.is_looked_at) && self.reading.page == Page::Talk;
         self.read_in_view().filter(|_| is_looked_at)
     }
 
-    /// What is new of what was drawn last.
+    /// Returns a command to mark as read the unread messages that the last render displayed.
     pub(super) fn read_in_view(&self) -> Option<Wish> {
         let (first, last) = self.reading.seen().ended?;
         let at = |id| self.talk.letters.iter().position(|letter| letter.id == id);
@@ -191,24 +193,24 @@ pub(super) const fn wish(wish: Wish) -> Act {
     Act::Tell(AgentCommand::Talk(wish))
 }
 
-/// Stands where somebody would write, and cannot.
+/// Returns the notice that replaces the input field when messages cannot be sent.
 pub(super) fn cannot_write(screen: &Screen) -> String {
-    format!("{} gets no messages from here.", clinic(screen))
+    format!("You can no longer write to {}.", clinic(screen))
 }
 
-/// That something waits to be read, if it does, and whether that tells of an emergency access.
+/// Returns the unread-messages notice, if any, and whether it reports emergency access to the patient's record.
 pub(super) fn waiting(screen: &Screen) -> Option<(String, bool)> {
     let is_access = screen.talk.letters.iter().any(|letter| letter.is_new() && letter.is_access());
     let said = match screen.talk.unread {
         0 => return None,
-        _ if is_access => format!("Somebody at {} has opened your record in an emergency.", clinic(screen)),
+        _ if is_access => format!("Staff at {} opened your record in an emergency.", clinic(screen)),
         1 => format!("{} has written to you.", clinic(screen)),
         new => format!("{} has written you {new} messages.", clinic(screen)),
     };
     Some((said, is_access))
 }
 
-/// Who wrote it and when.
+/// Formats a message's author and time.
 pub(super) fn heading(screen: &Screen, letter: &Letter, now: Now) -> String {
     let who = match letter.by() {
         _ if letter.is_own() => "You".to_owned(),
@@ -218,7 +220,7 @@ pub(super) fn heading(screen: &Screen, letter: &Letter, now: Now) -> String {
     format!("{who}, {}", moment(letter.time, now.wall))
 }
 
-/// How far it has come; of the clinic's only whether it is new.
+/// Returns a message's delivery status. Messages from the clinic show only whether they are new.
 pub(super) fn progress(letter: &Letter) -> String {
     let is_going = letter.file.as_ref().is_some_and(|file| file.state != FileState::Whole);
     match letter.status {
@@ -234,28 +236,28 @@ pub(super) fn progress(letter: &Letter) -> String {
     .to_owned()
 }
 
-/// Its words, or what stands in their place.
+/// Returns a message's display text, or the notice for a withdrawal or emergency access.
 pub(super) fn words(letter: &Letter) -> String {
     match letter.text() {
         None => "(This message was withdrawn.)".to_owned(),
         Some(reason) if letter.is_access() => {
-            let who = letter.by().map_or_else(|| "Somebody".to_owned(), harmless);
+            let who = letter.by().map_or_else(|| "A staff member".to_owned(), harmless);
             let reason = harmless(reason);
             format!(
-                "EMERGENCY ACCESS: {who} has opened your record without being one of those who treat you.\nThe reason given: {reason}"
+                "EMERGENCY ACCESS: {who}, who is not on your care team, has opened your record.\nThe reason given: {reason}"
             )
         }
         Some(text) => text.lines().map(harmless).collect::<Vec<_>>().join("\n"),
     }
 }
 
-/// `Picture rash.png, 1.2 MB, 40 % sent`.
+/// Describes an attachment, for example `Picture rash.png, 1.2 MB, 40 % sent`.
 pub(super) fn enclosed(file: &Enclosure) -> String {
     let size = file.attachment.size();
     let share = |bytes: u32| u64::from(bytes) * 100 / u64::from(size.max(1));
     let far = match file.state {
         FileState::Sending(bytes) => format!(", {} % sent", share(bytes)),
-        FileState::Receiving(bytes) => format!(", {} % here", share(bytes)),
+        FileState::Receiving(bytes) => format!(", {} % received", share(bytes)),
         FileState::Whole => String::new(),
     };
     let size = match size {
@@ -266,7 +268,7 @@ pub(super) fn enclosed(file: &Enclosure) -> String {
     format!("{} {}, {size}{far}", kind.trim_end_matches('.'), harmless(&file.attachment.file_name()))
 }
 
-/// All of it below its heading, for a terminal: a file is named, and never opened.
+/// Formats a message body for the terminal. An attachment is described but never opened.
 pub(super) fn in_full(letter: &Letter) -> String {
     let file = letter.file.iter().flat_map(|file| {
         let is_here = !matches!(file.state, FileState::Receiving(_));

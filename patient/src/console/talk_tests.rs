@@ -1,4 +1,4 @@
-//! The conversation, and several clinics, as a person sees them and types.
+//! User interface tests of the conversation page and of multiple clinics.
 
 use crossterm::event::KeyCode;
 use protocol::{
@@ -53,7 +53,7 @@ fn key(screen: &mut Screen, code: KeyCode) -> Act {
     input::press(screen, code.into(), NOW)
 }
 
-/// What the last key leads to.
+/// Types `text` and returns the action from its last key.
 fn typed(screen: &mut Screen, text: &str, now: Now) -> Act {
     text.chars().fold(Act::Nothing, |_, c| input::press(screen, KeyCode::Char(c).into(), now))
 }
@@ -63,14 +63,14 @@ fn assert_shows(screen: &mut Screen, parts: &[&str]) {
     parts.iter().for_each(|part| assert!(said.contains(part), "{part:?} is not in {said}"));
 }
 
-/// How many messages count as read after a drawing.
+/// Renders the screen and returns how many messages that marks as read.
 fn read(screen: &mut Screen) -> usize {
     look(screen, SIZE, NOW);
     if let Some(Wish::Read(ids)) = screen.take_read() { ids.len() } else { 0 }
 }
 
 #[test]
-fn a_message_rings_and_is_read_only_when_a_key_has_brought_its_end_into_view() {
+fn message_is_read_only_after_key_reveals_its_end() {
     let mut screen = connected();
     let long = "line\n".repeat(25);
     screen.see(&told(vec![theirs(1, "Short"), theirs(2, &long)], 0), NOW);
@@ -80,13 +80,13 @@ fn a_message_rings_and_is_read_only_when_a_key_has_brought_its_end_into_view() {
     typed(&mut screen, "m", NOW);
     assert_eq!(read(&mut screen), 1);
     screen.see(&told(vec![theirs(2, &long), theirs(3, "One more")], 0), NOW);
-    assert_eq!(read(&mut screen), 0, "an open window reads nothing");
+    assert_eq!(read(&mut screen), 0, "messages are not marked as read without a key press");
     key(&mut screen, KeyCode::Down);
     assert_eq!(read(&mut screen), 2);
 }
 
 #[test]
-fn it_says_who_wrote_how_far_each_has_come_and_that_it_is_not_for_emergencies() {
+fn conversation_shows_author_status_and_emergency_warning() {
     let attachment = Attachment::of("rash.txt", &[b'a'; 2_000]).unwrap();
     let file = Some(Enclosure { attachment, state: FileState::Sending(500), path: "/here/rash.txt".into() });
     let access =
@@ -114,14 +114,14 @@ fn it_says_who_wrote_how_far_each_has_come_and_that_it_is_not_for_emergencies() 
 }
 
 #[test]
-fn an_emergency_goes_over_the_text_which_confirms_nothing_and_is_kept() {
+fn typing_does_not_confirm_emergency_and_draft_is_kept() {
     let mut screen = opened(Vec::new(), 0);
     typed(&mut screen, "my head", NOW);
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     assert_shows(&mut screen, &["E M E R G E N C Y"]);
     for second in 1..10 {
         assert!(matches!(typed(&mut screen, " ah", later(second * 1_000)), Act::Nothing));
-        screen.confirm(NOW, |_| panic!("nobody has read it"));
+        screen.confirm(NOW, |_| panic!("typing must not confirm the alert"));
     }
     typed(&mut screen, " ", later(15_000));
     screen.confirm(later(15_000), |_| true);
@@ -130,7 +130,7 @@ fn an_emergency_goes_over_the_text_which_confirms_nothing_and_is_kept() {
 }
 
 #[test]
-fn help_is_near_while_h_is_a_letter() {
+fn help_can_be_called_while_composing() {
     let writing = || opened(Vec::new(), 0);
     assert!(!is_call(typed(&mut writing(), "how high", NOW)) && is_call(typed(&mut writing(), "I hhh", NOW)));
     let mut screen = writing();
@@ -145,7 +145,7 @@ fn help_is_near_while_h_is_a_letter() {
 }
 
 #[test]
-fn a_text_that_is_refused_comes_back_into_the_line() {
+fn rejected_message_returns_to_input_field() {
     let mut screen = opened(Vec::new(), 0);
     typed(&mut screen, "look", NOW);
     key(&mut screen, KeyCode::Tab);
@@ -154,15 +154,15 @@ fn a_text_that_is_refused_comes_back_into_the_line() {
     let Act::Tell(AgentCommand::Talk(Wish::Say(draft))) = key(&mut screen, KeyCode::Enter) else { panic!() };
     assert!(draft.text == "look" && draft.file.is_some());
     screen.see(&AgentEvent::MessageRefused { reason: "Busy.".into() }, NOW);
-    assert_shows(&mut screen, &["> look_ With the file /no/file", "NOT SENT. Busy."]);
+    assert_shows(&mut screen, &["> look_ Attached file /no/file", "NOT SENT. Busy."]);
     key(&mut screen, KeyCode::Enter);
     screen.see(&AgentEvent::FileRefused, NOW);
     screen.see(&AgentEvent::MessageRefused { reason: "No file.".into() }, NOW);
-    assert_shows(&mut screen, &["> look_ NOT SENT. No file. The file was taken off"]);
+    assert_shows(&mut screen, &["> look_ NOT SENT. No file. The file was removed"]);
 }
 
 #[test]
-fn only_an_own_message_is_taken_back_and_only_after_a_yes() {
+fn only_own_messages_are_withdrawn_after_confirmation() {
     let mut screen = opened(vec![own(1, "a", Status::Read), own(2, "b", Status::Read), theirs(3, "c")], 0);
     key(&mut screen, KeyCode::Delete);
     assert!(matches!(key(&mut screen, KeyCode::Enter), Act::Nothing));
@@ -175,13 +175,13 @@ fn only_an_own_message_is_taken_back_and_only_after_a_yes() {
 }
 
 #[test]
-fn up_leads_through_all_messages_and_then_asks_for_older_ones() {
+fn scrolling_past_top_requests_older_messages() {
     let mut screen = opened((1..=50).map(|n| own(n, &format!("<{n}>"), Status::Read)).collect(), 9_950);
     let mut said = look(&mut screen, SIZE, NOW);
     assert!(said.contains("<50>") && !said.contains("<1>"));
     while matches!(key(&mut screen, KeyCode::Up), Act::Nothing) {
         said += &look(&mut screen, SIZE, NOW);
-        assert!(said.len() < 100_000, "it never asks");
+        assert!(said.len() < 100_000, "older messages were never requested");
     }
     assert!((1..=50).all(|n| said.contains(&format!("<{n}>"))) && said.contains("9950 older"));
 }
@@ -196,38 +196,38 @@ fn two() -> Screens {
 }
 
 #[test]
-fn with_two_clinics_nothing_looks_well_while_one_is_lost_and_help_is_called_by_the_other() {
+fn revoked_clinic_is_flagged_and_help_goes_to_the_other() {
     let mut screens = two();
     stop(screens.iter_mut().nth(1).unwrap(), Ending::Revoked, "Revoked");
     screens.arrange(NOW);
-    assert_shows(&mut screens.shown, &["Also East: NO MESSAGES come", "You are connected to West."]);
+    assert_shows(&mut screens.shown, &["Also East: NO MESSAGES arrive", "You are connected to West."]);
     let Act::Turn(other) = key(&mut screens.shown, KeyCode::Right) else { panic!() };
     screens.turn(other, NOW);
     screens.arrange(NOW);
-    assert!(matches!(typed(&mut screens.shown, "q", NOW), Act::Nothing), "it asks: West would be lost");
+    assert!(matches!(typed(&mut screens.shown, "q", NOW), Act::Nothing), "quitting needs confirmation while West is connected");
     assert!(matches!(typed(&mut screens.shown, "h", NOW), Act::Tell(AgentCommand::Help(true))));
     screens.see(0, &AgentEvent::Help(Call::Heard), NOW);
     screens.arrange(NOW);
-    assert_shows(&mut screens.shown, &["HELP IS CALLED. West has heard you"]);
+    assert_shows(&mut screens.shown, &["HELP REQUESTED. West received your call"]);
 }
 
 #[test]
-fn an_emergency_of_the_other_clinic_takes_the_screen_and_a_text_stays_with_its_own() {
+fn emergency_switches_clinic_without_moving_draft() {
     let mut screens = two();
     typed(&mut screens.shown, "mfor West", NOW);
     screens.see(1, &AgentEvent::Alert(notice(1, "Fire")), NOW);
     screens.arrange(later(60_000));
     assert_shows(&mut screens.shown, &["E M E R G E N C Y", "From East"]);
     typed(&mut screens.shown, " ", later(60_500));
-    assert!(!screens.shown.reading.is_read(), "its time to be read begins when it is shown");
+    assert!(!screens.shown.reading.is_read(), "the reading time starts when the alert is shown");
     screens.turn(0, NOW);
     screens.arrange(NOW);
-    assert!(matches!(screens.shown.reading.page, Page::Message(_)), "nobody turns away from it");
+    assert!(matches!(screens.shown.reading.page, Page::Message(_)), "switching clinics must not hide an unconfirmed alert");
     let texts: Vec<_> = screens.iter().map(|screen| &*screen.talk.typed.text).collect();
     assert_eq!(texts, ["for West", ""]);
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is given what a key returns")]
+#[expect(clippy::needless_pass_by_value, reason = "callers pass the result of a key press directly")]
 fn is_call(act: Act) -> bool {
     matches!(act, Act::Tell(AgentCommand::Help(true)))
 }
@@ -241,7 +241,7 @@ fn overtaken() -> Screen {
 }
 
 #[test]
-fn space_again_and_again_confirms_an_emergency_over_a_text_and_a_slow_sentence_does_not() {
+fn repeated_space_confirms_emergency_but_slow_typing_does_not() {
     for (keys, confirms) in [("   ", true), (" a b c d ", false)] {
         let mut screen = overtaken();
         for (step, c) in (1..).zip(keys.chars()) {
@@ -252,22 +252,22 @@ fn space_again_and_again_confirms_an_emergency_over_a_text_and_a_slow_sentence_d
 }
 
 #[test]
-fn under_an_emergency_over_a_text_it_says_how_to_call_and_that_works() {
+fn help_can_be_called_when_emergency_interrupts_typing() {
     let mut screen = overtaken();
     assert!(!is_call(typed(&mut screen, " h", NOW)));
     assert_shows(&mut screen, &["To call for help press Esc, then h."]);
     key(&mut screen, KeyCode::Esc);
     assert!(is_call(typed(&mut screen, "h", NOW)));
-    assert!(is_call(typed(&mut overtaken(), "h", later(1_500))), "one that stands alone");
+    assert!(is_call(typed(&mut overtaken(), "h", later(1_500))), "a single h after a pause calls for help");
 }
 
 #[test]
-fn the_german_word_for_help_is_a_cry_too() {
+fn german_word_for_help_is_recognised() {
     assert!(super::typing::is_cry("Hilfe!") && !super::typing::is_cry("Danke für die Hilfe"));
 }
 
 #[test]
-fn a_word_is_no_cry_and_what_is_typed_after_a_cry_ends_no_call() {
+fn ordinary_typing_neither_starts_nor_cancels_call() {
     assert!(!is_call(typed(&mut opened(Vec::new(), 0), "ahhh", NOW)));
     let mut screen = opened(Vec::new(), 0);
     assert!(is_call(typed(&mut screen, "ahhhhhh", NOW)));
@@ -277,7 +277,7 @@ fn a_word_is_no_cry_and_what_is_typed_after_a_cry_ends_no_call() {
 }
 
 #[test]
-fn while_a_further_clinic_asks_for_its_code_the_first_can_be_called() {
+fn help_can_be_called_while_second_clinic_is_pairing() {
     let mut screens = Screens::new(connected(), vec![fixtures::screen()]);
     screens.see(1, &AgentEvent::CodeWanted { why: None }, NOW);
     screens.arrange(NOW);
@@ -289,7 +289,7 @@ fn while_a_further_clinic_asks_for_its_code_the_first_can_be_called() {
 }
 
 #[test]
-fn a_text_that_the_disk_has_not_taken_yet_stays_in_view_and_is_not_forgotten() {
+fn unsaved_message_stays_visible_and_is_not_lost() {
     let mut screen = opened(Vec::new(), 0);
     typed(&mut screen, "slow", NOW);
     key(&mut screen, KeyCode::Enter);
@@ -300,7 +300,7 @@ fn a_text_that_the_disk_has_not_taken_yet_stays_in_view_and_is_not_forgotten() {
 }
 
 #[test]
-fn whoever_was_discharged_reads_what_was_written_and_is_not_offered_to_write() {
+fn conversation_is_read_only_after_discharge() {
     let mut screen = connected();
     screen.see(&told(vec![theirs(1, "Get well")], 0), NOW);
     assert!(look(&mut screen, SIZE, NOW).contains("write"));
@@ -308,6 +308,6 @@ fn whoever_was_discharged_reads_what_was_written_and_is_not_offered_to_write() {
     assert!(!look(&mut screen, SIZE, NOW).contains("write"));
     typed(&mut screen, "mThanks", NOW);
     assert!(matches!(key(&mut screen, KeyCode::Enter), Act::Nothing));
-    assert_shows(&mut screen, &["Get well", "gets no messages from here"]);
+    assert_shows(&mut screen, &["Get well", "can no longer write to"]);
     assert!(!look(&mut screen, SIZE, NOW).contains("send "));
 }

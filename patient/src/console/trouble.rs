@@ -1,5 +1,5 @@
-//! Why no messages come, and whom to call, in a patient's words. What the clinic types, and what is wrong in words of the trade,
-//! stands behind `d`.
+//! Explains in everyday language why messages are not arriving and whom to call. Technical details and clinic commands
+//! appear only on the details page (`d`).
 
 use host::exit::without_numbers;
 use protocol::{
@@ -21,7 +21,7 @@ use crate::{
     wording::{self, moment, sentence},
 };
 
-/// The clinic by its name, or by its gateway's id.
+/// Returns the clinic's display name, falling back to its doctor ID.
 pub(super) fn clinic(screen: &Screen) -> String {
     match (&*screen.names.clinic, &*screen.doctor) {
         ("", "") => "Your clinic".to_owned(),
@@ -30,7 +30,7 @@ pub(super) fn clinic(screen: &Screen) -> String {
     }
 }
 
-/// Whom to call when something stays wrong.
+/// Returns the advice to call the clinic, with its name and telephone number if known.
 pub(super) fn call(screen: &Screen) -> String {
     match (&*screen.names.clinic, &*screen.names.phone) {
         ("", "") => "call your clinic".to_owned(),
@@ -40,20 +40,19 @@ pub(super) fn call(screen: &Screen) -> String {
     }
 }
 
-/// That nobody sees the patient and whom to call, in as few words as there are, for large letters; and the same for where a long
-/// number has no room.
+/// Returns the monitoring-lost headline for large letters, and a fallback for when the telephone number does not fit.
 pub(super) fn nobody_sees(screen: &Screen) -> [String; 2] {
     let phone = Some(&*screen.names.phone).filter(|phone| !phone.is_empty());
-    [format!("Nobody sees you. Call\n{}", phone.unwrap_or("your clinic")), "Nobody sees you.".to_owned()]
+    [format!("Monitoring lost. Call\n{}", phone.unwrap_or("your clinic")), "Monitoring lost.".to_owned()]
 }
 
-/// Why no messages come here now, and what to do about it; nothing if they do come.
+/// Explains why messages are not arriving and what to do. Returns `None` if there is no problem.
 pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
     let since = moment(screen.since, now.wall);
     let call = call(screen);
     let said = match &screen.standing {
         Standing::Connecting | Standing::Connected | Standing::Asking { .. } => return None,
-        // Told at its next start what it would have been told while it ran.
+        // A client revoked while it was not running shows the same message as one revoked during a session.
         Standing::Waiting { refusal: Some(Refusal::NotPaired), .. } => ended(Ending::Revoked, &since, &call),
         Standing::Waiting { reason, refusal, retry_at } => {
             let left = retry_at.map(|at| at.since(now.mono)).filter(|left| left.as_secs() > 0);
@@ -62,44 +61,45 @@ pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
                 |left| format!("Trying again in {}.", span(left)),
             );
             if screen.patient.is_none() {
-                // Only the person can say whether the address is right.
+                // Before pairing, show the technical reason, because only the user can check whether the address is
+                // right.
                 format!(
-                    "Your clinic was not reached. {} {again} If you have an invitation on paper, close this program and type the line on it.",
+                    "Your clinic was not reached. {} {again} If you have a printed invitation, close this \
+                     app and type the command shown on it.",
                     without_numbers(reason)
                 )
             } else if screen.is_unseen(now) {
                 format!(
-                    "NOBODY AT YOUR CLINIC SEES YOU, as far as this computer knows: no connection since {since}, and no \
-                     messages come, emergencies neither. Please {call}; at once if you feel unwell. {again}"
+                    "YOUR CLINIC MAY NOT BE MONITORING YOU: no connection since {since}, so no messages or \
+                     emergency alerts arrive. Please {call}; do so at once if you feel unwell. {again}"
                 )
             } else {
                 let why = refusal.as_ref().map(|refusal| refused(refusal) + " ").unwrap_or_default();
                 format!(
-                    "NO CONNECTION to your clinic since {since}: no messages come, emergencies neither. {why}{again} If \
-                     this lasts, {call}."
+                    "NO CONNECTION to your clinic since {since}: no messages or emergency alerts. {why}{again} If this lasts, {call}."
                 )
             }
         }
         Standing::Out { reason } => {
             let by_patient = reason.starts_with(&Farewell::EndedByPatient.to_string());
-            let why = if by_patient { "you wanted none" } else { "your clinic ended the connection" };
-            format!("NO MESSAGES come since {since}, emergencies neither: {why}. Press r to get them again.")
+            let why = if by_patient { "you paused them" } else { "your clinic ended the connection" };
+            format!("NO MESSAGES or emergency alerts since {since}: {why}. Press r to get them again.")
         }
         Standing::Stopped { message, end: Ending::Misused } => {
-            format!("NO MESSAGES come, emergencies neither. {}", sentence(&without_numbers(message)))
+            format!("NO MESSAGES or emergency alerts can arrive. {}", sentence(&without_numbers(message)))
         }
         Standing::Stopped { end, .. } => ended(*end, &since, &call),
     };
     Some(screen.named(&said))
 }
 
-/// What does not work although there is a connection.
+/// Returns warnings about problems other than a lost connection, such as storage or audit failures.
 pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
     let refused = screen.refused.as_ref().map(|refusal| {
-        format!("{} Emergencies reach you all the same, nothing else does.", refused(refusal))
+        format!("{} Until this is fixed, only emergency alerts reach you.", refused(refusal))
     });
-    let keeps_nothing = "This computer cannot keep messages: they are shown, but your clinic does not learn that you have read \
-                         them. Somebody should look at its disk.";
+    let keeps_nothing = "This computer cannot save messages: they are shown, but your clinic cannot see that \
+        you have read them. Please have its disk checked.";
     let held: Vec<_> =
         screen.left_out.iter().chain(&screen.talk.fault).chain(&screen.talk.losses).cloned().collect();
     refused
@@ -109,7 +109,7 @@ pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
         .chain(alarm(screen.audit, screen.is_shut_out()).map(|said| screen.named(said)))
 }
 
-/// What asks nothing of the patient, and so must hide nothing.
+/// Returns an informational notice that needs no action and must not displace other content.
 pub(super) fn aside(screen: &Screen) -> Option<String> {
     (screen.audit == Verdict::Restored && !screen.is_shut_out()).then(|| screen.named(RESTORED))
 }
@@ -117,38 +117,37 @@ pub(super) fn aside(screen: &Screen) -> Option<String> {
 fn ended(end: Ending, since: &str, call: &str) -> String {
     match end {
         Ending::Revoked => format!(
-            "Your clinic no longer watches over you through this computer: no messages come, emergencies neither, and no \
-             call for help goes there. If you need help, or this is a mistake, {call}."
+            "Your clinic no longer monitors you through this computer: it gets no messages or emergency \
+             alerts, and calls for help do not go through. If you need help, or this is a mistake, {call}."
         ),
         Ending::RunsAlready => {
-            "This program is open in another window already, and messages come there. You can close this one; if the \
-             other one is closed, they come here."
+            "This app is already open in another window, and messages arrive there. You can close this \
+             window. If you close the other one, messages arrive here."
                 .to_owned()
         }
         Ending::Displaced => format!(
-            "Messages come to another computer since {since}, and no longer to this one, emergencies neither. If that is a \
-             mistake, {call}."
+            "Since {since}, your messages and emergency alerts have gone to another computer instead of this \
+             one. If that is a mistake, {call}."
         ),
         Ending::Stranger => format!(
-            "NO MESSAGES come since {since}, emergencies neither: it is not your clinic that answers. It was told nothing. \
-             Please {call}."
+            "NO MESSAGES or emergency alerts since {since}: the computer that answered is not your clinic's. \
+             No data was sent to it. Please {call}."
         ),
         Ending::Unreadable | Ending::Misused => format!(
-            "NO MESSAGES come, emergencies neither: this program cannot use what it has kept on this computer. Please {call}."
+            "NO MESSAGES or emergency alerts can arrive: this app cannot use its saved data. Please {call}."
         ),
     }
 }
 
-/// What the clinic's gateway says no to, and what the patient can do about it.
+/// Explains a gateway refusal in everyday language, with what the patient can do.
 pub(super) fn refused(refusal: &Refusal) -> String {
     match refusal {
         Refusal::Clock { client, gateway, .. } => format!(
-            "The clocks of this computer and of your clinic differ by {}. If it is this computer that shows a wrong time, \
-             somebody should set it.",
+            "The clocks of this computer and of your clinic differ by {}. If this computer shows the wrong time, please correct it.",
             Readable(client.abs_diff(*gateway))
         ),
         Refusal::OldCopy { .. } => {
-            "An old copy of your clinic's computer answers. Please tell your clinic.".to_owned()
+            "This app reached an outdated clinic server. Please tell your clinic.".to_owned()
         }
         Refusal::Busy | Refusal::Storage | Refusal::Token => "Your clinic's computer is busy.".to_owned(),
         Refusal::CodeWrong { tries_left: 1.. } => wording::refusal(refusal, None),
@@ -157,10 +156,9 @@ pub(super) fn refused(refusal: &Refusal) -> String {
                 .to_owned()
         }
         Refusal::PairedElsewhere { .. } => {
-            "Your messages go to another computer. If it was replaced or lost, ask your clinic for \
-                                            a new code, and say so."
+            "Your messages go to another computer. If it was replaced or lost, ask your clinic for a new code and explain why."
                 .to_owned()
         }
-        _ => "This program and your clinic's do not fit together.".to_owned(),
+        _ => "This app is not compatible with your clinic's system.".to_owned(),
     }
 }

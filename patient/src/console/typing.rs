@@ -1,4 +1,4 @@
-//! Keys on the page of the conversation, where letters are those of a message. Help stays as near as it can be.
+//! Keyboard handling on the conversation page, where letters enter text. Calling for help must remain easy there.
 
 use std::{mem, path::PathBuf, time::Duration};
 
@@ -17,37 +17,39 @@ use super::{
 };
 use crate::conversation::{Draft, Source, Wish};
 
-/// So many times h, and nothing else, is no word: somebody wants help and does not see that it is being typed.
+/// This many consecutive presses of h call for help: the patient may not have noticed that the key is entering text.
 const CRY: usize = 3;
-/// Whoever pauses for less is still typing, perhaps with their eyes on the keys.
+/// After a pause shorter than this, the patient is assumed to be still typing and perhaps not looking at the screen.
 const PAUSE: Duration = Duration::from_secs(3);
-/// After so long without a key the next one is no part of the same word.
+/// A key pressed after a pause this long is not part of the previous word.
 const APART: Duration = Duration::from_secs(1);
-/// In the languages of the ward's pages.
+/// The word "help" in each language of the web interface.
 const HELP: [&str; 2] = ["help", "hilfe"];
-/// Wherever h is a letter.
+/// The instruction for calling for help, shown wherever the h key enters text.
 pub(super) const HOW_TO_CALL: &str = "To call for help press Esc, then h.";
 
-/// Whether a message is nothing but a call for help. That must not wait until somebody reads it.
+/// Whether a message is only "help" or repeated h. Such a message becomes a call for help, because it cannot wait for
+/// staff to read it.
 pub(super) fn is_cry(text: &str) -> bool {
     let word = text.trim().trim_end_matches(['!', '.']).to_lowercase();
     HELP.contains(&word.as_str()) || !word.is_empty() && word.chars().all(|c| c == 'h')
 }
 
-/// A path as people type it, or as a terminal does when a file is dropped on it.
+/// Parses a typed or drag-and-dropped file path, removing quotes and expanding `~/`.
 pub(super) fn source(typed: &str) -> Option<Source> {
     let path = Some(typed.trim().trim_matches(['\'', '"'])).filter(|path| !path.is_empty())?;
     let below_home = path.strip_prefix("~/").zip(std::env::home_dir());
     Some(Source::Path(below_home.map_or_else(|| PathBuf::from(path), |(rest, home)| home.join(rest))))
 }
 
-/// The keys of somebody who types, and may not look at the screen. It goes with the person from one clinic to another.
+/// Tracks the recent keys of a user who may be typing without looking at the screen. It carries over when the displayed
+/// clinic changes.
 #[derive(Default)]
 pub(super) struct Run {
-    /// When the last key came that was part of a text.
+    /// When the user last typed a key as text.
     at: Option<Monotonic>,
     last: Option<KeyCode>,
-    /// How often h was pressed in a row, and whether that goes on a word.
+    /// The number of consecutive h presses. `is_in_word` is true if they continue a word.
     cries: usize,
     is_in_word: bool,
 }
@@ -57,10 +59,11 @@ impl Run {
         Self { at: Some(now.mono), ..Self::default() }
     }
 
-    /// Takes a key in, and says whether it completes a cry. `is_apart`: there was a pause before it.
+    /// Records a key and returns whether repeated h presses now amount to a call for help. `is_apart` means that a
+    /// pause preceded the key.
     fn cries(&mut self, key: KeyCode, is_apart: bool, now: Now) -> bool {
         let before = self.last.replace(key);
-        // Who presses it again and again is not writing, but wants to confirm.
+        // Repeated Space or Enter is an attempt to confirm an alert, so it does not count as typing.
         if before != Some(key) || !matches!(key, KeyCode::Char(' ') | KeyCode::Enter) {
             self.at = Some(now.mono);
         }
@@ -69,7 +72,7 @@ impl Run {
                 !is_apart && before.and_then(|key| key.as_char()).is_some_and(char::is_alphanumeric);
         }
         self.cries = if is_h(key) { self.cries + 1 } else { 0 };
-        // "ahhh" is a word; a key that is held down gets through all the same.
+        // Inside a word such as "ahhh", require twice as many h presses. Holding the key still calls for help.
         self.cries >= if self.is_in_word { 2 * CRY } else { CRY }
     }
 }
@@ -78,12 +81,13 @@ const fn is_h(key: KeyCode) -> bool {
     matches!(key, KeyCode::Char('h' | 'H'))
 }
 
-/// Whether a key that comes now stands apart from those before. To be asked before the screen has taken note of it.
+/// Whether a pause precedes the current key press. Call this before the screen records the key.
 pub(super) fn is_apart(screen: &Screen, now: Now) -> bool {
     now.mono.since(screen.pressed) >= APART
 }
 
-/// Takes a key of somebody who has not noticed that something else has come over their text: it must confirm no emergency, and end no call.
+/// Intercepts keys from a user who keeps typing after another page has appeared, so that they neither confirm an alert
+/// nor cancel a call for help.
 pub(super) fn overtaken(screen: &mut Screen, key: KeyEvent, now: Now) -> Option<Act> {
     let is_typing = screen.talk.run.at.is_some_and(|at| now.mono.since(at) < PAUSE);
     let is_over = screen.reading.page != Page::Talk && !screen.is_typing();
@@ -93,13 +97,13 @@ pub(super) fn overtaken(screen: &mut Screen, key: KeyEvent, now: Now) -> Option<
     }
     let is_apart = is_apart(screen, now);
     screen.wakes(now);
-    // So that one that is held down is known as such afterwards.
+    // Record the key's time, so that a held key is later recognised as auto-repeat.
     screen.reading.is_meant(now);
     if key.code == KeyCode::Esc {
         screen.talk.run = Run::default();
         return Some(Act::Nothing);
     }
-    // A slow typist may call by mistake, which is the smaller harm.
+    // A slow typist may call for help by accident, which is safer than missing a real call.
     if screen.talk.run.cries(key.code, is_apart, now) || is_apart && is_h(key.code) {
         return Some(screen.call_for_help(now));
     }
@@ -108,7 +112,7 @@ pub(super) fn overtaken(screen: &mut Screen, key: KeyEvent, now: Now) -> Option<
     Some(Act::Nothing)
 }
 
-/// Takes note of a key where a code is typed, and says whether it calls for help.
+/// Records a key pressed during pairing code entry and returns whether it triggers a call for help.
 pub(super) fn calls_from_code(screen: &mut Screen, key: KeyCode, is_apart: bool, now: Now) -> bool {
     let run = &mut screen.talk.run;
     let is_sure = run.last == Some(KeyCode::Esc) && is_h(key);
@@ -175,7 +179,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, is_apart: bool, now: Now
             up => talk.top = up.or(talk.top),
         },
         (_, KeyCode::Down | KeyCode::PageDown) => talk.top = seen.down,
-        // Also from the line for a file: after one Esc, h calls.
+        // Esc leaves the page even from the attachment field, so that Esc then h always calls for help.
         (_, KeyCode::Esc) => {
             talk.run = Run::default();
             let read = screen.read_in_view();
@@ -185,7 +189,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, is_apart: bool, now: Now
         (Mode::File, KeyCode::Enter | KeyCode::Tab) => talk.mode = Mode::Text,
         (Mode::Text, KeyCode::Tab) => talk.mode = Mode::File,
         (Mode::Text, KeyCode::Enter) => return send(screen, now),
-        // Beside a text it is meant for that.
+        // Delete withdraws a message only if the draft is empty; otherwise the user probably meant to edit the draft.
         (Mode::Text, KeyCode::Delete) if talk.typed.text.is_empty() => {
             let newest = talk.own().next().map(|letter| letter.id);
             talk.mode = newest.map_or(Mode::Text, Mode::Withdraw);
@@ -203,7 +207,7 @@ fn send(screen: &mut Screen, now: Now) -> Act {
         return screen.call_for_help(now);
     }
     if talk.sent.is_some() {
-        screen.say("This computer is still storing the message before. Press Enter again in a moment.", now);
+        screen.say("This computer is still storing the previous message. Press Enter again in a moment.", now);
         return Act::Nothing;
     }
     if talk.typed.text.trim().is_empty() && file.is_none() {

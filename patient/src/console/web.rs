@@ -1,5 +1,5 @@
-//! The same on a page of this computer's browser, in large type. What it says and what may be said back is decided where the terminal's
-//! screen decides it. The address has a secret in it: no other website can guess it.
+//! Serves the patient's interface as a large-type page for this computer's browser. It shares its state and logic with
+//! the terminal interface. The URL contains a random secret, so other websites cannot reach it.
 
 mod talk;
 
@@ -53,40 +53,41 @@ use crate::{
     wording::moment,
 };
 
-/// Longest that somebody can say.
+/// Maximum body size of an action request from the page, in bytes.
 const LONGEST: usize = 4_096;
-/// Longest message with its file. What is too long by a little is refused further on, with a sentence.
+/// Maximum request size for a message with its attachment. The margin lets a slightly oversized file be rejected later
+/// with a readable error.
 const LARGEST: usize = MAX_FILE as usize + (1 << 20);
-/// Messages on the page.
+/// Maximum number of alerts listed on the page.
 const MESSAGES: usize = 50;
 
-/// What somebody says on the page.
+/// An action that the patient takes on the browser page.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "say", rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Said {
-    /// They need help, or none any more.
+    /// Calls for help, or cancels the call.
     Help {
         needed: bool,
     },
-    /// They have read this.
+    /// Confirms that the patient has read an alert.
     Read {
         alert: String,
     },
-    /// The code that the clinic gave them.
+    /// Submits the pairing code from the clinic.
     Code {
         code: String,
     },
-    /// They want messages again, or that it is tried now.
+    /// Reconnects to the gateway now.
     Return {},
-    /// A button of provisioning.
+    /// Presses a button in the provisioning section.
     Setup {
         key: char,
     },
-    /// They want to see this one of their clinics.
+    /// Switches to the clinic with this index.
     Clinic {
         at: usize,
     },
-    /// They have read this message of the conversation.
+    /// Marks a conversation message as read.
     Seen {
         message: String,
     },
@@ -94,7 +95,7 @@ pub(super) enum Said {
         message: String,
     },
     Older {},
-    /// It names its clinic: another may have come to the front while a file was on its way.
+    /// Sends a message. It names its clinic, because the displayed clinic may change during an upload.
     #[serde(skip)]
     Write {
         clinic: usize,
@@ -102,11 +103,11 @@ pub(super) enum Said {
     },
 }
 
-/// The page.
+/// The browser front end and its local HTTP server.
 pub(super) struct Web {
     url: String,
     signpost: Option<Signpost>,
-    /// What was said in the terminal, since no page was open.
+    /// The last alert that was printed to the terminal because no browser page was open.
     printed: Option<AlertId>,
     stands: watch::Sender<String>,
     files: watch::Sender<Vec<(String, Enclosure)>>,
@@ -120,7 +121,8 @@ impl Drop for Web {
     }
 }
 
-/// A file for this user alone that leads to the page: everybody on the computer can read what a browser is started with.
+/// An owner-only HTML file that redirects to the page. It keeps the secret URL out of the browser's command line, which
+/// other users can read.
 struct Signpost(PathBuf);
 
 impl Signpost {
@@ -157,7 +159,7 @@ impl Door {
 }
 
 impl Web {
-    /// Serves the page on this computer alone, and opens it.
+    /// Serves the page on the loopback interface and opens it in the browser.
     pub(super) async fn open() -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let mut secret = [0; 16];
@@ -200,7 +202,7 @@ impl Web {
         Ok(web)
     }
 
-    /// Opens the page. Where there is no desktop, somebody does it.
+    /// Opens the page in the browser. Without a desktop, the user must open the printed URL.
     fn show(&self) {
         let Some(Signpost(path)) = &self.signpost else { return };
         let mut opener = Command::new("xdg-open");
@@ -212,10 +214,11 @@ impl Web {
         self.said.recv().await
     }
 
-    /// Tells the page how everything stands, if that has changed. An emergency is also told to whoever has closed it.
+    /// Pushes state changes to the page. If no page is open, prints an emergency alert to the terminal and reopens the
+    /// browser.
     pub(super) fn tell(&mut self, screen: &Screen, now: Now) -> io::Result<()> {
         let pressing = screen.messages.next();
-        // One that listens is the door's own.
+        // The server itself holds one receiver, so any further receiver is an open page.
         let is_open = self.stands.receiver_count() > 1;
         if let Some(message) = pressing.filter(|next| !is_open && self.printed != Some(next.notice.id)) {
             self.printed = Some(message.notice.id);
@@ -249,7 +252,7 @@ async fn say_it(State(door): State<Arc<Door>>, Json(said): Json<Said>) -> impl I
     door.pass(said)
 }
 
-/// What the page shows.
+/// Builds the JSON state that the page renders.
 fn stands(screen: &Screen, now: Now) -> Value {
     let id = screen.patient.clone().or_else(|| screen.asked_for.clone()).unwrap_or_default();
     let asks = match &screen.standing {
@@ -298,13 +301,13 @@ fn stands(screen: &Screen, now: Now) -> Value {
     })
 }
 
-/// What the terminal's screen says, without the keys to press there: the page has buttons.
+/// Removes "Press ..." instructions from terminal text, because the browser page has buttons instead.
 fn without_keys(said: &str) -> String {
     let sentences = said.split_inclusive(". ").filter(|sentence| !sentence.starts_with("Press "));
     sentences.collect::<String>().trim_end().to_owned()
 }
 
-/// Carries out what somebody said, as far as the screen can.
+/// Applies an action from the page to the screen state and returns any work for the main loop.
 pub(super) fn take(screen: &mut Screen, said: Said, now: Now) -> Act {
     screen.wakes(now);
     screen.forget_hint();
@@ -343,18 +346,18 @@ mod tests {
     };
 
     #[test]
-    fn the_page_of_a_discharged_patient_has_no_call_and_no_button_that_cannot_work() {
+    fn discharged_page_has_no_call_or_unusable_buttons() {
         let mut screen = connected();
         screen.see(&AgentEvent::Help(Call::Heard), NOW);
         assert_eq!(stands(&screen, NOW)["can_call"], true);
         stop(&mut screen, Ending::Revoked, "Off.");
         let page = stands(&screen, NOW);
         assert_eq!(json!([page["call"], page["can_call"], page["can_return"]]), json!([null, false, false]));
-        assert!(page["stands"].as_str().unwrap().contains("no longer watches over you"), "{page}");
+        assert!(page["stands"].as_str().unwrap().contains("no longer monitors you"), "{page}");
     }
 
     #[test]
-    fn the_secret_reaches_the_browser_in_a_file_that_nobody_else_reads_and_that_goes_at_the_end() {
+    fn redirect_file_is_private_and_deleted_on_drop() {
         let signpost = Signpost::to("http://127.0.0.1:1/secret/").unwrap();
         let path = signpost.0.clone();
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);

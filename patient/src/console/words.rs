@@ -1,4 +1,4 @@
-//! Messages and the patient's own devices, in a patient's words. No file, no drawing.
+//! Describes messages and the patient's devices in everyday language. Does no I/O or rendering.
 
 use std::time::Duration;
 
@@ -13,18 +13,18 @@ use protocol::{
 use super::state::Screen;
 use crate::wording::{before, moment};
 
-/// Charge from which on the patient is asked for more, in percent.
+/// Battery percentage at or below which the patient is asked to charge the device.
 const LOW_BATTERY: u8 = 15;
-/// What the gateway said longer ago about the patient's devices is not how they stand now: it says it every five seconds, and what is
-/// measured each second may be shown for twelve.
+/// Age at which a device report is stale. The gateway reports every five seconds, and a once-per-second measurement may
+/// be displayed for at most twelve.
 const OWN_LIMIT: Duration = Duration::from_secs(11);
 
-/// How clinics begin a call-off for which nobody typed a text, before the quoted beginning of what is called off.
+/// The prefix of the gateway's default cancellation text. An excerpt of the cancelled alert follows it.
 const NAMED: &str = "Called off: \"";
-/// What released ones say in its place.
+/// The default cancellation text of earlier gateway releases.
 const UNNAMED: &str = "The earlier alert is called off.";
 
-/// What a call-off says beside that it is one, and of what; nothing if that is all.
+/// Returns the explanation that staff added to a cancellation, or `None` if it has only the default text.
 pub(super) fn own_words<'a>(call_off: &'a str, called_off: &str) -> Option<&'a str> {
     let whole = |text: &str| begin(text, usize::MAX);
     let names = |quoted: &str| whole(called_off).starts_with(whole(quoted).trim_end_matches(['.', ' ', '…']));
@@ -34,8 +34,8 @@ pub(super) fn own_words<'a>(call_off: &'a str, called_off: &str) -> Option<&'a s
     Some(own).filter(|own| !own.is_empty() && *own != UNNAMED)
 }
 
-/// What a call-off says of a message that never came here: which one it was, if the clinic's release names it, and what it says
-/// beside.
+/// Returns the useful part of a cancellation whose alert was never received: any excerpt of that alert and any
+/// explanation.
 pub(super) fn unknown_called_off(call_off: &str) -> Option<String> {
     match call_off.trim() {
         "" | UNNAMED => None,
@@ -44,13 +44,14 @@ pub(super) fn unknown_called_off(call_off: &str) -> Option<String> {
     }
 }
 
-/// The same in the list. A text that names nothing would look like news about something else.
+/// Returns the list entry for a cancellation whose alert was never received. Text that does not identify the alert is
+/// replaced, because it could seem to cancel another one.
 pub(super) fn unknown_call_off(call_off: &str) -> &str {
     let text = call_off.trim();
-    if text.starts_with(NAMED) { text } else { "Nothing to do: called off before it came here" }
+    if text.starts_with(NAMED) { text } else { "Nothing to do: cancelled before it arrived" }
 }
 
-/// What is to be read beside the message that is open.
+/// Summarises the unread messages other than the open one.
 pub(super) fn news(screen: &Screen) -> Option<String> {
     let open = screen.open_message().into_iter().flat_map(|open| screen.messages.together(open.notice.id));
     let open: Vec<_> = open.map(|message| message.notice.id).collect();
@@ -70,7 +71,7 @@ pub(super) fn news(screen: &Screen) -> Option<String> {
     (!said.is_empty()).then(|| said.join(", "))
 }
 
-/// The patient's own devices: how they stand, and what they measure. Nothing if there are none.
+/// Returns the status and readings of the patient's devices as text, or `None` if there is no device.
 pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
     let (vitals, told) = screen.own.as_ref()?;
     let is_told = now.mono.since(*told) < OWN_LIMIT;
@@ -85,7 +86,7 @@ pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
         None if battery.is_none() => return None,
         None => ("has not measured yet".to_owned(), None),
         Some(age) if is_measuring => (worn(vitals).to_owned(), Some(format!("last measured {}", ago(age)))),
-        Some(age) => (format!("sends nothing since {}", moment(before(now.wall, age), now.wall)), None),
+        Some(age) => (format!("no readings since {}", moment(before(now.wall, age), now.wall)), None),
     };
     let stands = [Some(state), battery, last].into_iter().flatten();
     let value = |name: &str, known: &[KnownQuantity], digits: usize, unit: &str| {
@@ -104,7 +105,7 @@ pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
         value("pulse", &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE], 0, ""),
         value("oxygen", &[KnownQuantity::SPO2], 0, "\u{a0}%"),
         value("temperature", &[KnownQuantity::BODY_TEMPERATURE], 1, ""),
-        // It is cooler than the body, and must not be taken for that.
+        // Label skin temperature separately: it is lower than body temperature and must not be mistaken for it.
         value("skin", &[KnownQuantity::SKIN_TEMPERATURE], 1, "\u{a0}°C"),
     ];
     let mut values: Vec<_> = values.into_iter().flatten().filter(|_| is_measuring).collect();
@@ -117,7 +118,7 @@ pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
     Some((stands.collect::<Vec<_>>().join(", "), values.join("    ")))
 }
 
-/// Whether it is on the body, as far as its readings say so.
+/// Describes whether the device is being worn, based on its sensor readings.
 fn worn(vitals: &OwnVitals) -> &'static str {
     let of_the_body = [KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE, KnownQuantity::SPO2];
     let mut readings = vitals
@@ -138,7 +139,7 @@ fn worn(vitals: &OwnVitals) -> &'static str {
     }
 }
 
-/// `2 s ago`.
+/// Formats an age, for example `2 s ago`.
 pub(super) fn ago(age: Duration) -> String {
     format!("{} ago", span(age))
 }

@@ -1,4 +1,5 @@
-//! The folder of a conversation, and the pictures and documents in it. A file has its name only when it is whole and checked.
+//! Stores a conversation's attachments in its directory. A file gets its final name only when it is complete and
+//! verified.
 
 use std::{
     fs::{self, DirBuilder, File},
@@ -15,9 +16,10 @@ use protocol::{
 
 use super::Source;
 
-/// How the name of such a folder begins.
+/// Name prefix of conversation directories.
 pub(crate) const FOLDER: &str = "conversation-";
-/// An empty file in a folder of earlier keys: the patient knows what was left in it.
+/// An empty marker file in an earlier pairing's conversation directory, showing that any unsent messages have been
+/// reported.
 const LEFT: &str = "left";
 
 pub(super) struct Files {
@@ -25,14 +27,15 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// The folder is named after both sides' keys: after another pairing, what was written before is neither shown nor sent.
+    /// Derives the conversation directory from both parties' keys, so that messages from an earlier pairing are neither
+    /// shown nor sent.
     pub(super) fn of(store: &Path, Parties { gateway, patient, computer }: &Parties) -> Self {
         let parties = [&gateway.to_bytes()[..], patient.as_str().as_bytes(), &computer.to_bytes()];
         let store = std::path::absolute(store).unwrap_or_else(|_| store.to_owned());
         Self { folder: store.join(format!("{FOLDER}{}", mark(&parties))) }
     }
 
-    /// The folders of other keys beside this one, each only the first time that it is asked for.
+    /// Returns the conversation directories of earlier pairings, and marks them so that each is returned only once.
     pub(super) fn newly_left(&self) -> Vec<PathBuf> {
         let beside = fs::read_dir(self.folder.with_file_name("")).into_iter().flatten().flatten();
         let named =
@@ -51,7 +54,8 @@ impl Files {
         self.folder.join(format!("{}.part", mark(&[id.as_bytes()])))
     }
 
-    /// Bytes that are here. Of a part only whole chunks count, and never the last: that one has the file checked.
+    /// Returns how many bytes of an attachment are stored. A partial file counts only whole chunks and never the final
+    /// one, whose arrival triggers verification.
     pub(super) fn held(&self, id: MessageId, file: &Attachment) -> u32 {
         let length = |path: PathBuf| path.metadata().ok().and_then(|found| u32::try_from(found.len()).ok());
         if length(self.path(id, file)) == Some(file.size()) {
@@ -60,14 +64,15 @@ impl Files {
         length(self.part(id)).unwrap_or(0).min(file.size().saturating_sub(1)) / CHUNK * CHUNK
     }
 
-    /// Copies in what the patient sends: the original may change or go before it has left.
+    /// Stores a copy of an outgoing attachment, because the original may change or be deleted before it is uploaded.
     pub(super) fn keep(&self, id: MessageId, file: &Attachment, bytes: &[u8]) -> io::Result<()> {
         let part = open_private(&self.part(id))?;
         part.write_all_at(bytes, 0)?;
         self.finish(&part, id, file)
     }
 
-    /// Adds what has come. Nothing is synced before the end: a part that a power cut has spoilt fails the check, and comes again.
+    /// Appends a downloaded chunk. The file is synced only when complete: if a power cut corrupts it, verification
+    /// fails and it is downloaded again.
     pub(super) fn add(&self, chunk: &Chunk, file: &Attachment) -> io::Result<u32> {
         let (path, end) = (self.part(chunk.message), u64::from(chunk.offset) + chunk.bytes.0.len() as u64);
         let part = open_private(&path)?;
@@ -78,7 +83,7 @@ impl Files {
         }
         if !file.is(&fs::read(&path)?) {
             fs::remove_file(&path)?;
-            return Err(io::Error::new(ErrorKind::InvalidData, "a file has come damaged"));
+            return Err(io::Error::new(ErrorKind::InvalidData, "a file arrived damaged"));
         }
         self.finish(&part, chunk.message, file).map(|()| file.size())
     }
@@ -95,7 +100,7 @@ impl Files {
         Ok(Chunk { message: id, offset, bytes: Private(bytes) })
     }
 
-    /// Deletes what is here of these messages. What stays is tried again at the next start.
+    /// Deletes the attachments of these messages. Failed deletions are retried at the next start.
     pub(super) fn delete(&self, ids: &[MessageId]) {
         if ids.is_empty() {
             return;
@@ -106,18 +111,18 @@ impl Files {
             if marks.iter().any(|mark| name.as_encoded_bytes().starts_with(mark.as_bytes()))
                 && let Err(error) = fs::remove_file(entry.path())
             {
-                tracing::warn!(%error, "the file of a withdrawn message stays");
+                tracing::warn!(%error, "cannot delete the attachment of a withdrawn message");
             }
         }
     }
 }
 
-/// Short enough for a path that people read.
+/// Returns a hash short enough for a readable file name.
 fn mark(parts: &[&[u8]]) -> String {
     hex::encode(sha256("conversation file", parts)).chars().take(12).collect()
 }
 
-/// Opens a file of the folder to write, making both if they are not there.
+/// Opens an owner-only file for writing, creating it and its directory if necessary.
 pub(super) fn open_private(path: &Path) -> io::Result<File> {
     match DirBuilder::new().mode(0o700).create(path.with_file_name("")) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
@@ -125,16 +130,16 @@ pub(super) fn open_private(path: &Path) -> io::Result<File> {
     }
 }
 
-/// What a file to attach is, and its bytes; or why not, for a person.
+/// Loads a file to attach and returns its metadata and contents, or an error message for the patient.
 pub(super) fn load(source: Source) -> Result<(Attachment, Vec<u8>), String> {
     let (name, bytes) = match source {
         Source::Bytes(name, Private(bytes)) => (name, bytes),
         Source::Path(path) => {
             let unread = |error: io::Error| format!("the file cannot be read: {error}");
             let found = path.metadata().map_err(unread)?;
-            // A pipe would be waited on for ever.
+            // Accept only regular files, because reading a pipe could block forever.
             if !found.is_file() {
-                return Err("that is no file; name a picture or a document".to_owned());
+                return Err("the path is not a file; choose a picture or a document".to_owned());
             }
             Attachment::size_of(found.len()).map_err(|why| why.to_string())?;
             (path.to_string_lossy().into_owned(), host::file::read(&path, MAX_FILE as usize).map_err(unread)?)

@@ -1,5 +1,5 @@
-//! The records of a conversation in a file that only grows. A batch is its length, a checksum and its records, each behind its own length:
-//! it counts whole or not at all.
+//! The append-only log of a conversation. Each batch consists of a length, a checksum and length-prefixed records, and
+//! is applied completely or not at all.
 
 use std::{
     fs::{self, File},
@@ -17,14 +17,14 @@ const CHECKSUM: usize = 8;
 
 pub(super) struct Log {
     path: PathBuf,
-    /// Where the last whole batch ends.
+    /// File offset of the end of the last valid batch.
     end: u64,
-    /// Where a copy goes before anything is cut off, if what follows `end` is more than a torn batch.
+    /// Where to back up the log before truncating it. Set if the damage after `end` is more than an interrupted write.
     copy: Option<PathBuf>,
 }
 
 impl Log {
-    /// Gives all records of the log in a folder to `take`. It writes nothing: a disk that is full can still be read.
+    /// Opens the log in `folder` and passes each record to `take`. Writes nothing, so it works on a full disk.
     pub(super) fn open(folder: &Path, mut take: impl FnMut(Record)) -> io::Result<Self> {
         let path = folder.join("log");
         let bytes = match fs::read(&path) {
@@ -34,13 +34,13 @@ impl Log {
         let mut rest = &*bytes;
         while let Some((mut batch, after)) = whole_batch(rest) {
             while let Some((record, more)) = part(batch) {
-                let unknown = |_| io::Error::other("a newer version of this program has written it");
+                let unknown = |_| io::Error::other("the conversation was saved by a newer version of this app");
                 take(Record::decode(record).map_err(unknown)?);
                 batch = more;
             }
             rest = after;
         }
-        // A power cut tears only the last one.
+        // A power cut can damage only the last batch, so a valid batch after the damage indicates corruption.
         let is_damaged = (1..rest.len()).any(|at| rest.get(at..).and_then(whole_batch).is_some());
         let copy = is_damaged.then(|| folder.join(format!("log-damaged-{}", hex::encode(checksum(&bytes)))));
         Ok(Self { path, end: (bytes.len() - rest.len()) as u64, copy })
@@ -50,7 +50,7 @@ impl Log {
         self.copy.is_some()
     }
 
-    /// Once this returns they survive a power cut.
+    /// Appends records and syncs them to disk, so that they survive a power cut.
     pub(super) fn append(&mut self, records: &[Record]) -> io::Result<()> {
         let body: Vec<u8> = records.iter().flat_map(|record| framed(&record.encode())).collect();
         let batch = framed(&[&checksum(&body)[..], &body].concat());
@@ -61,11 +61,11 @@ impl Log {
             self.sync_folders()?;
             self.copy = None;
         }
-        // What a power cut has torn goes now.
+        // Truncate any incomplete batch left by a power cut.
         file.set_len(self.end)?;
         let written = file.write_all_at(&batch, self.end).and_then(|()| file.sync_data());
         let written = written.and_then(|()| if self.end == 0 { self.sync_folders() } else { Ok(()) });
-        // Somebody who is told that it was not kept must not see it sent after the next start.
+        // Roll back a failed write, so that a message reported as not saved is not sent after a restart.
         written.inspect_err(|_| drop(file.set_len(self.end)))?;
         self.end += batch.len() as u64;
         Ok(())

@@ -1,5 +1,5 @@
-//! Keeps one conversation: drives its [`Thread`], and puts each change on the disk before anybody hears of it. It blocks, and has a thread
-//! of its own.
+//! The conversation worker: drives one conversation's [`Thread`] and stores each change before reporting it. It blocks
+//! on the disk, so it runs on its own OS thread.
 
 use std::{collections::HashMap, io, path::Path, sync::Arc, time::Duration};
 
@@ -27,51 +27,51 @@ use crate::{
     wording::sentence,
 };
 
-/// How often it is told how far a file, or a long past, has come.
+/// Minimum interval between progress updates while transferring a file or a long history.
 const PROGRESS: Duration = Duration::from_millis(250);
-/// How often in one run a file may come damaged.
+/// The number of corrupt downloads of an attachment after which it is abandoned until the next start.
 const TRIES: u8 = 3;
 
-/// What the scribe is told.
+/// An input to the conversation worker.
 #[derive(Debug)]
 pub(crate) enum Order {
-    /// The session of this number has begun, with a gateway that converses.
+    /// The session with this number started, with a gateway that supports conversations.
     Begin(u64, VerifyingKey),
-    /// The body of a CONSULT.
+    /// The body of a CONSULT message received from the gateway.
     Heard(Private),
-    /// Some seconds have passed.
+    /// A periodic tick, every few seconds, that triggers retries.
     Tick,
     Wish(Wish),
 }
 
-/// What it tells.
+/// An output of the conversation worker or the audit task.
 #[derive(Debug)]
 pub(crate) enum Output {
-    /// To be said, if the session of this number still lasts.
+    /// A request to send to the gateway, if the session with this number is still open.
     Ask(u64, Request),
-    /// The auditor's: to be said in any session.
+    /// A request from the audit task, which may be sent in any session.
     Audit(Private),
     Tell(AgentEvent),
 }
 
-/// What a scribe works with.
+/// The resources and settings of the conversation worker.
 pub(crate) struct Desk {
-    /// Locked as long as the scribe may write.
+    /// The data directory, held so that it stays locked while the worker may write.
     pub(crate) store: Arc<Store>,
     pub(crate) binding: Binding,
     pub(crate) clock: Clock,
-    /// Whether what comes counts as read at once.
+    /// Whether to mark incoming messages as read automatically.
     pub(crate) reads_all: bool,
     pub(crate) output: mpsc::Sender<Output>,
 }
 
 impl Desk {
-    /// Works until no more orders can come.
+    /// Runs the conversation worker until its command channel closes.
     pub(crate) fn work(self, mut orders: mpsc::Receiver<Order>) {
         let Binding { patient, identity, gateway, former, .. } = &self.binding;
         let Some(key) = &identity.receipts else { return };
         let parties = Parties {
-            // The key of the pairing: it names the folder for good.
+            // Use the gateway's key from pairing time, so that key rotation does not change the directory name.
             gateway: former.first().unwrap_or(&gateway.alerts).clone(),
             patient: patient.clone(),
             computer: key.verifying_key(),
@@ -111,7 +111,7 @@ impl Desk {
     }
 
     fn tell(&self, event: AgentEvent) {
-        // An agent that has ended wants to know nothing more.
+        // Ignore a closed channel, which means that the agent has stopped.
         self.output.blocking_send(Output::Tell(event)).ok();
     }
 
@@ -131,15 +131,15 @@ struct Scribe<'a> {
     log: Log,
     files: Files,
     session: Option<u64>,
-    /// How many messages screens want.
+    /// How many of the newest messages to include in each snapshot.
     window: usize,
-    /// The state of each message as it was told last, and whether its file was whole.
+    /// The last reported status of each message, and whether its attachment was complete.
     told: HashMap<MessageId, (Status, bool)>,
     told_at: Monotonic,
     has_untold: bool,
-    /// Whether the patient was told that something does not work.
+    /// Whether a messaging fault has been reported to the patient and not yet cleared.
     is_faulty: bool,
-    /// How often the file of a message has come damaged.
+    /// The number of corrupt downloads of each message's attachment.
     damaged: HashMap<MessageId, u8>,
 }
 
@@ -168,7 +168,7 @@ impl<'a> Scribe<'a> {
         let gone = scribe.told.iter().filter(|(_, (status, _))| *status == Status::Withdrawn);
         scribe.files.delete(&gone.map(|(id, _)| *id).collect::<Vec<_>>());
         if !scribe.told.is_empty() {
-            // A crash may have come between keeping and telling.
+            // Report unread messages again, in case the client crashed after storing them but before reporting them.
             for id in scribe.thread.unread() {
                 scribe.told.remove(&id);
             }
@@ -176,12 +176,14 @@ impl<'a> Scribe<'a> {
         }
         if scribe.log.is_damaged() {
             desk.lose(
-                "The conversation is damaged on this computer; a copy is kept. What the clinic has comes again. What was not sent \
-                 yet may be missing: please look, and write it again.",
+                "The conversation saved on this computer is damaged; a copy is kept. Messages will be \
+                 downloaded from the clinic again. Unsent messages may be missing: please check, and write \
+                 them again.",
             );
         }
         if scribe.files.newly_left().iter().any(|folder| has_unsent(folder, parties)) {
-            desk.lose("What was not sent yet before this computer's new set-up will not be sent. Please write it again.");
+            desk.lose("Messages that were still unsent when this computer was set up again will not be sent. \
+                Please write them again.");
         }
         Ok(scribe)
     }
@@ -199,7 +201,7 @@ impl<'a> Scribe<'a> {
                 return self.thread.begin();
             }
             Order::Tick => {
-                // A session that was lost in the middle of something has told nothing since.
+                // Publish any changes left unreported when a session dropped during a transfer.
                 if self.has_untold {
                     self.tell();
                 }
@@ -225,11 +227,11 @@ impl<'a> Scribe<'a> {
         }
     }
 
-    /// The session goes on: it is also the way of emergencies.
+    /// Pauses messaging and reports the error. The session stays open, because it also carries emergency alerts.
     fn fail(&mut self, error: &io::Error) {
         self.thread.pause();
         if !std::mem::replace(&mut self.is_faulty, true) {
-            let why = format!("messages are held up on this computer ({error}); it is tried again");
+            let why = format!("messages are delayed by a problem on this computer ({error}); trying again");
             self.desk.tell(AgentEvent::ConversationFault(Some(said(&why))));
         }
     }
@@ -237,9 +239,9 @@ impl<'a> Scribe<'a> {
     fn hear(&mut self, body: &Private) -> io::Result<()> {
         match self.thread.hear(body).map_err(|fault| io::Error::other(fault.to_string()))? {
             Heard::Records(records) => {
-                // Telling looks at every message, which a long past must not have done for each of its pages.
+                // Publishing a snapshot scans every message, so avoid doing it for each page of a long history.
                 let is_news = (1..=PAGE as usize).contains(&records.len());
-                // Without a record it may be how far a file has gone.
+                // A response without records may still carry upload progress.
                 self.has_untold |= !records.is_empty() || !self.told.is_empty();
                 self.keep(records)?;
                 if is_news {
@@ -258,7 +260,7 @@ impl<'a> Scribe<'a> {
         Ok(())
     }
 
-    /// A chunk was not taken. The error comes back as long as it is tried again.
+    /// Handles a chunk that could not be stored or verified. Returns the error unless the download is now abandoned.
     fn miss(&mut self, id: MessageId, error: io::Error) -> io::Result<()> {
         self.look_at_file(id);
         let tries = self.damaged.entry(id).or_default();
@@ -266,12 +268,14 @@ impl<'a> Scribe<'a> {
         if *tries < TRIES {
             return Err(error);
         }
-        // So the thread asks for it no more, and for the other files; `letter` knows better.
+        // Mark the file as complete so that synchronisation moves on to other files. The interface still shows it as
+        // not received.
         self.thread.holds(id, u32::MAX);
         if std::mem::take(&mut self.is_faulty) {
             self.desk.tell(AgentEvent::ConversationFault(None));
         }
-        self.desk.lose("A file comes damaged again and again, and is given up until the next start. Ask your clinic to send it anew.");
+        self.desk.lose("A file keeps arriving damaged and will not be downloaded again until this app \
+            restarts. Ask your clinic to resend it.");
         Ok(())
     }
 
@@ -325,7 +329,7 @@ impl<'a> Scribe<'a> {
         self.keep(vec![record.map_err(|fault| io::Error::other(fault.to_string()))?])
     }
 
-    /// Asks what is next, and tells what is untold if nothing is, or if it has waited.
+    /// Sends the next request to the gateway, and publishes pending changes when idle or when a progress update is due.
     fn go_on(&mut self) {
         let request = self.session.and_then(|session| Some((session, self.next_request()?)));
         let is_idle = request.is_none();
@@ -339,7 +343,7 @@ impl<'a> Scribe<'a> {
 
     fn next_request(&mut self) -> Option<Request> {
         if self.desk.reads_all && self.thread.unread().len() > 0 {
-            // It is told as it came before it is told as read.
+            // Report each message as delivered before reporting it as read.
             self.tell();
             self.obey(Order::Wish(Wish::ReadAll));
         }
@@ -348,7 +352,7 @@ impl<'a> Scribe<'a> {
             Step::Upload(id, offset) => {
                 let chunk = self.files.chunk(id, self.thread.attachment(id)?, offset);
                 let chunk = chunk.inspect_err(|error| {
-                    // One that is gone is not tried again, and holds up no other.
+                    // Recheck the attachment, so that a missing file is not retried and does not block other uploads.
                     self.look_at_file(id);
                     self.fail(error);
                 });
@@ -371,7 +375,7 @@ impl<'a> Scribe<'a> {
             self.thread.lines().rev().take(self.window).map(|line| self.letter(&line)).collect();
         shown.reverse();
         let (older, unread) = (all - shown.len(), self.thread.unread().len());
-        // Only what gets somewhere shows that it works again.
+        // Clear the fault only when a message has made progress, which shows that messaging works again.
         if !changed.is_empty() && std::mem::take(&mut self.is_faulty) {
             self.desk.tell(AgentEvent::ConversationFault(None));
         }
@@ -391,7 +395,8 @@ impl<'a> Scribe<'a> {
     }
 }
 
-/// Whether the conversation in a folder has something that never left. Reading checks no signature, so any parties will do.
+/// Whether the conversation in `folder` has unsent messages. Loading verifies no signatures, so `parties` need not
+/// match.
 fn has_unsent(folder: &Path, parties: &Parties) -> bool {
     let mut thread = Thread::new(parties.clone());
     Log::open(folder, |record| thread.apply(record)).is_ok()
@@ -409,7 +414,7 @@ fn new_id() -> MessageId {
 }
 
 fn unkept(error: &io::Error) -> String {
-    format!("this computer cannot store it ({error}); free some space and try again")
+    format!("this computer cannot store the message ({error}); free some space and try again")
 }
 
 fn said(why: &str) -> String {

@@ -1,4 +1,4 @@
-//! A scribe without a gateway.
+//! Tests of the conversation worker without a gateway.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-/// What a scribe tells that is given these wishes.
+/// Runs a conversation worker on these actions and returns the events that it emits.
 fn told(store: &Arc<Store>, binding: &Binding, wishes: Vec<Wish>) -> Vec<AgentEvent> {
     let ((orders, taken), (output, mut said)) = (mpsc::channel(16), mpsc::channel(64));
     wishes.into_iter().for_each(|wish| orders.try_send(Order::Wish(wish)).unwrap());
@@ -46,7 +46,7 @@ fn say() -> Wish {
 }
 
 #[test]
-fn of_ten_thousand_messages_a_screen_gets_the_newest_and_more_when_it_asks() {
+fn long_history_is_loaded_in_batches_from_newest() {
     let (_parent, store, binding, parties) = paired();
     let (thread, key) = (Thread::new(parties.clone()), binding.identity.receipts.as_ref().unwrap());
     let record = |number: u128| {
@@ -64,7 +64,7 @@ fn of_ten_thousand_messages_a_screen_gets_the_newest_and_more_when_it_asks() {
 }
 
 #[test]
-fn a_log_that_cannot_be_read_is_said_and_nothing_is_written_over_it() {
+fn unreadable_log_is_reported_and_not_overwritten() {
     let (_parent, store, binding, parties) = paired();
     std::fs::create_dir_all(Files::of(store.path(), &parties).folder.join("log")).unwrap();
     let told = told(&store, &binding, vec![say()]);
@@ -75,7 +75,7 @@ fn a_log_that_cannot_be_read_is_said_and_nothing_is_written_over_it() {
 }
 
 #[test]
-fn a_factory_reset_erases_words_and_files() {
+fn factory_reset_erases_messages_and_attachments() {
     let (_parent, store, binding, parties) = paired();
     told(&store, &binding, vec![say()]);
     let folder = Files::of(store.path(), &parties).folder;
@@ -89,7 +89,7 @@ fn losses(told: &[AgentEvent]) -> usize {
 }
 
 #[test]
-fn damage_in_the_middle_of_the_log_is_said_and_a_copy_is_kept() {
+fn corrupt_log_is_reported_and_backed_up() {
     let (_parent, store, binding, parties) = paired();
     told(&store, &binding, vec![say(), say()]);
     let folder = Files::of(store.path(), &parties).folder;
@@ -102,7 +102,7 @@ fn damage_in_the_middle_of_the_log_is_said_and_a_copy_is_kept() {
 }
 
 #[test]
-fn what_a_new_pairing_leaves_unsent_is_said_once() {
+fn unsent_messages_are_reported_once_after_new_pairing() {
     let (_parent, store, before, _) = paired();
     told(&store, &before, vec![say()]);
     let after = binding("P001", "D001");

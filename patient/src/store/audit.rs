@@ -1,4 +1,4 @@
-//! What this computer knows of the clinic's journal (`audit.json`). It belongs to one pairing; the next begins anew.
+//! Stores the verification state of the clinic's journal (`audit.json`). Each new pairing starts with an empty state.
 
 use audit::witness::Memory;
 use protocol::{id::PatientId, time::UnixMillis};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Binding, IDENTITY, Store, StoreError};
 
 pub(super) const AUDIT: &str = "audit.json";
-/// The last one that had evidence and is of an earlier pairing, or that could not be read.
+/// Backup of the last audit file that was unreadable or held evidence of tampering from an earlier pairing.
 pub(super) const EARLIER: &str = "audit-earlier.json";
 
 #[derive(Serialize, Deserialize)]
@@ -26,7 +26,7 @@ impl KeptAudit {
 }
 
 impl Store {
-    /// What is known under this pairing.
+    /// Loads the audit state of the current pairing.
     #[must_use]
     pub fn audit(&self, binding: &Binding) -> Memory {
         let new = KeptAudit::of(binding, Memory::default());
@@ -40,14 +40,14 @@ impl Store {
             Ok(Some(kept)) if kept.memory.altered().is_some() => {}
             Ok(_) => return new.memory,
             Err(error) => {
-                tracing::warn!(%error, "what the clinic's journal was is set aside, and watched anew");
+                tracing::warn!(%error, "cannot read the audit state; moving the file aside and starting again");
             }
         }
         std::fs::rename(self.path().join(AUDIT), self.path().join(EARLIER)).ok();
         new.memory
     }
 
-    /// Keeps it, unless this computer was erased meanwhile.
+    /// Stores the audit state, unless this client's data has been erased in the meantime.
     ///
     /// # Errors
     /// [`StoreError`].

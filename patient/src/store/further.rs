@@ -1,4 +1,5 @@
-//! The folders of a patient's further clinics, which lie in that of the first. Nothing here takes a lock: an agent does.
+//! Locates the directories of a patient's additional clinics, inside the first clinic's directory. Locking is left to
+//! the agents.
 
 use std::{
     fs,
@@ -14,7 +15,7 @@ use super::{IDENTITY, KeptBinding, PROGRAM, Place, known, meant};
 const DOCTOR: &str = "doctor";
 
 impl Place {
-    /// The folder of the patient who is meant, if that can be said before anything is paired.
+    /// Returns the selected patient's data directory, if it can be determined before pairing.
     pub(crate) fn folder(&self, id: Option<&PatientId>, may_be_new: bool) -> Option<PathBuf> {
         match (self, id) {
             (Self::Folder(folder), _) => Some(folder.clone()),
@@ -31,7 +32,7 @@ pub(crate) fn folder(first: &Path, doctor: &DoctorId) -> PathBuf {
     first.join(format!("{DOCTOR}-{doctor}"))
 }
 
-/// Those that are paired.
+/// Lists the additional clinics that are paired, with their directories.
 pub(crate) fn kept(first: &Path) -> Vec<(DoctorId, PathBuf)> {
     let doctors = datadir::existing(first, DOCTOR).into_iter().filter_map(|id| id.parse::<DoctorId>().ok());
     doctors.map(|id| (id.clone(), folder(first, &id))).filter(|(_, folder)| is_paired(folder)).collect()
@@ -41,7 +42,7 @@ pub(crate) fn is_paired(folder: &Path) -> bool {
     folder.join(IDENTITY).exists()
 }
 
-/// With whose gateway a folder is paired.
+/// Returns the doctor ID of the gateway that a data directory is paired with.
 pub(crate) fn doctor(folder: &Path) -> Option<DoctorId> {
     let bytes = seal::open(fs::read(folder.join(IDENTITY)).ok()?).ok()?;
     Some(serde_json::from_slice::<KeptBinding>(&bytes).ok()?.restore().ok()?.gateway.doctor)

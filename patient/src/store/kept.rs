@@ -1,5 +1,4 @@
-//! How a binding, a ticket and an alert are written into their files, and what of a file is believed when it is read.
-//! It opens no file.
+//! The file formats of credentials, tickets and alerts, and their validation on load. Does no I/O.
 
 use std::{fmt, sync::Arc};
 
@@ -51,7 +50,7 @@ impl<'de> Deserialize<'de> for SecretHex {
     }
 }
 
-/// `identity.json` and `pending.json`.
+/// The credentials as stored in `identity.json` and `pending.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct KeptBinding {
     patient: PatientId,
@@ -123,7 +122,7 @@ impl KeptBinding {
         let alert_key = |text: &String| {
             identity::VerifyingKey::from_bytes(&hex(text)?).map_err(|error| error.to_string())
         };
-        let tls_spki = hex(&gateway.tls_spki)?.try_into().map_err(|_| "a hash of another length")?;
+        let tls_spki = hex(&gateway.tls_spki)?.try_into().map_err(|_| "the TLS key hash has the wrong length")?;
         Ok(Binding {
             identity: Arc::new(ClientIdentity {
                 id: ClientId::Patient(patient.clone()),
@@ -132,7 +131,7 @@ impl KeptBinding {
             }),
             patient,
             gateway: PinnedGateway {
-                gateway: gateway.id.parse().map_err(|_| "no gateway id")?,
+                gateway: gateway.id.parse().map_err(|_| "invalid gateway ID")?,
                 doctor: gateway.doctor,
                 login: LoginVerifyingKey::from_bytes(ClientKind::Patient, &hex(&gateway.login)?)
                     .map_err(|error| error.to_string())?,
@@ -147,16 +146,17 @@ impl KeptBinding {
     }
 }
 
-/// `ticket.json`.
+/// The session ticket as stored in `ticket.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct KeptTicket {
     token: SecretHex,
-    /// It was `key` in the first release, which would go on with a ticket of today's, be sent what it does not know, and end.
+    /// Stored as `psk` so that the first release, which expects `key`, ignores the ticket. After a downgrade it would
+    /// otherwise resume the session, receive unknown messages and exit.
     #[serde(rename = "psk")]
     key: SecretHex,
     expires: u64,
-    /// What the program announced that got it. The gateway goes by that, so to a program that takes other messages it is worth
-    /// nothing.
+    /// The message types announced when the ticket was issued. The gateway reuses them on resumption, so a client with
+    /// a different set must discard the ticket.
     abilities: String,
 }
 
@@ -183,25 +183,25 @@ impl KeptTicket {
     }
 }
 
-/// `address.json`.
+/// The last gateway address, as stored in `address.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct KeptAddress {
     pub(super) gateway: String,
 }
 
-/// `call.json`: a call for help that nobody has heard.
+/// A call for help that staff have not accepted, as stored in `call.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct KeptCall {
     pub(super) called: UnixMillis,
 }
 
-/// `alert-ID.json`.
+/// An alert as stored in `alert-ID.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct AlertFile {
     alert: String,
     seen: u64,
     acknowledged: bool,
-    /// The first releases neither write nor mind it.
+    /// When the alert was read. The first releases do not write this field, and ignore it.
     #[serde(skip_serializing_if = "Option::is_none")]
     read: Option<u64>,
 }

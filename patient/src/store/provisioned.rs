@@ -1,5 +1,6 @@
-//! What provisioning adds to a folder: a binding with a certificate, sealed to this machine like its ticket, which lies in
-//! `pending.json` until it has logged in. One rename makes it the identity, so a power cut leaves the old one or the new one whole.
+//! Stores provisioned credentials and their session ticket, encrypted with this machine's key. New credentials stay in
+//! `pending.json` until they log in successfully. An atomic rename activates them, so a power cut leaves either the old
+//! or the new set intact.
 
 use std::{
     fs,
@@ -17,22 +18,22 @@ use super::{
     TICKET, WORN,
 };
 
-/// What a provisioned computer shows in TLS.
+/// The TLS client certificate and key of a provisioned computer.
 #[derive(Debug, Clone)]
 pub struct Certified {
     pub configuration: Configuration,
-    /// The certificate's private key, made here.
+    /// The certificate's private key, generated on this computer.
     pub key: Arc<SigningKey>,
 }
 
 impl Binding {
-    /// Where its configuration says that the gateway is.
+    /// Returns the gateway address from the provisioned configuration, if any.
     pub(crate) fn address(&self) -> Option<String> {
         self.certified.as_ref().map(|certified| certified.configuration.address().to_owned())
     }
 }
 
-/// The folder of the latest first provisioning that did not come to its end.
+/// Finds the data directory of the most recently interrupted first-time provisioning.
 pub(super) fn cut_off(home: &Path, wanted: Option<&PatientId>) -> Option<PathBuf> {
     let mut ids = datadir::existing(home, PROGRAM);
     ids.retain(|id| wanted.is_none_or(|wanted| id.eq_ignore_ascii_case(wanted.as_str())));
@@ -43,10 +44,10 @@ pub(super) fn cut_off(home: &Path, wanted: Option<&PatientId>) -> Option<PathBuf
 }
 
 impl Store {
-    /// One that cannot be read must not keep the old binding from working.
+    /// Loads the pending credentials. Unreadable ones are ignored, so that the current credentials keep working.
     pub(crate) fn pending(&self) -> Option<Binding> {
         let kept = self.read::<KeptBinding>(PENDING);
-        kept.inspect_err(|error| tracing::warn!(%error, "a new configuration is left out"))
+        kept.inspect_err(|error| tracing::warn!(%error, "ignoring an unreadable pending configuration"))
             .ok()??
             .restore()
             .ok()
@@ -62,7 +63,7 @@ impl Store {
         self.remove(PENDING).map(drop)
     }
 
-    /// The pending binding takes the old one's place. Messages, names and a call for help stay.
+    /// Replaces the active credentials with the pending ones. Messages, names and any call for help are preserved.
     pub(crate) fn promote(&self) -> Result<(), StoreError> {
         let _alone = self.keys.lock();
         self.drop_ticket()?;
@@ -77,8 +78,8 @@ impl Store {
         self.write_as(TICKET, &KeptTicket::of(ticket, expires), true)
     }
 
-    /// Deletes all that this program keeps, and nothing else that lies there. The identity goes last: until then the order can be
-    /// given again.
+    /// Deletes this client's files and leaves other files alone. The identity is deleted last, so that the gateway can
+    /// repeat an interrupted erase.
     pub(crate) fn erase(&self) -> Result<(), StoreError> {
         let _alone = self.keys.lock();
         self.writable()?;

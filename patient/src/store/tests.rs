@@ -1,4 +1,4 @@
-//! What comes back from the folder, what is forgotten or refused, and that no secret is told.
+//! Tests of the data directory: round trips, retention, invalid files and redaction of secrets.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -73,7 +73,7 @@ fn ticket() -> Ticket {
 }
 
 #[test]
-fn a_binding_comes_back_as_it_was() {
+fn binding_round_trips() {
     let (_parent, path) = folder();
     let binding = binding("P001", "D001");
     Store::open(&path).unwrap().keep_binding(&binding).unwrap();
@@ -88,7 +88,7 @@ fn a_binding_comes_back_as_it_was() {
 }
 
 #[test]
-fn the_latest_life_of_the_gateway_is_kept_beside_the_ticket_and_forgotten_by_a_new_pairing() {
+fn incarnation_is_stored_until_next_pairing() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     let paired = binding("P001", "D001");
@@ -103,14 +103,14 @@ fn the_latest_life_of_the_gateway_is_kept_beside_the_ticket_and_forgotten_by_a_n
 }
 
 #[test]
-fn a_ticket_works_once_and_not_after_its_time() {
+fn ticket_is_single_use_and_expires() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     let expires = NOW + Duration::from_secs(60);
     store.keep_ticket(&ticket(), expires).unwrap();
     let taken = store.take_ticket(NOW).unwrap();
     assert_eq!((taken.token, taken.key), ([3; 16], Secret::new([4; 32])));
-    assert!(!path.join(TICKET).exists(), "gone before it is used");
+    assert!(!path.join(TICKET).exists(), "the ticket is deleted before it is used");
     assert!(store.take_ticket(NOW).is_none());
     store.keep_ticket(&ticket(), expires).unwrap();
     assert!(store.take_ticket(expires).is_none());
@@ -118,7 +118,7 @@ fn a_ticket_works_once_and_not_after_its_time() {
 }
 
 #[test]
-fn a_ticket_of_a_program_that_takes_other_messages_is_not_used() {
+fn ticket_from_incompatible_client_is_ignored() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     for (ours, another) in [("1516", "15"), ("psk", "key")] {
@@ -131,7 +131,7 @@ fn a_ticket_of_a_program_that_takes_other_messages_is_not_used() {
 }
 
 #[test]
-fn a_new_binding_takes_the_old_ones_ticket_away() {
+fn new_binding_deletes_old_ticket() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     store.keep_ticket(&ticket(), NOW + MEMORY).unwrap();
@@ -140,7 +140,7 @@ fn a_new_binding_takes_the_old_ones_ticket_away() {
 }
 
 #[test]
-fn a_write_that_was_cut_off_leaves_the_old_file_in_force() {
+fn interrupted_write_preserves_old_file() {
     let (_parent, path) = folder();
     let first = binding("P001", "D001");
     let store = Store::open(&path).unwrap();
@@ -153,7 +153,7 @@ fn a_write_that_was_cut_off_leaves_the_old_file_in_force() {
 }
 
 #[test]
-fn alerts_are_remembered_for_thirty_days() {
+fn alerts_are_retained_for_thirty_days() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     let mut newer = kept(NOW, 2);
@@ -166,14 +166,14 @@ fn alerts_are_remembered_for_thirty_days() {
     let stages: Vec<_> = found.iter().map(|kept| kept.stage).collect();
     assert_eq!(stages, [Stage::Decrypted, Stage::Acknowledged]);
     assert_eq!(found[1].alert, newer.alert);
-    assert_eq!(store.alerts(&key, NOW + MEMORY).unwrap().len(), 1, "the older one is forgotten");
-    assert_eq!(store.alerts(&key, NOW).unwrap().len(), 1, "for good");
+    assert_eq!(store.alerts(&key, NOW + MEMORY).unwrap().len(), 1, "the older alert is past retention");
+    assert_eq!(store.alerts(&key, NOW).unwrap().len(), 1, "the older alert was deleted from disk");
     let other = identity::SigningKey::from_secret(&Secret::new([6; 32])).verifying_key();
-    assert!(store.alerts(&[other], NOW).unwrap().is_empty(), "another gateway's");
+    assert!(store.alerts(&[other], NOW).unwrap().is_empty(), "alerts signed by another gateway are skipped");
 }
 
 #[test]
-fn files_of_another_version_or_damaged_ones_are_named() {
+fn unsupported_or_damaged_files_are_reported() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     store.folder.write(IDENTITY, b"{\"version\":2}").unwrap();
@@ -184,7 +184,7 @@ fn files_of_another_version_or_damaged_ones_are_named() {
 }
 
 #[test]
-fn no_secret_is_in_any_debug_text() {
+fn debug_output_hides_secrets() {
     let binding = binding("P001", "D001");
     let said = format!("{binding:?} {:?}", KeptBinding::of(&binding));
     let identity = &binding.identity;
@@ -196,7 +196,7 @@ fn no_secret_is_in_any_debug_text() {
 }
 
 #[test]
-fn the_only_identity_is_found_and_a_typing_error_is_refused() {
+fn sole_identity_is_found_and_unknown_id_is_rejected() {
     let parent = tempfile::tempdir().unwrap();
     let place = |create| Place::Home { home: parent.path().to_owned(), create };
     let id = |text: &str| text.parse::<PatientId>().unwrap();
@@ -204,17 +204,17 @@ fn the_only_identity_is_found_and_a_typing_error_is_refused() {
     place(false).open(&id("P001")).unwrap().keep_binding(&binding("P001", "D001")).unwrap();
     assert!(place(false).find(None, false).unwrap().is_some());
     assert!(place(false).find(Some(&id("P001")), false).unwrap().is_some());
-    assert!(place(false).find(None, true).unwrap().is_none(), "the gateway says whose code it is");
+    assert!(place(false).find(None, true).unwrap().is_none(), "when pairing, the gateway determines the patient");
     let said = place(false).find(Some(&id("P010")), false).unwrap_err().to_string();
     assert!(said.contains("P010") && said.contains("P001") && said.contains("--create"), "{said}");
     assert!(place(true).find(Some(&id("P010")), false).unwrap().is_none());
-    assert!(place(false).find(Some(&id("P010")), true).unwrap().is_none(), "a code is asked for on purpose");
+    assert!(place(false).find(Some(&id("P010")), true).unwrap().is_none(), "a new ID is allowed when pairing");
     place(true).open(&id("P002")).unwrap().keep_binding(&binding("P002", "D001")).unwrap();
     assert!(matches!(place(false).find(None, false), Err(StoreError::WhichOne(_))));
 }
 
 #[test]
-fn the_names_come_back_in_a_private_file_until_another_clinic_is_paired() {
+fn names_are_stored_privately_until_next_pairing() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     assert_eq!(store.names(), Names::default());
@@ -223,14 +223,14 @@ fn the_names_come_back_in_a_private_file_until_another_clinic_is_paired() {
     assert_eq!(store.names(), names);
     assert_eq!(fs::metadata(path.join(NAMES)).unwrap().permissions().mode() & 0o777, 0o600);
     fs::write(path.join(NAMES), b"{\"version\":1,\"clinic\":7}").unwrap();
-    assert_eq!(store.names(), Names::default(), "damaged: they are only missing");
+    assert_eq!(store.names(), Names::default(), "a damaged file yields empty names");
     store.keep_names(&names).unwrap();
     store.keep_binding(&binding("P001", "D001")).unwrap();
     assert_eq!(store.names(), Names::default());
 }
 
 #[test]
-fn an_identity_is_found_in_any_case_and_the_exact_one_first() {
+fn id_lookup_ignores_case_but_prefers_exact_match() {
     let parent = tempfile::tempdir().unwrap();
     let place = Place::Home { home: parent.path().to_owned(), create: false };
     let id = |text: &str| text.parse::<PatientId>().unwrap();
@@ -242,12 +242,12 @@ fn an_identity_is_found_in_any_case_and_the_exact_one_first() {
     make("PA1");
     assert_eq!((found("Pa1"), found("PA1")), (id("Pa1"), id("PA1")));
     assert!(matches!(place.find(Some(&id("pa1")), false), Err(StoreError::WhichOne(_))));
-    assert!(place.find(Some(&id("pa1")), true).unwrap().is_none(), "a code may be for a third one");
+    assert!(place.find(Some(&id("pa1")), true).unwrap().is_none(), "the pairing code may be for a third patient");
 }
 
-/// Files that others may read, folders in the place of files: what is left by a program that ran as somebody else, or by a copy.
+/// Covers world-readable files and directories in place of files, as left by a copy or by running as another user.
 #[test]
-fn no_single_alert_file_keeps_the_program_from_starting() {
+fn bad_alert_file_does_not_prevent_start() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     let file = |created, number| path.join(format!("alert-{}.json", kept(created, number).alert.id()));
@@ -268,7 +268,7 @@ fn no_single_alert_file_keeps_the_program_from_starting() {
     assert_eq!(
         store.alerts(&[gateway_key().verifying_key()], NOW).unwrap().len(),
         2,
-        "kept anew when it comes again"
+        "a redelivered alert replaces its bad file"
     );
 
     store.keep_binding(&binding("P001", "D001")).unwrap();
@@ -276,9 +276,9 @@ fn no_single_alert_file_keeps_the_program_from_starting() {
     assert!(store.binding().is_err(), "keys that others may have read are not used");
 }
 
-/// The release a6d06a1 and those before it: their programs and ours read each other's files.
+/// Alert files must be compatible in both directions with release a6d06a1 and earlier.
 #[test]
-fn when_an_alert_was_read_is_kept_and_released_programs_do_not_mind() {
+fn stored_read_time_is_compatible_with_released_clients() {
     #[derive(Deserialize, Serialize)]
     struct Released {
         version: u32,

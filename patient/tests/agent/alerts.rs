@@ -1,13 +1,13 @@
-//! Alerts: kept, shown once, and receipted whatever the connection and the disk do.
+//! Tests that alerts are stored, shown once and confirmed by receipt despite connection and disk failures.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alert_is_kept_before_it_is_shown_and_never_shown_twice_but_receipted_again() {
+async fn redelivered_alert_is_marked_duplicate_and_gets_receipt() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
-    // The receipts are lost on the way.
+    // Drop the client's receipts in transit.
     ward.deaf(true);
     let id = ward.raise("Fire", None).await;
     patient.next_alert().await;
@@ -31,7 +31,7 @@ async fn an_alert_is_kept_before_it_is_shown_and_never_shown_twice_but_receipted
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_acknowledged_without_a_connection_is_receipted_after_the_next_login() {
+async fn offline_acknowledgement_is_sent_after_next_login() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -51,7 +51,7 @@ async fn what_was_acknowledged_without_a_connection_is_receipted_after_the_next_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_acknowledgement_that_was_lost_on_the_way_is_said_again() {
+async fn lost_acknowledgement_is_resent() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -61,7 +61,7 @@ async fn an_acknowledgement_that_was_lost_on_the_way_is_said_again() {
     ward.deaf(true);
     let heard = ward.heard.load(Ordering::SeqCst);
     patient.tell(AgentCommand::Acknowledge(id)).await;
-    ward.until("bytes on the way", async |_| ward.heard.load(Ordering::SeqCst) > heard).await;
+    ward.until("the client to send the receipt", async |_| ward.heard.load(Ordering::SeqCst) > heard).await;
     ward.cut();
     ward.deaf(false);
     ward.until_receipt(id, Stage::Acknowledged).await;
@@ -69,7 +69,7 @@ async fn an_acknowledgement_that_was_lost_on_the_way_is_said_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_disk_alerts_are_shown_once_but_not_receipted_until_they_can_be_kept() {
+async fn unstored_alert_is_shown_but_gets_no_receipt() {
     let ward = Ward::start().await;
     let (parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -78,16 +78,16 @@ async fn without_a_disk_alerts_are_shown_once_but_not_receipted_until_they_can_b
     let id = ward.raise("Fire", None).await;
     let said = patient.next_refusal().await;
     assert!(said.contains("cannot store anything") && said.contains("no receipt"), "{said}");
-    assert!(!patient.next_alert().await.repeated, "shown all the same");
+    assert!(!patient.next_alert().await.repeated, "the alert is shown despite the storage failure");
     let reason = NoReceipt::NOT_KEPT.to_string();
     let is_told = async |ward: &gateway::ward::Ward| {
         ward.broadcasts().report(id).await.unwrap().missing[0].reason == reason
     };
-    ward.until("the reason", is_told).await;
+    ward.until("the reason for the missing receipt", is_told).await;
     assert_eq!(ward.stage(id).await, None);
     patient.tell(AgentCommand::Acknowledge(id)).await;
     patient
-        .next("taken off the screen", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(()))
+        .next("the acknowledgement", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(()))
         .await;
     assert_eq!(ward.stage(id).await, None);
     fs::rename(&away, &folder).unwrap();
@@ -99,7 +99,7 @@ async fn without_a_disk_alerts_are_shown_once_but_not_receipted_until_they_can_b
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn when_the_disk_takes_something_again_that_is_told_and_what_waited_is_kept_and_receipted() {
+async fn disk_recovery_stores_pending_alerts_and_sends_receipts() {
     let ward = Ward::start().await;
     let (parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -111,16 +111,16 @@ async fn when_the_disk_takes_something_again_that_is_told_and_what_waited_is_kep
     patient.next("read", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(())).await;
     fs::rename(&away, &folder).unwrap();
     let again = |event: &AgentEvent| matches!(event, AgentEvent::Storage { fault: None }).then_some(());
-    patient.next("that it can store again", again).await;
+    patient.next("storage recovery", again).await;
     ward.until_receipt(id, Stage::Acknowledged).await;
     assert!(folder.join(format!("alert-{id}.json")).exists());
     let told = patient.stop().await;
     let faults = told.iter().filter(|event| matches!(event, AgentEvent::Storage { .. }));
-    assert_eq!(faults.count(), 2, "each once");
+    assert_eq!(faults.count(), 2, "failure and recovery are each reported once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alert_that_is_called_off_is_marked() {
+async fn cancelled_alert_is_marked() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -141,13 +141,13 @@ async fn an_alert_that_is_called_off_is_marked() {
         })
         .flatten()
         .collect();
-    // Raised within one millisecond, they come in either order.
+    // Alerts raised in the same millisecond may be listed in either order.
     cancelled.sort();
     assert_eq!(cancelled, [(None, true), (Some(fire), false)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alert_is_shown_though_the_gateway_s_clock_has_just_fallen_back_by_a_day() {
+async fn alert_is_shown_after_gateway_clock_jumps_back_a_day() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
@@ -159,7 +159,7 @@ async fn an_alert_is_shown_though_the_gateway_s_clock_has_just_fallen_back_by_a_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_automatic_acknowledgement_follows_every_alert() {
+async fn auto_acknowledge_covers_every_alert() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let acknowledging = AgentConfig { acknowledges: true, ..config(Some(ward.code_for("P001").await)) };
@@ -176,7 +176,7 @@ async fn an_automatic_acknowledgement_follows_every_alert() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drill_is_answered_and_leaves_no_trace_with_the_patient() {
+async fn test_broadcast_is_answered_but_not_shown_or_stored() {
     let ward = Ward::start().await;
     let (parent, folder) = folder();
     let patient = Patient::paired(&ward, &folder).await;
@@ -187,9 +187,9 @@ async fn a_drill_is_answered_and_leaves_no_trace_with_the_patient() {
     let away = parent.path().join("away");
     fs::rename(&folder, &away).unwrap();
     let drill = ward.drill().await;
-    assert!(drill.missing[0].reason.contains("can store nothing"), "{drill:?}");
+    assert!(drill.missing[0].reason.contains("cannot store anything"), "{drill:?}");
     fs::rename(&away, &folder).unwrap();
-    assert_eq!(ward.drill().await.reached, 1, "it is tried each time");
+    assert_eq!(ward.drill().await.reached, 1, "each test broadcast checks the disk again");
     assert!(
         fs::read_dir(&folder)
             .unwrap()
@@ -201,7 +201,7 @@ async fn a_drill_is_answered_and_leaves_no_trace_with_the_patient() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_patient_whose_computer_was_replaced_since_still_proves_what_was_received() {
+async fn receipts_stay_verifiable_after_computer_is_replaced() {
     let ward = Ward::start().await;
     let ((_old, old), (_new, new)) = (folder(), folder());
     let mut patient = Patient::paired(&ward, &old).await;

@@ -1,11 +1,11 @@
-//! The gateway's ward and connections behind real TLS on a port of this machine, with wires that can be cut and a clock that can
-//! be set, and agents whose events are awaited.
-#![allow(dead_code, reason = "each test file uses its own part")]
+//! Test harness: a local gateway behind real TLS, with breakable connections and an adjustable clock, and helpers that
+//! await agent events.
+#![allow(dead_code, reason = "each test file uses only some of these helpers")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "clippy.toml allows them in tests"
+    reason = "unwrap, expect and indexing are acceptable in tests"
 )]
 
 mod staff;
@@ -76,7 +76,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-/// Longest wait for anything in a test.
+/// Timeout for every wait in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A TLS key and its self-signed certificate.
@@ -95,7 +95,7 @@ impl TlsIdentity {
         Self { certificate, key, spki }
     }
 
-    /// A server that shows this certificate and signs with `key`, whether or not that fits.
+    /// Builds a TLS acceptor that presents this certificate but signs with `key`, even if they do not match.
     pub(crate) fn acceptor_signing_with(&self, key: &PrivateKeyDer<'static>) -> TlsAcceptor {
         self.acceptor_with(key, aws_lc_rs::DEFAULT_KX_GROUPS)
     }
@@ -129,7 +129,7 @@ impl TlsIdentity {
     }
 }
 
-/// This machine's time, with another time of day.
+/// The system clock with an adjustable wall-clock offset.
 #[derive(Debug, Default)]
 struct Skewed {
     ahead_ms: AtomicI64,
@@ -145,7 +145,7 @@ impl TimeSource for Skewed {
     }
 }
 
-/// A gateway on a port.
+/// A test gateway listening on a loopback port.
 #[derive(Clone)]
 pub(crate) struct Ward {
     pub(crate) address: SocketAddr,
@@ -159,7 +159,7 @@ pub(crate) struct Ward {
     cut: Arc<watch::Sender<()>>,
     /// Bytes of application data that clients sent.
     pub(crate) heard: Arc<AtomicUsize>,
-    /// Connections whose TLS handshake was tried.
+    /// The number of TLS handshakes attempted.
     pub(crate) tried: Arc<AtomicUsize>,
 }
 
@@ -229,7 +229,7 @@ impl Ward {
 
     async fn connection(self, stream: TcpStream, source: SocketAddr, acceptor: TlsAcceptor) {
         let mut cut = self.cut.subscribe();
-        // As the gateway does: each chunk of a file would wait for a late acknowledgement.
+        // Disable Nagle's algorithm as the real gateway does, or each file chunk would wait for a delayed ACK.
         stream.set_nodelay(true).ok();
         let accepted = acceptor.accept(stream).await;
         self.tried.fetch_add(1, Ordering::SeqCst);
@@ -276,7 +276,7 @@ impl Ward {
         self.time.ahead_ms.store(milliseconds, Ordering::SeqCst);
     }
 
-    /// Waits until something is so. Not everything is told, so it is looked at again and again.
+    /// Waits until a condition holds. It polls, because not every change emits an event.
     pub(crate) async fn until(&self, what: &str, mut is: impl AsyncFnMut(&gateway::ward::Ward) -> bool) {
         let reached = async {
             let mut tick = tokio::time::interval(Duration::from_millis(10));
@@ -284,28 +284,28 @@ impl Ward {
                 tick.tick().await;
             }
         };
-        tokio::time::timeout(PATIENCE, reached).await.unwrap_or_else(|_| panic!("never: {what}"));
+        tokio::time::timeout(PATIENCE, reached).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"));
     }
 
-    /// Waits until so many TLS handshakes were tried.
+    /// Waits until `count` TLS handshakes have been attempted.
     pub(crate) async fn until_tried(&self, count: usize) {
         self.until("a TLS handshake", async |_| self.tried.load(Ordering::SeqCst) >= count).await;
     }
 
-    /// Waits until P001's receipt for an alert says at least this.
+    /// Waits until P001's receipt for an alert has reached at least `stage`.
     pub(crate) async fn until_receipt(&self, alert: AlertId, stage: Stage) {
         self.until("a receipt", async |_| self.stage(alert).await >= Some(stage)).await;
     }
 
-    /// Waits until nobody is in session.
+    /// Waits until no patient is connected.
     pub(crate) async fn until_empty(&self) {
         let is_empty = async |ward: &gateway::ward::Ward| {
             ward.overview().patients().await.unwrap().iter().all(|patient| !patient.connected)
         };
-        self.until("the goodbye", is_empty).await;
+        self.until("all patients to disconnect", is_empty).await;
     }
 
-    /// Loses everything that clients say from now on, or hears them again.
+    /// Starts or stops discarding all data that clients send.
     pub(crate) fn deaf(&self, deaf: bool) {
         self.deaf.store(deaf, Ordering::SeqCst);
     }
@@ -319,7 +319,7 @@ impl Ward {
         self.invite(patient, false).await
     }
 
-    /// The code of an offer that takes the place of an earlier computer, if it may.
+    /// Creates a pairing code. With `replaces`, the new computer may replace the patient's current one.
     pub(crate) async fn invite(&self, patient: &str, replaces: bool) -> PairingCode {
         let invitation = Invitation {
             kind: ClientKind::Patient,
@@ -343,14 +343,14 @@ impl Ward {
         self.context.ward.broadcasts().drill(PATIENCE, &By::program("a test")).await.unwrap()
     }
 
-    /// What a file says that proves who received an alert, or how a drill went.
+    /// Exports and verifies the delivery proof of an alert or test broadcast.
     pub(crate) async fn proof(&self, alert: &str) -> Verdict {
         let file = self.context.ward.broadcasts().proof(alert).await.unwrap();
         let key = Fingerprint::of(&self.context.ward.identity().alerts.verifying_key());
         verify(&file, Some(key)).unwrap()
     }
 
-    /// How far an alert is known to be with P001. A slow disk may not have the alert itself yet.
+    /// Returns P001's stored receipt stage for an alert. On a slow disk, the alert itself may not be stored yet.
     pub(crate) async fn stage(&self, alert: AlertId) -> Option<Stage> {
         let progress = self.store.read(move |view| view.progress(alert)).await.unwrap()?;
         let recipient = &progress.recipients[0];
@@ -358,13 +358,13 @@ impl Ward {
         acknowledged.or_else(|| recipient.decrypted.map(|_| Stage::Decrypted))
     }
 
-    /// From now on nobody is given time to answer an alarm.
+    /// Sets all escalation times to zero, so that alarms count as unanswered immediately.
     pub(crate) async fn answer_at_once(&self) {
         let times = Times { next_ms: 0, all_ms: 0, nobody_ms: 0, ..Times::default() };
         self.context.ward.monitoring().set_alarm_times(times, &By::program("a test")).await.unwrap();
     }
 
-    /// Somebody takes the call for help that there is.
+    /// Accepts the active call for help as a staff member.
     pub(crate) async fn take_call(&self) {
         let ward = &self.context.ward;
         let call =
@@ -381,12 +381,12 @@ impl Ward {
             .unwrap();
     }
 
-    /// The life that a copy of this gateway began then.
+    /// Signs an incarnation record, as a successor of this gateway started at `began` would.
     pub(crate) fn life(&self, began: UnixMillis) -> Life {
         Life::sign(began, &self.context.ward.identity().alerts)
     }
 
-    /// What is pinned of a patient's computer.
+    /// Returns the keys that the gateway has pinned for a patient's computer.
     pub(crate) async fn pinned(&self, patient: &str) -> PinnedClient {
         let id = client(patient);
         let known = self.store.read(move |view| view.client(&id)).await.unwrap();
@@ -395,7 +395,7 @@ impl Ward {
 
     /// Pairs a computer whose keys are known.
     pub(crate) async fn enrol(&self, computer: PinnedClient) {
-        let ClientId::Patient(patient) = &computer.id else { panic!("a wearable") };
+        let ClientId::Patient(patient) = &computer.id else { panic!("expected a patient client, not a wearable") };
         let (code, now) = (self.code_for(patient.as_str()).await, self.clock.now().wall);
         let enrolled = self.store.write(move |ledger| {
             ledger.enrol_pending(&computer, None, code.selector, now)?;
@@ -409,18 +409,19 @@ pub(crate) fn client(patient: &str) -> ClientId {
     ClientId::Patient(patient.parse().unwrap())
 }
 
-/// What people call a clinic and P001.
+/// Sample display names for the clinic and patient P001.
 pub(crate) fn names() -> Names {
     Names { clinic: "Clinic West".into(), phone: "030 1234".into(), patient: "Name C".into() }
 }
 
-/// How P001's devices stand.
+/// Sample device readings for patient P001.
 pub(crate) fn vitals() -> OwnVitals {
     let quantities = vec![protocol::vitals::KnownQuantity::HEART_RATE.measured(72, 0)];
     OwnVitals { age_ms: Some(2_000), battery: Some(80), simulated: true, quantities }
 }
 
-/// A gateway that lets one stored patient in, says what is for its screen, and ends every session at once, for these reasons in turn.
+/// Starts a stub gateway that logs P001 in, sends names and vital signs, and disconnects at once, using each of
+/// `reasons` in turn.
 pub(crate) async fn ending(ward: &Ward, reasons: &'static [Farewell]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -466,7 +467,7 @@ async fn answer(ward: &Ward, endpoint: &mut GatewayEndpoint, event: Event) {
             verified.map(|(established, frame)| (Next::Session(established.session), frame))
         }
         Event::Work(Work::Resume(resumption)) => {
-            resumption.verify(None).map(|_| unreachable!("no token is known"))
+            resumption.verify(None).map(|_| unreachable!("resumption cannot succeed without a stored token"))
         }
         other => panic!("{other:?}"),
     };
@@ -476,7 +477,7 @@ async fn answer(ward: &Ward, endpoint: &mut GatewayEndpoint, event: Event) {
     }
 }
 
-/// A folder for one identity, not made yet.
+/// Returns a temporary path for a patient's data directory, which does not exist yet.
 pub(crate) fn folder() -> (TempDir, PathBuf) {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("patient-P001");
@@ -493,7 +494,7 @@ pub(crate) fn config(code: Option<PairingCode>) -> AgentConfig {
     }
 }
 
-/// An agent and what it told so far.
+/// A running agent and the events that it has emitted so far.
 pub(crate) struct Patient {
     pub(crate) handle: AgentHandle,
     pub(crate) task: JoinHandle<Result<(), AgentError>>,
@@ -519,7 +520,7 @@ impl Patient {
         self.next("a group key", |event| matches!(event, AgentEvent::Group(_)).then_some(())).await;
     }
 
-    /// The next event that `pick` takes; the others are kept in `told`.
+    /// Waits for the next event that `pick` matches, recording every event received.
     pub(crate) async fn next<T>(&mut self, what: &str, mut pick: impl FnMut(&AgentEvent) -> Option<T>) -> T {
         let waiting = async {
             loop {
@@ -532,7 +533,7 @@ impl Patient {
             }
         };
         let found = tokio::time::timeout(PATIENCE, waiting).await.ok().flatten();
-        found.unwrap_or_else(|| panic!("never told: {what}; told {:#?}", self.told))
+        found.unwrap_or_else(|| panic!("timed out waiting for {what}; received {:#?}", self.told))
     }
 
     pub(crate) async fn next_alert(&mut self) -> patient::agent::AlertNotice {
@@ -573,7 +574,7 @@ impl Patient {
         self.handle.commands.send(command).await.unwrap();
     }
 
-    /// Ends it politely.
+    /// Stops the agent cleanly and returns its events.
     pub(crate) async fn stop(self) -> Vec<AgentEvent> {
         self.tell(AgentCommand::Stop).await;
         let (told, ended) = self.end().await;
@@ -581,7 +582,7 @@ impl Patient {
         told
     }
 
-    /// Waits for its end.
+    /// Waits for the agent to exit and returns its events and result.
     pub(crate) async fn end(mut self) -> (Vec<AgentEvent>, Result<(), AgentError>) {
         let draining = async {
             while let Some(event) = self.handle.events.recv().await {

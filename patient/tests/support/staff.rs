@@ -1,4 +1,4 @@
-//! What somebody at the clinic does in the conversation with P001.
+//! Test helpers that act as clinic staff in the conversation with patient P001.
 
 use gateway::{api::By, ward::view::MessageView};
 use host::entropy::system_rng;
@@ -12,7 +12,7 @@ impl Ward {
         &self.context.ward
     }
 
-    /// Writes, perhaps with a picture; gives the message's number.
+    /// Sends P001 a message with an optional picture, and returns the message's number.
     pub(crate) async fn write(&self, text: &str, picture: Option<&[u8]>) -> u64 {
         let (patient, mut id, mut held) = ("P001".parse().unwrap(), [0; 16], 0);
         system_rng().fill_bytes(&mut id);
@@ -29,7 +29,7 @@ impl Ward {
         self.inner().messaging().send_message(&patient, id, text, name, &By::program("a test")).await.unwrap()
     }
 
-    /// Reads all of it.
+    /// Reads P001's conversation as a staff member.
     pub(crate) async fn messages(&self) -> Vec<MessageView> {
         let patient = "P001".parse().unwrap();
         self.inner().messaging().messages(&patient, 200, None, &By::program("a test")).await.unwrap().messages

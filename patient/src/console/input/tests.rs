@@ -1,4 +1,4 @@
-//! What a key does, and what it must not do.
+//! Tests of keyboard handling.
 
 use host::clock::Clock;
 use protocol::time::Now;
@@ -28,7 +28,7 @@ fn type_in(screen: &mut Screen, text: &str) {
     }
 }
 
-/// What is confirmed after the last keys.
+/// Returns the alerts that the preceding key presses acknowledged.
 fn confirmed(screen: &mut Screen, now: Now) -> Vec<protocol::id::AlertId> {
     let mut told = Vec::new();
     screen.confirm(now, |id| {
@@ -39,13 +39,13 @@ fn confirmed(screen: &mut Screen, now: Now) -> Vec<protocol::id::AlertId> {
 }
 
 #[test]
-fn whatever_cuts_off_from_emergencies_asks_first_and_only_y_means_yes() {
-    for (pressed, means) in [('q', "Close this program?"), ('2', "Close"), ('1', "Get no more messages?")] {
+fn quitting_or_pausing_requires_confirmation_with_y() {
+    for (pressed, means) in [('q', "Close this app?"), ('2', "Close"), ('1', "Pause messages?")] {
         let mut screen = connected();
         assert!(matches!(key(&mut screen, KeyCode::Char(pressed), NOW), Act::Nothing));
         let said = look(&mut screen, SIZE, NOW);
         let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(means) && said.contains("emergencies neither"), "{said}");
+        assert!(said.contains(means) && said.contains("messages or emergency alerts"), "{said}");
         assert!(matches!(key(&mut screen, KeyCode::Enter, NOW), Act::Nothing));
         assert_eq!(screen.question, None, "Enter means no");
         key(&mut screen, KeyCode::Char(pressed), NOW);
@@ -55,7 +55,7 @@ fn whatever_cuts_off_from_emergencies_asks_first_and_only_y_means_yes() {
 }
 
 #[test]
-fn control_c_asks_however_long_it_is_held_and_only_y_closes() {
+fn holding_ctrl_c_does_not_bypass_confirmation() {
     let mut screen = connected();
     for _ in 0..50 {
         assert!(matches!(control(&mut screen, 'c'), Act::Nothing));
@@ -67,7 +67,7 @@ fn control_c_asks_however_long_it_is_held_and_only_y_closes() {
 }
 
 #[test]
-fn nothing_is_asked_where_nothing_can_be_lost() {
+fn quit_needs_no_confirmation_if_no_alert_can_be_missed() {
     let out = AgentEvent::Disconnected { reason: "ended by the doctor".into(), stays_out: true };
     for event in [out, AgentEvent::Stopped { message: "No.".into() }] {
         let mut screen = connected();
@@ -76,7 +76,7 @@ fn nothing_is_asked_where_nothing_can_be_lost() {
         let mut screen = connected();
         screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
         screen.see(&event, NOW);
-        assert!(matches!(key(&mut screen, KeyCode::Char('q'), NOW), Act::Nothing), "nobody has read it");
+        assert!(matches!(key(&mut screen, KeyCode::Char('q'), NOW), Act::Nothing), "quitting with an unread alert needs confirmation");
     }
     let mut screen = screen();
     screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
@@ -84,7 +84,7 @@ fn nothing_is_asked_where_nothing_can_be_lost() {
 }
 
 #[test]
-fn escape_goes_back_and_never_further() {
+fn escape_stops_at_home_page() {
     let mut screen = connected();
     for open in ['?', 'd'] {
         key(&mut screen, KeyCode::Char(open), NOW);
@@ -97,9 +97,9 @@ fn escape_goes_back_and_never_further() {
 }
 
 #[test]
-fn a_person_returns_with_a_key_after_the_doctor_ended_the_session() {
+fn r_reconnects_after_doctor_ends_session() {
     let mut screen = connected();
-    assert!(matches!(key(&mut screen, KeyCode::Char('r'), NOW), Act::Nothing), "not out");
+    assert!(matches!(key(&mut screen, KeyCode::Char('r'), NOW), Act::Nothing), "r does nothing while connected");
     let ended = AgentEvent::Disconnected { reason: "ended by the doctor".into(), stays_out: true };
     screen.see(&ended, NOW);
     assert!(matches!(key(&mut screen, KeyCode::Char('1'), NOW), Act::Nothing));
@@ -107,12 +107,12 @@ fn a_person_returns_with_a_key_after_the_doctor_ended_the_session() {
 }
 
 #[test]
-fn an_emergency_is_confirmed_with_space_enter_or_a() {
+fn space_enter_or_a_confirms_emergency() {
     for pressed in [KeyCode::Char(' '), KeyCode::Enter, KeyCode::Char('a')] {
         let mut screen = connected();
         screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
         look(&mut screen, SIZE, NOW);
-        assert_eq!(confirmed(&mut screen, later(60_000)), [], "nobody has pressed a key");
+        assert_eq!(confirmed(&mut screen, later(60_000)), [], "an alert is not confirmed without a key press");
         key(&mut screen, pressed, later(60_000));
         assert_eq!(confirmed(&mut screen, later(60_000)), [id(1)]);
         assert_eq!(screen.reading.page, Page::Home);
@@ -120,7 +120,7 @@ fn an_emergency_is_confirmed_with_space_enter_or_a() {
 }
 
 #[test]
-fn an_emergency_cannot_be_confirmed_before_its_end_was_shown() {
+fn emergency_cannot_be_confirmed_before_its_end_is_shown() {
     let mut screen = connected();
     let text = "Leave the building. ".repeat(60) + "Go to exit B.";
     screen.see(&AgentEvent::Alert(notice(1, &text)), NOW);
@@ -137,17 +137,17 @@ fn an_emergency_cannot_be_confirmed_before_its_end_was_shown() {
         assert_eq!(confirmed(&mut screen, now), []);
         key(&mut screen, KeyCode::Down, now);
     }
-    panic!("the end never came");
+    panic!("scrolling never reached the end of the alert");
 }
 
 #[test]
-fn the_key_that_lights_a_dark_display_confirms_nothing() {
+fn wake_key_does_not_confirm_emergency() {
     for pressed in [KeyCode::Char(' '), KeyCode::Enter, KeyCode::Char('q')] {
         let mut screen = connected();
         screen.see(&AgentEvent::Alert(notice(1, "Fire on floor 2. Leave by the west stairs.")), NOW);
         look(&mut screen, SIZE, NOW);
         let night = 4 * 3_600_000;
-        // Also as long as it is held.
+        // Holding down the key that woke the display must not confirm the alert either.
         for held in [0, 660, 693, 726] {
             assert!(matches!(key(&mut screen, pressed, later(night + held)), Act::Nothing));
             assert_eq!((confirmed(&mut screen, later(night + held)), screen.question), (vec![], None));
@@ -163,7 +163,7 @@ fn the_key_that_lights_a_dark_display_confirms_nothing() {
 }
 
 #[test]
-fn the_key_that_lights_a_dark_display_does_nothing_else_on_any_page() {
+fn wake_key_has_no_effect_on_any_page() {
     let night = 4 * 3_600_000;
     for page in [Page::Home, Page::Keys, Page::Message(id(1))] {
         for pressed in [KeyCode::Enter, KeyCode::Esc, KeyCode::Char('q'), KeyCode::Down] {
@@ -187,7 +187,7 @@ fn the_key_that_lights_a_dark_display_does_nothing_else_on_any_page() {
 }
 
 #[test]
-fn whoever_reads_a_long_emergency_slowly_goes_on_where_they_were() {
+fn scroll_position_survives_idle_period() {
     let mut screen = connected();
     let text: Vec<_> = (1..=400).map(|number| format!("no{number}.")).collect();
     screen.see(&AgentEvent::Alert(notice(1, &text.join(" "))), NOW);
@@ -201,7 +201,7 @@ fn whoever_reads_a_long_emergency_slowly_goes_on_where_they_were() {
 }
 
 #[test]
-fn no_letter_of_a_code_is_lost_that_was_waited_for() {
+fn slowly_typed_pairing_code_loses_no_characters() {
     let mut screen = screen();
     screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
     for (c, at) in "abcdefgh2".chars().zip(1..) {
@@ -212,7 +212,7 @@ fn no_letter_of_a_code_is_lost_that_was_waited_for() {
 }
 
 #[test]
-fn a_message_that_comes_does_not_change_which_one_enter_opens() {
+fn incoming_message_does_not_change_selection() {
     for choosing in [0, 1] {
         let mut screen = connected();
         let read = |number| AlertNotice { acknowledged: true, ..message(number, "Read") };
@@ -230,12 +230,12 @@ fn a_message_that_comes_does_not_change_which_one_enter_opens() {
         key(&mut screen, KeyCode::Esc, later(3_000));
         assert!(look(&mut screen, SIZE, later(3_000)).contains("1 new message. Press Enter"));
         key(&mut screen, KeyCode::Enter, later(4_000));
-        assert_eq!(screen.reading.page, Page::Message(id(4)), "then it is offered");
+        assert_eq!(screen.reading.page, Page::Message(id(4)), "the new message is selected after returning to the list");
     }
 }
 
 #[test]
-fn in_a_smaller_window_only_what_could_be_read_before_counts() {
+fn resize_counts_text_as_seen_only_after_reading_time() {
     let text = "Leave by the west stairs, and take nobody's lift but your own two feet.\n".repeat(20);
     for (seconds, is_read) in [(1, false), (60, true)] {
         let mut screen = connected();
@@ -250,7 +250,7 @@ fn in_a_smaller_window_only_what_could_be_read_before_counts() {
 }
 
 #[test]
-fn whoever_has_read_an_emergency_is_told_on_the_whole_screen_that_it_is_called_off() {
+fn cancellation_of_read_emergency_fills_screen() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     look(&mut screen, SIZE, NOW);
@@ -263,7 +263,7 @@ fn whoever_has_read_an_emergency_is_told_on_the_whole_screen_that_it_is_called_o
     key(&mut screen, KeyCode::Esc, later(20_000));
     let said = look(&mut screen, SIZE, later(20_000));
     assert!(
-        said.contains("CALLED OFF") && said.contains("\"Fire\"") && said.contains("Press SPACE"),
+        said.contains("CANCELLED") && said.contains("\"Fire\"") && said.contains("Press SPACE"),
         "{said}"
     );
     assert_eq!(confirmed(&mut screen, later(60_000)), []);
@@ -272,7 +272,7 @@ fn whoever_has_read_an_emergency_is_told_on_the_whole_screen_that_it_is_called_o
 }
 
 #[test]
-fn what_calls_off_a_message_or_something_that_never_came_stays_in_the_list() {
+fn cancelling_announcement_or_unknown_alert_does_not_interrupt() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(message(1, "Your visit is at 10.")), NOW);
     for (number, called_off) in [(2, 1), (3, 9)] {
@@ -283,7 +283,7 @@ fn what_calls_off_a_message_or_something_that_never_came_stays_in_the_list() {
 }
 
 #[test]
-fn a_long_text_is_not_taken_for_read_as_soon_as_a_short_one() {
+fn minimum_reading_time_grows_with_text_length() {
     let first = |text: &str| {
         let mut screen = connected();
         screen.see(&AgentEvent::Alert(notice(1, text)), NOW);
@@ -292,7 +292,7 @@ fn a_long_text_is_not_taken_for_read_as_soon_as_a_short_one() {
             look(&mut screen, SIZE, *now);
             key(&mut screen, KeyCode::Char(' '), *now);
             let is_read = !confirmed(&mut screen, *now).is_empty();
-            assert!(is_read || screen.hint(*now).is_some_and(|hint| hint.contains("counts in")));
+            assert!(is_read || screen.hint(*now).is_some_and(|hint| hint.contains("can confirm in")));
             is_read
         });
         reads.next().unwrap().mono.since(NOW.mono).as_secs()
@@ -302,9 +302,9 @@ fn a_long_text_is_not_taken_for_read_as_soon_as_a_short_one() {
     assert!((10..20).contains(&first(&lines)));
 }
 
-/// A key that is held down comes again after a third to two thirds of a second, and then many times a second.
+/// A held key starts repeating after a third to two thirds of a second, then repeats many times a second.
 #[test]
-fn a_key_that_was_pressed_for_one_emergency_does_not_confirm_the_next() {
+fn held_key_does_not_confirm_next_emergency() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     screen.see(&AgentEvent::Alert(notice(2, "Flood")), NOW);
@@ -321,7 +321,7 @@ fn a_key_that_was_pressed_for_one_emergency_does_not_confirm_the_next() {
 }
 
 #[test]
-fn a_key_that_is_still_held_after_the_last_emergency_reads_no_message() {
+fn held_key_does_not_open_message_after_emergency() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(message(1, "Drink")), NOW);
     screen.see(&AgentEvent::Alert(notice(2, "Fire")), NOW);
@@ -337,7 +337,7 @@ fn a_key_that_is_still_held_after_the_last_emergency_reads_no_message() {
 }
 
 #[test]
-fn a_yes_that_comes_after_an_emergency_closes_nothing() {
+fn emergency_dismisses_quit_prompt() {
     let mut screen = connected();
     key(&mut screen, KeyCode::Char('q'), NOW);
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
@@ -345,25 +345,25 @@ fn a_yes_that_comes_after_an_emergency_closes_nothing() {
 }
 
 #[test]
-fn a_message_is_confirmed_by_opening_it_and_seeing_its_end() {
+fn announcement_is_confirmed_by_scrolling_to_its_end() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(message(1, &"Please drink enough today. ".repeat(80))), NOW);
     look(&mut screen, SIZE, NOW);
-    assert_eq!(confirmed(&mut screen, NOW), [], "it only stands in the list");
+    assert_eq!(confirmed(&mut screen, NOW), [], "listing a message does not confirm it");
     key(&mut screen, KeyCode::Enter, NOW);
     look(&mut screen, SIZE, NOW);
-    assert_eq!(confirmed(&mut screen, NOW), [], "it goes on");
+    assert_eq!(confirmed(&mut screen, NOW), [], "the end of the message has not been shown yet");
     for _ in 0..10 {
         key(&mut screen, KeyCode::Down, NOW);
         look(&mut screen, SIZE, NOW);
     }
     assert_eq!(confirmed(&mut screen, NOW), [id(1)]);
-    assert_eq!(screen.reading.page, Page::Message(id(1)), "it stays open");
+    assert_eq!(screen.reading.page, Page::Message(id(1)), "the message stays open after confirmation");
     assert_eq!(confirmed(&mut screen, NOW), [], "once");
 }
 
 #[test]
-fn what_the_agent_cannot_be_told_now_is_told_later() {
+fn confirmation_is_retried_when_agent_is_busy() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(message(1, "Drink")), NOW);
     key(&mut screen, KeyCode::Enter, NOW);
@@ -373,7 +373,7 @@ fn what_the_agent_cannot_be_told_now_is_told_later() {
 }
 
 #[test]
-fn an_emergency_that_is_called_off_while_it_is_on_the_screen_is_not_taken_for_read() {
+fn cancelling_open_emergency_does_not_confirm_it() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     look(&mut screen, SIZE, NOW);
@@ -382,11 +382,11 @@ fn an_emergency_that_is_called_off_while_it_is_on_the_screen_is_not_taken_for_re
     look(&mut screen, SIZE, later(5_000));
     assert_eq!(confirmed(&mut screen, later(60_000)), []);
     key(&mut screen, KeyCode::Char(' '), later(60_000));
-    assert_eq!(confirmed(&mut screen, later(60_000)), [id(1), id(2)], "both were shown");
+    assert_eq!(confirmed(&mut screen, later(60_000)), [id(1), id(2)], "the alert and its cancellation are confirmed together");
 }
 
 #[test]
-fn that_an_emergency_is_called_off_is_read_before_the_next_one_takes_the_screen() {
+fn cancellation_is_read_before_next_emergency() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     screen.see(&AgentEvent::Alert(notice(2, "Flood")), NOW);
@@ -395,7 +395,7 @@ fn that_an_emergency_is_called_off_is_read_before_the_next_one_takes_the_screen(
     screen.see(&AgentEvent::Alert(call_off), later(5_000));
     screen.see(&AgentEvent::Alert(notice(4, "Storm")), later(6_000));
     let said = look(&mut screen, SIZE, later(6_000));
-    assert!(said.contains("CALLED OFF") && said.contains("\"Fire\"") && !said.contains("Flood"), "{said}");
+    assert!(said.contains("CANCELLED") && said.contains("\"Fire\"") && !said.contains("Flood"), "{said}");
     key(&mut screen, KeyCode::Char(' '), later(20_000));
     assert_eq!(confirmed(&mut screen, later(20_000)), [id(1), id(3)]);
     assert!(look(&mut screen, SIZE, later(20_000)).contains("Flood"));
@@ -404,14 +404,14 @@ fn that_an_emergency_is_called_off_is_read_before_the_next_one_takes_the_screen(
         later(21_000),
     );
     key(&mut screen, KeyCode::Esc, later(22_000));
-    assert!(look(&mut screen, SIZE, later(22_000)).contains("\"Flood\""), "nobody gets past it");
+    assert!(look(&mut screen, SIZE, later(22_000)).contains("\"Flood\""), "Esc must not dismiss the cancellation");
     key(&mut screen, KeyCode::Char(' '), later(40_000));
     assert_eq!(confirmed(&mut screen, later(40_000)), [id(2), id(5)]);
     assert!(look(&mut screen, SIZE, later(40_000)).contains("Storm"));
 }
 
 #[test]
-fn an_emergency_does_not_wait_until_a_long_text_that_was_called_off_is_read() {
+fn long_cancelled_text_does_not_delay_next_emergency() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, &"Leave by the west stairs. ".repeat(80))), NOW);
     screen.see(&AgentEvent::Alert(notice(2, "Flood")), NOW);
@@ -422,7 +422,7 @@ fn an_emergency_does_not_wait_until_a_long_text_that_was_called_off_is_read() {
 }
 
 #[test]
-fn an_emergency_does_not_wait_for_news_about_a_message() {
+fn emergency_interrupts_cancelled_announcement() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(message(1, "Your visit is at 10.")), NOW);
     key(&mut screen, KeyCode::Enter, NOW);
@@ -432,7 +432,7 @@ fn an_emergency_does_not_wait_for_news_about_a_message() {
 }
 
 #[test]
-fn old_messages_are_chosen_with_the_arrows_and_opened() {
+fn arrow_keys_select_older_messages() {
     let mut screen = connected();
     for number in 1..=3 {
         let read = AlertNotice { acknowledged: true, ..message(number, &format!("Text {number}")) };
@@ -445,13 +445,13 @@ fn old_messages_are_chosen_with_the_arrows_and_opened() {
 }
 
 #[test]
-fn a_code_is_typed_with_or_without_dashes_and_the_line_can_be_emptied() {
+fn code_entry_ignores_separators_and_can_be_cleared() {
     let mut screen = screen();
     screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
     type_in(&mut screen, "zzz");
     assert!(matches!(control(&mut screen, 'u'), Act::Nothing));
     type_in(&mut screen, " abc-defgh2 ");
-    let Act::Tell(AgentCommand::Code(code)) = key(&mut screen, KeyCode::Enter, NOW) else { panic!("a code") };
+    let Act::Tell(AgentCommand::Code(code)) = key(&mut screen, KeyCode::Enter, NOW) else { panic!("expected a pairing code") };
     assert_eq!(code, "ABC-DEF-GH2".parse().unwrap());
     control(&mut screen, 'u');
     paste(&mut screen, "  abc def gh2\r\n");
@@ -459,7 +459,7 @@ fn a_code_is_typed_with_or_without_dashes_and_the_line_can_be_emptied() {
 }
 
 #[test]
-fn half_a_code_says_how_many_characters_are_missing() {
+fn incomplete_code_reports_missing_characters() {
     let mut screen = screen();
     screen.see(&AgentEvent::CodeWanted { why: Some("Wrong code; 2 tries are left.".into()) }, NOW);
     for (more, said) in [("abcdef", "3 characters are missing."), ("gh", "1 character is missing.")] {
@@ -472,7 +472,7 @@ fn half_a_code_says_how_many_characters_are_missing() {
 }
 
 #[test]
-fn enter_opens_what_came_while_nobody_sat_there() {
+fn enter_opens_message_received_while_idle() {
     let mut screen = connected();
     let read = AlertNotice { acknowledged: true, ..message(1, "Old") };
     screen.see(&AgentEvent::Alert(read), NOW);
@@ -483,26 +483,26 @@ fn enter_opens_what_came_while_nobody_sat_there() {
 }
 
 #[test]
-fn one_key_calls_for_help_wherever_somebody_is_and_asks_nothing() {
+fn h_calls_for_help_from_any_page_without_confirmation() {
     let calls = |act| matches!(act, Act::Tell(AgentCommand::Help(true)));
     let mut screen = connected();
-    assert!(calls(key(&mut screen, KeyCode::Char('h'), later(600_000))), "the first key after a while");
+    assert!(calls(key(&mut screen, KeyCode::Char('h'), later(600_000))), "h works as the first key after an idle period");
     screen.see(&AgentEvent::Alert(message(1, "Lunch")), NOW);
     key(&mut screen, KeyCode::Enter, later(600_500));
     key(&mut screen, KeyCode::Char('q'), later(601_000));
     assert!(screen.question.is_some());
-    assert!(calls(key(&mut screen, KeyCode::Char('H'), later(601_500))), "over a message and a question");
+    assert!(calls(key(&mut screen, KeyCode::Char('H'), later(601_500))), "h works while a message and a prompt are open");
     assert_eq!((screen.question, screen.reading.page), (None, Page::Home));
     screen.see(&AgentEvent::Alert(notice(2, "Fire")), later(602_000));
     assert!(calls(key(&mut screen, KeyCode::Char('h'), later(602_500))));
-    assert_eq!(screen.reading.page, Page::Message(id(2)), "an emergency stays");
+    assert_eq!(screen.reading.page, Page::Message(id(2)), "the emergency alert stays open");
     screen.see(&AgentEvent::Help(Call::Heard), later(602_500));
     let ends = |act| matches!(act, Act::Tell(AgentCommand::Help(false)));
-    assert!(ends(key(&mut screen, KeyCode::Char('x'), later(1_603_000))), "also as the first after a while");
+    assert!(ends(key(&mut screen, KeyCode::Char('x'), later(1_603_000))), "x works as the first key after an idle period");
 }
 
 #[test]
-fn who_types_help_in_sentences_calls_for_it() {
+fn typing_help_in_plain_mode_calls_for_help() {
     let mut plain = Plain::open(Clock::start());
     for line in ["h", "help", "Help me!"] {
         let act = plain.take(&mut connected(), line, NOW);
@@ -511,7 +511,7 @@ fn who_types_help_in_sentences_calls_for_it() {
 }
 
 #[test]
-fn whoever_closes_the_program_hears_of_a_call_that_has_not_arrived() {
+fn quit_prompt_warns_of_undelivered_call() {
     for (call, is_told) in [(Call::Sent, true), (Call::Heard, false)] {
         let mut screen = connected();
         screen.call = Some(call);
@@ -521,14 +521,14 @@ fn whoever_closes_the_program_hears_of_a_call_that_has_not_arrived() {
 }
 
 #[test]
-fn a_call_that_nobody_can_pass_on_says_at_once_whom_to_call() {
+fn call_without_running_agent_fails_immediately() {
     let mut screen = connected();
     screen.see(&AgentEvent::Stopped { message: "No.".into() }, NOW);
     assert!(matches!(key(&mut screen, KeyCode::Char('h'), NOW), Act::Nothing));
     assert!(look(&mut screen, SIZE, NOW).contains("YOUR CLINIC WAS NOT REACHED"));
     key(&mut screen, KeyCode::Char('x'), NOW);
     assert_eq!(screen.call, None);
-    // In a code it is a letter.
+    // During pairing code entry, h is an ordinary character and does not call for help.
     let mut screen = super::super::fixtures::screen();
     screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
     type_in(&mut screen, "h");
@@ -536,14 +536,14 @@ fn a_call_that_nobody_can_pass_on_says_at_once_whom_to_call() {
 }
 
 #[test]
-fn an_unknown_key_says_that_it_does_nothing_here() {
+fn unknown_key_shows_hint() {
     let mut screen = connected();
     type_in(&mut screen, "z");
     assert!(look(&mut screen, SIZE, NOW).contains("This key does nothing here. ? shows all keys."));
 }
 
 #[test]
-fn a_code_that_does_not_work_is_still_there_to_be_compared() {
+fn rejected_code_is_shown_for_comparison() {
     let mut screen = screen();
     screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
     type_in(&mut screen, "abcdefghj");

@@ -1,8 +1,8 @@
-// The conversation with the clinic on the patient's page. What others wrote only ever becomes text.
+// The conversation with the clinic on the patient's page. Message content is always inserted as text, never as HTML.
 
-/** @typedef {{said: string, name: string, is_here: boolean, is_drawn: boolean}} Enclosure */
+/** @typedef {{said: string, name: string, is_here: boolean, is_drawn: boolean}} Attachment */
 /**
- * @typedef {object} Letter
+ * @typedef {object} ChatMessage
  * @property {string} id
  * @property {string} heading
  * @property {string} progress
@@ -11,38 +11,44 @@
  * @property {boolean} is_new
  * @property {boolean} is_grave
  * @property {boolean} can_withdraw
- * @property {Enclosure | null} file
+ * @property {Attachment | null} file
  */
-/** @typedef {{letters: Letter[], older: number, can_write: boolean, waiting: string | null, deafness: string | null, answers: number, refused: string | null, is_file_refused: boolean}} Talk */
+/** @typedef {{letters: ChatMessage[], older: number, can_write: boolean, waiting: string | null, deafness: string | null, answers: number, refused: string | null, is_file_refused: boolean}} Conversation */
 
-/** Bytes of the largest file. */
-const LARGEST = 20 * 2 ** 20;
+/** Maximum attachment size, in bytes. */
+const MAX_FILE_BYTES = 20 * 2 ** 20;
 
 /** @param {string} id @returns {HTMLElement} */
-export const of = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 /** @param {HTMLElement} place @param {string} text */
 const set = (place, text) => {
   if (place.textContent !== text) place.textContent = text;
 };
 /** @param {string} id @param {string} text */
-export const put = (id, text) => set(of(id), text);
+export const setText = (id, text) => set(byId(id), text);
 
-/** What somebody is about to press stays where it is. @param {HTMLElement} place @param {HTMLElement[]} shown */
+/**
+ * Replaces an element's children only if they changed, so that a button does not move as it is clicked. @param
+ * {HTMLElement} place @param {HTMLElement[]} shown
+ */
 export function arrange(place, shown) {
   if (shown.length !== place.children.length || shown.some((item, at) => item !== place.children[at])) place.replaceChildren(...shown);
 }
 
 /** @param {Record<string, unknown>} what */
-export async function say(what) {
+export async function sendAction(what) {
   const sent = await fetch("say", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(what) }).catch(() => null);
-  if (!sent?.ok) for (const place of ["hint", "heard"]) put(place, "This was not heard. Press again, or call your clinic by telephone.");
+  if (!sent?.ok) for (const place of ["hint", "heard"]) setText(place, "That did not go through. Press the button again, or telephone your clinic.");
 }
 
-const words = /** @type {HTMLTextAreaElement} */ (of("words"));
-const picker = /** @type {HTMLInputElement} */ (of("picker"));
+const words = /** @type {HTMLTextAreaElement} */ (byId("words"));
+const picker = /** @type {HTMLInputElement} */ (byId("picker"));
 
-/** What is being written; `sent`: how often the program had answered when it was sent. @typedef {{text: string, file: File | null, sent: number | null, refused: string}} Draft */
-/** Each clinic has its own, so that none gets what was meant for another. @type {Map<number, Draft>} */
+/**
+ * A message being composed. While it is being submitted, `sent` holds the client's response count at submission.
+ * @typedef {{text: string, file: File | null, sent: number | null, refused: string}} Draft
+ */
+/** One draft per clinic, so that a message cannot go to the wrong clinic. @type {Map<number, Draft>} */
 const drafts = new Map();
 let clinic = 0;
 let answers = 0;
@@ -57,22 +63,22 @@ function showDraft() {
   const { text, file, sent, refused } = draft();
   if (words.value !== text) words.value = text;
   words.readOnly = sent !== null;
-  of("chosen").hidden = !file;
-  put("chosen-name", file ? `With the file ${file.name}` : "");
-  put("refused", refused && `NOT SENT. ${refused}`);
+  byId("chosen").hidden = !file;
+  setText("chosen-name", file ? `Attached file ${file.name}` : "");
+  setText("refused", refused && `NOT SENT. ${refused}`);
 }
 
 async function send() {
   const own = draft();
   if (own.sent !== null || !(own.text.trim() || own.file)) return;
-  own.refused = own.file && own.file.size > LARGEST ? "The file is larger than 20 MB. It was taken off; your words are kept." : "";
+  own.refused = own.file && own.file.size > MAX_FILE_BYTES ? "The file is larger than 20 MB. It was removed; your text is still here." : "";
   if (own.refused) own.file = null;
   else {
     own.sent = answers;
     showDraft();
     const line = JSON.stringify({ clinic, text: own.text.trim(), file: own.file?.name ?? null });
     const sent = await fetch("write", { method: "POST", body: new Blob([line, "\n", own.file ?? ""]) }).catch(() => null);
-    if (!sent?.ok) Object.assign(own, { sent: null, refused: "The program on this computer did not take it. Try again." });
+    if (!sent?.ok) Object.assign(own, { sent: null, refused: "The patient app on this computer did not accept the message. Try again." });
   }
   showDraft();
 }
@@ -90,13 +96,13 @@ function item(id) {
   const parts = {
     item: document.createElement("li"), heading: part("heading"), text: part("text"), file: part("file"), link: document.createElement("a"),
     progress: part("progress"),
-    read: button("I have read this", () => say({ say: "seen", message: id })),
-    // No confirm(): while that stands open, no emergency would be shown.
+    read: button("I have read this", () => sendAction({ say: "seen", message: id })),
+    // Avoid confirm(): it blocks the page, so no emergency alert could be shown while it is open.
     withdraw: button("Withdraw", () => parts.item.classList.add("asks")),
     question: part("question"),
   };
   parts.withdraw.className = "withdraw";
-  parts.question.append("Withdraw this? It may have been read. ", button("Yes, withdraw it", () => say({ say: "withdraw", message: id })), " ", button("No", () => parts.item.classList.remove("asks")));
+  parts.question.append("Withdraw this? It may have been read. ", button("Yes, withdraw it", () => sendAction({ say: "withdraw", message: id })), " ", button("No", () => parts.item.classList.remove("asks")));
   parts.item.append(parts.heading, parts.text, parts.link, parts.file, parts.progress, parts.read, parts.withdraw, parts.question);
   return parts;
 }
@@ -104,7 +110,7 @@ function item(id) {
 /** @type {Map<string, ReturnType<typeof item>>} */
 let items = new Map();
 
-/** @param {ReturnType<typeof item>} parts @param {Letter} letter */
+/** @param {ReturnType<typeof item>} parts @param {ChatMessage} letter */
 function fill(parts, { id, heading, text, progress, file, is_own, is_new, is_grave, can_withdraw }) {
   set(parts.heading, heading);
   set(parts.text, text);
@@ -121,29 +127,34 @@ function fill(parts, { id, heading, text, progress, file, is_own, is_new, is_gra
   }
 }
 
-/** @param {Talk} talk @param {number} at which clinic's it is @param {string} name */
-export function converse(talk, at, name) {
-  // Whoever goes on typing must not write to another clinic unawares.
+/**
+ * Renders the conversation.
+ * @param {Conversation} talk
+ * @param {number} at the clinic's index
+ * @param {string} name the clinic's name
+ */
+export function showConversation(talk, at, name) {
+  // Remove the focus when the clinic changes, so that the patient does not keep typing to the wrong clinic.
   if (at !== clinic) words.blur();
   const isAnswered = at === clinic && answers !== talk.answers;
   [clinic, answers] = [at, talk.answers];
   const own = draft();
-  // Also that a message could not be withdrawn.
+  // Show any new rejection, including a failure to withdraw a message.
   if (isAnswered) own.refused = talk.refused ?? "";
   if (own.sent !== null && own.sent !== answers) Object.assign(own, { sent: null }, talk.refused ? { refused: talk.refused, file: talk.is_file_refused ? null : own.file } : { text: "", file: null });
   showDraft();
-  of("write").hidden = !talk.can_write;
-  put("whom", `Write to ${name}`);
-  put("deafness", talk.deafness ?? "");
-  put("waiting-said", talk.waiting ?? "");
-  of("waiting-link").hidden = !talk.waiting;
-  of("older").hidden = talk.older === 0;
+  byId("write").hidden = !talk.can_write;
+  setText("whom", `Write to ${name}`);
+  setText("deafness", talk.deafness ?? "");
+  setText("waiting-said", talk.waiting ?? "");
+  byId("waiting-link").hidden = !talk.waiting;
+  byId("older").hidden = talk.older === 0;
   items = new Map(talk.letters.map((letter) => {
     const parts = items.get(letter.id) ?? item(letter.id);
     fill(parts, letter);
     return [letter.id, parts];
   }));
-  arrange(of("letters"), [...items.values()].map(({ item }) => item));
+  arrange(byId("letters"), [...items.values()].map(({ item }) => item));
 }
 
 /** @param {File | null} file */
@@ -155,10 +166,10 @@ function choose(file) {
 
 words.addEventListener("input", () => { draft().text = words.value; });
 picker.addEventListener("change", () => choose(picker.files?.[0] ?? null));
-of("pick").addEventListener("click", () => picker.click());
-of("unpick").addEventListener("click", () => choose(null));
-of("older").addEventListener("click", () => say({ say: "older" }));
-of("write").addEventListener("submit", (event) => {
+byId("pick").addEventListener("click", () => picker.click());
+byId("unpick").addEventListener("click", () => choose(null));
+byId("older").addEventListener("click", () => sendAction({ say: "older" }));
+byId("write").addEventListener("submit", (event) => {
   event.preventDefault();
   send();
 });

@@ -1,4 +1,5 @@
-//! The conversation in sentences. A message is announced when it comes, and read out, and so counts as read, when somebody asks for it.
+//! The conversation in plain-text mode. A message is announced on arrival, but printed and marked as read only on
+//! request.
 
 use std::{io, mem};
 
@@ -23,26 +24,26 @@ use crate::{
     conversation::{Draft, Letter, Wish},
 };
 
-/// Messages that are read out at once, where none is new.
+/// The number of messages printed at a time when none is unread.
 const AT_ONCE: usize = 5;
-/// Columns of a message by which it is named.
+/// Maximum width, in columns, of the excerpt that identifies a message.
 const QUOTED: usize = 40;
 
-/// What was said of one clinic's conversation.
+/// Tracks what has been printed of one clinic's conversation.
 #[derive(Default)]
 pub(super) struct Told {
     unread: usize,
     answers: u64,
-    /// The oldest message that was read out last.
+    /// The oldest message in the batch printed last.
     oldest: Option<MessageId>,
-    /// Messages that were read out before their files had come.
+    /// Messages that were printed before their attachments finished downloading.
     awaited: Vec<MessageId>,
-    /// What waits for a yes.
+    /// The action that is awaiting the user's confirmation.
     asked: Option<Wish>,
 }
 
 impl Told {
-    /// For a clinic that is turned to: what it refused before is no news.
+    /// Creates the state after switching to a clinic, without reporting its earlier rejections again.
     pub(super) fn of(screen: &Screen) -> Self {
         Self { answers: screen.talk.answers, ..Self::default() }
     }
@@ -58,7 +59,7 @@ impl Told {
         {
             print(&format!("NOT SENT. {why}"))?;
             if !screen.talk.typed.text.is_empty() {
-                print("Type w alone to send the same words again.")?;
+                print("Type w alone to send the same text again.")?;
             }
         }
         for letter in mem::take(&mut screen.talk.changed) {
@@ -69,7 +70,7 @@ impl Told {
                 }
                 Some(file) if file.state == FileState::Whole && self.awaited.contains(&letter.id) => {
                     self.awaited.retain(|id| *id != letter.id);
-                    print(&harmless(&format!("{} is in {}", enclosed(file), file.path.display())))?;
+                    print(&harmless(&format!("{} is saved at {}", enclosed(file), file.path.display())))?;
                 }
                 _ => {}
             }
@@ -77,7 +78,7 @@ impl Told {
         Ok(())
     }
 
-    /// What a line means, if it is about the conversation.
+    /// Handles a typed conversation command. Returns `None` for any other line.
     pub(super) fn take(&mut self, screen: &mut Screen, line: &str, now: Now) -> io::Result<Option<Act>> {
         let (word, rest) = line.split_once(' ').map_or((line, ""), |(word, rest)| (word, rest.trim()));
         let word = word.to_lowercase();
@@ -98,7 +99,7 @@ impl Told {
             }
             ("w", text) => {
                 print("Messages are not for emergencies: h calls for help.")?;
-                // Whatever becomes of this message, its file goes with no other.
+                // Clear the attachment now, so that it cannot be sent with a later message by accident.
                 let kept = mem::take(&mut screen.talk.typed);
                 let with =
                     if file.is_some() { format!(" with the file {}", kept.file) } else { String::new() };
@@ -109,25 +110,25 @@ impl Told {
                 if screen.clinics.is_empty() {
                     return Ok(Some(self.carry_out(screen, say)));
                 }
-                // Another clinic may have come to the front while this was typed.
+                // Confirm the recipient, because the current clinic may have changed while the patient was typing.
                 self.asked = Some(say);
                 said(&format!(
-                    "Send this{with} to {}? Type y for yes; anything else drops it.",
+                    "Send this{with} to {}? Type y for yes; anything else discards it.",
                     clinic(screen)
                 ))
             }
             ("f", path) => {
                 path.clone_into(&mut screen.talk.typed.file);
                 said(if path.is_empty() {
-                    "No file is sent."
+                    "No file is attached."
                 } else {
-                    "It goes with the next message: type w and your words."
+                    "The file will be attached to your next message. Type w and your message."
                 })
             }
             ("t", back) if back.chars().all(|c| c.is_ascii_digit()) => {
                 let Some(letter) = screen.talk.own().nth(back.parse().unwrap_or(1_usize).saturating_sub(1))
                 else {
-                    return said("There is no such message of yours.");
+                    return said("There is no such message to withdraw.");
                 };
                 self.asked = Some(Wish::Withdraw(letter.id));
                 said(&format!("Withdraw {}? It may have been read. Type y for yes.", quoted(letter)))
@@ -136,11 +137,11 @@ impl Told {
         }
     }
 
-    /// Anything but a yes is a no, also that another clinic comes to the front.
+    /// Cancels the action awaiting confirmation. Called for any answer but yes, and when the clinic changes.
     pub(super) fn drop_question(&mut self) -> io::Result<()> {
         match self.asked.take() {
-            Some(Wish::Say(_)) => print("NOT SENT. The message is dropped, with its file if it had one."),
-            Some(_) => print("Nothing was done."),
+            Some(Wish::Say(_)) => print("NOT SENT. The message and any attached file were discarded."),
+            Some(_) => print("The message was not withdrawn."),
             None => Ok(()),
         }
     }
@@ -153,7 +154,8 @@ impl Told {
         wish(wanted)
     }
 
-    /// What is new, else the last ones; `older`: those before what was read out.
+    /// Prints the unread messages, or the latest if all are read. With `older`, prints the batch before the one printed
+    /// last.
     fn read_out(&mut self, screen: &Screen, older: bool, now: Now) -> io::Result<Act> {
         let letters = &screen.talk.letters;
         let end = letters
@@ -172,14 +174,14 @@ impl Told {
         self.oldest = told.first().map(|letter| letter.id).or(self.oldest);
         let has_older = first > 0 || screen.talk.older > 0;
         print(if has_older {
-            "Type o for older ones, or w and your words to write."
+            "Type o for older messages, or w and your message to write."
         } else {
-            "That is all. Type w and your words to write."
+            "No older messages. Type w and your message to write."
         })?;
         let new: Vec<_> = told.iter().filter(|letter| letter.is_new()).map(|letter| letter.id).collect();
         Ok(match new.is_empty() {
             false => wish(Wish::Read(new)),
-            // Before they are asked for.
+            // Prefetch older messages before the user asks for them.
             true if first < AT_ONCE && screen.talk.older > 0 => wish(Wish::Older),
             true => Act::Nothing,
         })

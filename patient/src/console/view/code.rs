@@ -1,4 +1,4 @@
-//! Where the pairing code is typed.
+//! Renders the pairing code prompt.
 
 use host::exit::without_numbers;
 use protocol::time::Now;
@@ -18,20 +18,20 @@ pub(super) fn draw(
     let said = |text: &str| rows(text, area, Style::new());
     let mut all = rows(&screen.named("Type the code that your clinic gave you:"), area, BOLD);
     all.extend([Line::default(), Line::styled(format!("     {typed}_"), BOLD), Line::default()]);
-    // What is wrong stands nearest to what was typed.
+    // Show the error directly below the typed code.
     let hint = screen.hint(now).map(str::to_owned).or_else(|| why.map(without_numbers));
     if let Some(hint) = hint {
         all.extend(rows(&hint, area, BOLD));
         all.push(Line::default());
     }
-    all.extend(said("Enter\u{a0}go\u{a0}on    Ctrl-U\u{a0}empty\u{a0}the\u{a0}line    Ctrl-C\u{a0}close"));
+    all.extend(said("Enter\u{a0}continue    Ctrl-U\u{a0}clear    Ctrl-C\u{a0}close"));
     all.push(Line::default());
     if screen.can_call() {
         all.extend(rows(HOW_TO_CALL, area, BOLD));
     }
     if why.is_none() {
-        all.extend(said("You have no code? Ask your clinic for one."));
-        all.extend(said("A technician who sets this computer up presses Tab."));
+        all.extend(said("No code yet? Ask your clinic for one."));
+        all.extend(said("Technicians: press Tab to set up this computer."));
     }
     put(frame, area, all);
 }

@@ -1,4 +1,4 @@
-//! A question at the foot of the window, with what follows from a yes. What it is about stays in sight.
+//! Renders a confirmation prompt at the bottom of the window, leaving the page above it visible.
 
 use ratatui::{
     Frame,
@@ -19,7 +19,7 @@ pub(super) fn draw(
 ) {
     let keys = match question {
         Question::Close => "y\u{a0}close    N\u{a0}stay",
-        Question::Leave => "y\u{a0}get\u{a0}none    N\u{a0}go\u{a0}on",
+        Question::Leave => "y\u{a0}pause    N\u{a0}keep\u{a0}receiving",
     };
     let text = format!("{}\n\n{keys}", question.said(call));
     let style = palette.warning();

@@ -1,4 +1,4 @@
-//! The page that stands there when nothing is new: whether messages come, the patient's own device, all messages.
+//! Renders the home page: connection status, the patient's device and the message list.
 
 use host::text::{KEPT_TOGETHER, begin, columns, wrap};
 use protocol::time::Now;
@@ -23,15 +23,15 @@ use crate::{
     wording::{moment, shortly},
 };
 
-/// Columns before a text.
+/// Left margin, in columns.
 const MARGIN: usize = 5;
-/// Columns for when a message came.
+/// Width of the message list's time column.
 const WHEN: usize = 11;
-/// Rows that the list has at least.
+/// Minimum height of the message list, in rows.
 const SHORTEST: u16 = 3;
-/// Rows below large letters: the same in a sentence, the newest messages, the keys.
+/// Rows reserved below a large-letter headline for the full text, the newest messages and the key help.
 const BELOW: usize = 9;
-/// Below this width the list only says whether a message was read, not when, nor when it came.
+/// Below this window width, the message list omits the times at which messages were sent and read.
 const NARROW: usize = 60;
 
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: Palette, now: Now) {
@@ -39,10 +39,10 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     let foot = foot(screen, &keys(screen), area, palette, now);
     let [status, device] = [status(screen, area, palette, now), own_device(screen, area, now)];
     let wanted = [status.len(), foot.len(), head.len(), device.len()];
-    // Whether messages come must be read in full before old ones are.
+    // The connection status has priority over the message list when rows are scarce.
     let spare = area.height.saturating_sub(SHORTEST);
     let [status_rows, foot_rows, head_rows, device_rows] = share(spare, wanted);
-    // Half of what a device measures would be misleading.
+    // Hide the device readings if they do not all fit, because a partial set would mislead.
     let device_rows = if usize::from(device_rows) < device.len() { 0 } else { device_rows };
     let aside = aside(screen).map(|said| indented(&said, area, Style::new())).unwrap_or_default();
     let free = spare.saturating_sub(status_rows + foot_rows + head_rows + device_rows);
@@ -68,7 +68,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     if let Some(offer) = screen.setup_offer().filter(|_| screen.call.is_none()) {
         let offer =
             rows(&format!("{offer} p\u{a0}shows\u{a0}more."), area, Style::new().add_modifier(Modifier::DIM));
-        // Only in rows that no message needs.
+        // Show the set-up hint only in rows that the message list does not need.
         if let Some(above) =
             usize::from(list.height).checked_sub(offer.len()).filter(|above| *above > listed.len())
         {
@@ -80,7 +80,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     put(frame, foot_area, foot);
 }
 
-/// Who this is, whose clinic, and what time it is.
+/// Builds the header: patient, clinic and current time.
 fn head(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
     let id = screen.patient.clone().or_else(|| screen.asked_for.clone()).unwrap_or_default();
     let who = if screen.names.patient.is_empty() { id } else { screen.names.patient.clone() };
@@ -100,7 +100,7 @@ fn together(blanks: usize) -> String {
     std::iter::repeat_n(KEPT_TOGETHER, blanks).collect()
 }
 
-/// Whether messages come.
+/// Builds the status area: any call for help, the connection state, unread messages and warnings.
 fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
     let mut said: Vec<Line<'static>> = Vec::new();
     if let Some(call) = &screen.call {
@@ -112,7 +112,7 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
         said.extend(large(&help::in_short(call), area, style));
         said.extend(help::in_full(screen).into_iter().flat_map(|text| rows(&text, area, style)));
     }
-    // Who reads whom to call now needs no second sentence about it.
+    // A failed call for help already shows the number to call, so omit the connection warning.
     let is_said =
         matches!((&screen.call, &screen.standing), (Some(Call::NotReached { .. }), Standing::Waiting { .. }));
     if let Some(trouble) = trouble(screen, now).filter(|_| !is_said) {
@@ -121,13 +121,13 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
         let style = if is_unseen { palette.emergency() } else { palette.warning() };
         said.extend(is_unseen.then(|| large(&nobody_sees(screen), area, style)).into_iter().flatten());
         if screen.is_shut_out() && screen.unheard.is_some() {
-            // They were waiting for help, perhaps in bed.
+            // Show the number in large letters: the patient was waiting for help, perhaps in bed.
             let whom = help::in_short(&Call::NotReached { phone: screen.names.phone.clone() });
             said.extend(large(&whom, area, style));
         }
         said.extend(rows(&trouble, area, style));
     } else if screen.call.is_some() {
-        // It says enough.
+        // The status of the call for help replaces the connection status.
     } else if screen.standing == Standing::Connected {
         let new = screen.messages.newest_first().filter(|message| message.is_new()).count();
         let chosen = screen.chosen().and_then(|id| screen.messages.get(id));
@@ -161,7 +161,7 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
     said
 }
 
-/// The first of these texts that has room, to be read from the bed.
+/// Renders the first of `texts` that fits in large letters, readable from a bed.
 fn large(texts: &[String], area: Rect, style: Style) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
     let mut drawn = texts.iter().filter_map(|text| letters::write(text, width.saturating_sub(2)));
@@ -185,7 +185,7 @@ fn indented(text: &str, area: Rect, style: Style) -> Vec<Line<'static>> {
     rows.into_iter().map(|row| Line::styled(format!("{}{row}", " ".repeat(margin)), style)).collect()
 }
 
-/// The last that was written, and what is not finished; only where the list keeps its room.
+/// Builds a preview of the latest conversation message and any unsent draft, if the message list leaves room.
 fn conversation(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
     let last = screen.talk.letters.last().map(|letter| {
@@ -203,14 +203,14 @@ fn conversation(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
     [vec![Line::from(title)], said, vec![Line::default()]].concat()
 }
 
-/// The list, newest first, so far down that the chosen message is in it.
+/// Builds the message list, newest first, scrolled to keep the selection visible.
 fn messages(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
     let title = format!("── Messages {}", "─".repeat(width.saturating_sub(12)));
     let chosen = screen.chosen();
     let all: Vec<&Message> = screen.messages.newest_first().collect();
     if screen.patient.is_none() {
-        // They may lie in the other window.
+        // Do not claim that there are no messages before the identity is loaded: another instance may have them.
         return Vec::new();
     }
     if all.is_empty() {
@@ -223,7 +223,7 @@ fn messages(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
         let is_chosen = Some(message.notice.id) == chosen;
         row(screen, message, is_chosen, width, now)
     });
-    // In the smallest windows the message is worth more than its heading.
+    // If only one row is available, show a message instead of the heading.
     let title = (area.height > 1).then(|| Line::from(title));
     title.into_iter().chain(rows).collect()
 }
@@ -231,7 +231,7 @@ fn messages(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
 fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: Now) -> Line<'static> {
     let notice = &message.notice;
     let read = match (notice.cancelled, notice.acknowledged, notice.read) {
-        (true, ..) => "called off".to_owned(),
+        (true, ..) => "cancelled".to_owned(),
         (_, false, _) => "new".to_owned(),
         (_, true, Some(read)) if width >= NARROW => format!("read {}", shortly(read, now.wall)),
         (_, true, _) => "read".to_owned(),
@@ -241,7 +241,7 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
     let free = width.saturating_sub(3 + when_width + read_width + 1);
     let text = match (notice.cancels, screen.messages.call_off(notice.id)) {
         (Some(_), Some((Some(called_off), _))) => {
-            format!("Called off: \"{}\"", begin(&called_off.notice.text, free.saturating_sub(14)))
+            format!("Cancelled: \"{}\"", begin(&called_off.notice.text, free.saturating_sub(14)))
         }
         (Some(_), _) => unknown_call_off(&notice.text).to_owned(),
         (None, _) if message.is_emergency() => format!("Emergency: {}", notice.text),
@@ -262,7 +262,8 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
 
 fn keys(screen: &Screen) -> String {
     let is_out = matches!(screen.standing, Standing::Out { .. });
-    // Who is shut out is told to telephone. The keys still work, for a computer that is let in again.
+    // After revocation, hide the help and retry keys so that the patient telephones. They still work, in case access
+    // is restored.
     let is_let_in = !screen.is_shut_out();
     let reaches_any = (is_let_in && screen.has_line()) || screen.others().any(|other| other.can_call);
     let keys = [

@@ -1,11 +1,11 @@
-//! Letters so large that they can be read from across the room, out of half blocks.
+//! A large font made of half-block characters, readable from across a room.
 
 use host::text::{columns, wrap};
 
-/// Columns of a letter with the gap after it.
+/// Width of a large letter in columns, including the gap after it.
 const WIDTH: usize = 6;
 
-/// Seven rows of five pixels, the highest bit on the left.
+/// Glyph bitmaps: seven rows of five pixels, with the highest bit on the left.
 const LETTERS: [(char, [u8; 7]); 48] = [
     ('A', [0x0e, 0x11, 0x11, 0x11, 0x1f, 0x11, 0x11]),
     ('B', [0x1e, 0x11, 0x11, 0x1e, 0x11, 0x11, 0x1e]),
@@ -57,7 +57,8 @@ const LETTERS: [(char, [u8; 7]); 48] = [
     (' ', [0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00]),
 ];
 
-/// The text in capitals, five rows a line; nothing if it has other characters, or words that do not fit.
+/// Renders text in large capitals, five rows per line. Returns `None` if a character has no glyph or a word is too
+/// wide.
 pub(super) fn write(text: &str, width: usize) -> Option<Vec<String>> {
     let text = text.to_uppercase();
     let most = width / WIDTH;
@@ -74,7 +75,7 @@ pub(super) fn write(text: &str, width: usize) -> Option<Vec<String>> {
     Some(rows)
 }
 
-/// Two rows of a letter's pixels as one row of the screen.
+/// Renders two pixel rows of a glyph as one terminal row.
 fn cells(letter: &[u8; 7], row: usize) -> String {
     let pixels = |row: usize| letter.get(row).copied().unwrap_or_default();
     let (upper, lower) = (pixels(2 * row), pixels(2 * row + 1));
@@ -92,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_text_is_written_large_and_one_that_letters_cannot_write_is_not() {
+    fn only_supported_text_that_fits_is_rendered() {
         assert_eq!(write("i", 6).unwrap(), [" ▀█▀  ", "  █   ", "  █   ", " ▀▀▀  ", "      "]);
         assert_eq!(write("Fire on floor 2.", 48).unwrap().len(), 10, "two lines");
         for other in ["Überschwemmung", "漢", "extraordinarily"] {
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn every_letter_has_a_shape_of_its_own() {
+    fn glyphs_are_distinct() {
         let shapes: std::collections::BTreeSet<_> = LETTERS.iter().map(|(_, rows)| rows).collect();
         assert_eq!(shapes.len(), LETTERS.len());
     }

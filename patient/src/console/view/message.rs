@@ -1,5 +1,5 @@
-//! A message in full: an emergency on red, in large letters where they fit; any other in peace; what was called off together
-//! with what calls it off.
+//! Renders an open message. An unread emergency is on red, in large letters if they fit. A cancelled alert is shown
+//! with its cancellation.
 
 use std::time::Duration;
 
@@ -22,28 +22,28 @@ use crate::{
     wording::moment,
 };
 
-/// The heading of one that nobody has read.
+/// The heading of an unread emergency alert.
 const EMERGENCY: &str = "EMERGENCY";
-/// Columns left free beside a text.
+/// Margin on each side of the message text, in columns.
 const MARGIN: u16 = 4;
-/// From this width on letters are large.
+/// Minimum window width for showing an emergency alert in large letters.
 const WIDE: u16 = 120;
-/// From this height on a row is left free above the foot.
+/// Minimum window height for a blank row above the footer.
 const ROOMY: u16 = 12;
-/// Columns of what was called off that are quoted to whoever did not ask for it.
+/// Maximum width of the excerpt from a cancelled alert when its cancellation opens automatically.
 const QUOTED: usize = 60;
-/// From this age on an emergency says in its heading when it was.
+/// An emergency alert at least this old shows its time in the heading.
 const OLD: Duration = Duration::from_secs(3_600);
 
-/// What it is, and its text with whom it is from.
+/// Returns a message's title, and its text followed by the sender.
 pub(in crate::console) fn said(screen: &Screen, message: &Message, now: Now) -> (String, String) {
     let is_pressing = message.is_pressing();
     let call_off = screen.messages.call_off(message.notice.id);
     let title = match call_off {
-        Some(_) => "CALLED OFF".to_owned(),
-        // Nobody should run from what was yesterday.
+        Some(_) => "CANCELLED".to_owned(),
+        // Date an old emergency alert, so that the patient does not mistake it for a current one.
         None if is_pressing && now.wall.since(message.notice.created) >= OLD => {
-            format!("{EMERGENCY} of {}", moment(message.notice.created, now.wall))
+            format!("{EMERGENCY} sent {}", moment(message.notice.created, now.wall))
         }
         None if is_pressing => EMERGENCY.to_owned(),
         None if message.notice.priority == Priority::High => "Emergency".to_owned(),
@@ -76,7 +76,8 @@ pub(super) fn sheet(screen: &Screen, area: Rect, palette: Palette, now: Now) -> 
     }
 }
 
-/// What is to be done: nothing is confirmed before its end was shown. In a smaller window than before that may have been so already.
+/// Returns the footer instructions. Confirmation is offered only once the end of the text has been shown, possibly
+/// before the window shrank.
 fn keys(screen: &Screen, is_end: bool) -> String {
     let is_seen = is_end || screen.reading.is_end_shown();
     let rest = (!is_end).then_some("Down shows the rest.");
@@ -91,32 +92,32 @@ fn keys(screen: &Screen, is_end: bool) -> String {
     said
 }
 
-/// From whom it is, and from when.
+/// Formats a message's sender and time.
 fn origin(screen: &Screen, message: &Message, now: Now) -> String {
     let notice = &message.notice;
     let sent = moment(notice.created, now.wall);
     let age = ago(now.wall.since(notice.created));
-    let late = if notice.late { format!("; it came {} late", Readable(notice.age)) } else { String::new() };
+    let late = if notice.late { format!("; arrived {} late", Readable(notice.age)) } else { String::new() };
     let read = notice.read.map(|read| format!("; read {}", moment(read, now.wall))).unwrap_or_default();
     format!("From {}, {sent} ({age}{late}{read})", clinic(screen))
 }
 
-/// Which message no longer counts, in full, and what the clinic says about it.
+/// Builds the text of a cancellation: the cancelled alert and any explanation from the clinic.
 fn called_off_text(screen: &Screen, called_off: Option<&Message>, by: &Message, now: Now) -> String {
-    // Nobody must read to its end what no longer counts; an emergency may wait behind it.
+    // Shorten the cancelled text, so that reading it does not delay an emergency alert queued behind it.
     let is_short = screen.reading.came_by_itself;
     let quoted = |text: &str| if is_short { begin(text, QUOTED) } else { text.trim().to_owned() };
     let what = match called_off {
         Some(message) => format!(
-            "This {} of {} no longer counts:\n\n\"{}\"",
+            "This {} from {} no longer applies:\n\n\"{}\"",
             if message.is_emergency() { "emergency" } else { "message" },
             moment(message.notice.created, now.wall),
             quoted(&message.notice.text)
         ),
         None => {
-            let sent = by.notice.cancels.map(|id| format!(" of {}", moment(created(id), now.wall)));
+            let sent = by.notice.cancels.map(|id| format!(" from {}", moment(created(id), now.wall)));
             format!(
-                "You need not do anything: a message{} no longer counts, and it never came to this computer.",
+                "You need not do anything: a message{} was cancelled and never reached this computer.",
                 sent.unwrap_or_default()
             )
         }
@@ -127,7 +128,7 @@ fn called_off_text(screen: &Screen, called_off: Option<&Message>, by: &Message, 
     };
     let said = said.map_or_else(|| ".".to_owned(), |said| format!(":\n\n{said}"));
     let when = moment(by.notice.created, now.wall);
-    format!("{what}\n\n{} called it off at {when}{said}\n\nAll other messages still count.", clinic(screen))
+    format!("{what}\n\n{} cancelled it at {when}{said}\n\nAll other messages still apply.", clinic(screen))
 }
 
 fn indented(text: &str, area: Rect) -> Vec<Line<'static>> {
@@ -136,7 +137,7 @@ fn indented(text: &str, area: Rect) -> Vec<Line<'static>> {
     rows.into_iter().map(|row| Line::from(format!("{}{row}", " ".repeat(margin.into())))).collect()
 }
 
-/// The same in large letters, if they can write it.
+/// Renders the message in large letters, if the font supports its text.
 fn large(screen: &Screen, message: &Message, area: Rect, now: Now) -> Option<Vec<Line<'static>>> {
     let width = usize::from(area.width.saturating_sub(2 * MARGIN));
     let rows = letters::write(&message.notice.text, width)?;

@@ -1,5 +1,5 @@
-//! How the screen looks: what is open, and a question over it. It reads a [`Screen`] and says how much of a text it showed;
-//! colours only repeat what words say.
+//! Renders a [`Screen`] (the open page and any confirmation prompt) and reports how much text was visible. Colour is
+//! never the only carrier of information.
 
 mod code;
 mod dialog;
@@ -33,7 +33,7 @@ use super::{
     words::news,
 };
 
-/// With colours, or without (<https://no-color.org>).
+/// Whether to render with or without colours (<https://no-color.org>).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Palette {
     Colours,
@@ -45,12 +45,12 @@ impl Palette {
         if has_colours() { Self::Colours } else { Self::Plain }
     }
 
-    /// White on red, or what stands out without colours.
+    /// The emergency style: white on red, or reverse video without colours.
     fn emergency(self) -> Style {
         self.strong(Color::White, Color::Red)
     }
 
-    /// What the person must not miss, also on red.
+    /// The warning style, which stands out even on a red background.
     fn warning(self) -> Style {
         self.strong(Color::Black, Color::Yellow)
     }
@@ -66,7 +66,7 @@ impl Palette {
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 
-/// Draws everything.
+/// Draws the whole screen and returns which content was visible.
 pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now: Now) -> Shown {
     let area = other_clinics(frame, screen, palette);
     let mut talk = Seen::default();
@@ -100,12 +100,12 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
     Shown { talk, ..shown }
 }
 
-/// Draws a line for each clinic that is not shown, and gives what is left of the window.
+/// Draws a summary line for each of the other clinics and returns the remaining area.
 fn other_clinics(frame: &mut Frame<'_>, screen: &Screen, palette: Palette) -> Rect {
     let area = frame.area();
-    // The arrows do nothing there.
+    // The arrow keys switch clinics only on the home page.
     let how =
-        if screen.reading.page == Page::Home { "    Right\u{a0}arrow\u{a0}goes\u{a0}there" } else { "" };
+        if screen.reading.page == Page::Home { "    Right\u{a0}arrow\u{a0}to\u{a0}switch" } else { "" };
     let said = screen.others().flat_map(|other| {
         let style = if other.is_notable { palette.warning() } else { Style::new() };
         rows(&format!("Also {}: {}{how}", other.name, other.stands), area, style)
@@ -116,9 +116,9 @@ fn other_clinics(frame: &mut Frame<'_>, screen: &Screen, palette: Palette) -> Re
     Rect { y: area.y + height, height: area.height - height, ..area }
 }
 
-/// What no page may hide.
+/// Builds the notices shown on every page: call status, unread messages and connection problems.
 fn beside(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
-    // While somebody writes, x and h are letters.
+    // While composing, x enters text, so the instruction must mention Esc first.
     let is_writing = screen.is_typing() && screen.reading.page == Page::Talk;
     let call = help::in_full(screen)
         .map(|said| if is_writing { said.replace("Press x", "Press Esc, then x") } else { said });
@@ -126,25 +126,25 @@ fn beside(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
     beside.flat_map(|said| rows(&said, area, palette.warning())).collect()
 }
 
-/// Rows of a text with a column free on both sides; their ground is as wide as the window.
+/// Wraps text with a one-column margin, padding each row so that its background spans the window.
 fn rows(text: &str, area: Rect, style: Style) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
     let row = |row: String| Line::styled(format!(" {row:<width$}"), style);
     wrap(text, width.saturating_sub(2)).into_iter().map(row).collect()
 }
 
-/// What just happened, and below it the keys: a hint hides none.
+/// Builds the footer: the current hint, if any, above the key help.
 fn foot(screen: &Screen, keys: &str, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
     let hint = screen.hint(now).map(|hint| rows(hint, area, palette.warning()));
     hint.into_iter().flatten().chain(rows(keys, area, Style::new())).collect()
 }
 
-/// Draws rows from the top of an area on.
+/// Draws rows starting at the top of an area.
 fn put(frame: &mut Frame<'_>, area: Rect, rows: Vec<Line<'_>>) {
     frame.render_widget(Paragraph::new(rows), area);
 }
 
-/// Shares the rows that a window can spare among what wants to stand around its main part. What comes first gets its rows first.
+/// Allocates the spare rows among sections, in priority order.
 fn share<const N: usize>(mut spare: u16, wanted: [usize; N]) -> [u16; N] {
     wanted.map(|rows| {
         let given = u16::try_from(rows).unwrap_or(u16::MAX).min(spare);

@@ -1,4 +1,5 @@
-//! The pages behind `?` and `d`: all keys, and what a person who helps wants to know. Only here are words of the trade.
+//! Renders the key help page (`?`) and the details page (`d`). Technical terms belong here, not on the patient's main
+//! pages.
 
 use protocol::time::Now;
 use ratatui::{layout::Rect, style::Style, text::Line};
@@ -10,23 +11,23 @@ use crate::{
 };
 
 const KEYS: &str = "\
-h            call for help, at once; while you write: Esc, then h
-x            you need no help any more
+h            call for help now; while writing: Esc, then h
+x            cancel the call if no help is needed
 m            read and write: your conversation with the clinic
-Left, Right  another clinic, if you have several
-Up, Down     choose a message, or show more of a long one
-Enter        read the message that is chosen
-Space        say that you have read it (Enter and a do the same)
+Left, Right  switch clinic, if you have several
+Up, Down     select a message, or scroll a long one
+Enter        read the selected message
+Space        confirm that you have read it (or Enter, or a)
 Esc          back
-r            try to connect now, or get messages again
-d            details, for somebody who helps you
+r            try to connect now, or resume messages
+d            technical details, for support
 p            set-up, for your clinic's technician
-q or 2       close this program; then no messages come
-1            get no more messages until you press r
+q or 2       close this app and stop receiving messages
+1            pause messages until you press r
 ?            this page
 
-What cuts you off from messages asks first; any key but y means no.
-Who at the clinic read your data: in another window, type  patient audit";
+Closing or pausing asks you to confirm; any key but y means no.
+To see who read your data, type this in another window:  patient audit";
 
 pub(super) fn keys(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Sheet {
     page("Keys", &screen.offered(KEYS).join("\n"), area, |keys| foot(screen, keys, area, palette, now))
@@ -36,7 +37,7 @@ pub(super) fn details(screen: &Screen, area: Rect, palette: Palette, now: Now) -
     page("Details", &detailed(screen), area, |keys| foot(screen, keys, area, palette, now))
 }
 
-/// What a person who helps wants to know.
+/// Returns the connection details and recent events, for technical support.
 pub(in crate::console) fn detailed(screen: &Screen) -> String {
     let standing = match &screen.standing {
         Standing::Asking { .. } => "waiting for a pairing code",

@@ -1,4 +1,4 @@
-//! The technician's page. What the patient must know stands below it, and gets its rows first.
+//! Renders the technician's provisioning page. Notices for the patient appear below it and have priority for space.
 
 use protocol::time::Now;
 use ratatui::{
@@ -13,7 +13,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     let keys = match screen.standing {
         Standing::Asking { .. } => "Esc\u{a0}type\u{a0}a\u{a0}code\u{a0}instead    q\u{a0}close",
         Standing::Connected => {
-            "For a technician. Messages come as always.    h\u{a0}call\u{a0}for\u{a0}help    Esc\u{a0}back"
+            "For a technician. Messages still arrive.    h\u{a0}call\u{a0}for\u{a0}help    Esc\u{a0}back"
         }
         _ if !screen.can_call() => "Esc\u{a0}back",
         _ => "h\u{a0}call\u{a0}for\u{a0}help    Esc\u{a0}back",

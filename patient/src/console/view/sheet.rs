@@ -1,5 +1,5 @@
-//! A text that may be longer than the window: it scrolls, and says at its foot whether it goes on. Every text has at least
-//! half of the window, however small that is.
+//! A scrollable text page whose footer shows whether more text follows. The text always gets at least half of the
+//! window.
 
 use ratatui::{
     Frame,
@@ -12,20 +12,20 @@ use ratatui::{
 use super::{put, share};
 use crate::console::reading::Shown;
 
-/// What is drawn. All rows fit the width.
+/// The content of a scrollable page, already wrapped to the window width.
 #[derive(Debug, Default)]
 pub(super) struct Sheet {
-    /// What it is: the last to go where there is little room.
+    /// The page title, which has priority over notices and spacing in a small window.
     pub(super) title: Line<'static>,
     pub(super) text: Vec<Line<'static>>,
-    /// The text in large letters, for where it fits as a whole.
+    /// The text in large letters, used only if it fits without scrolling.
     pub(super) large: Option<Vec<Line<'static>>>,
-    /// The foot while the text goes on, and once its end is shown.
+    /// Two footers: one for while more text follows, and one for when the end is visible.
     pub(super) foot: [Vec<Line<'static>>; 2],
     pub(super) style: Style,
 }
 
-/// Draws it from the place `top` on, with what must be seen beside the text.
+/// Draws the page from character offset `top`, with the notices in `beside` below the text.
 pub(super) fn draw(
     frame: &mut Frame<'_>,
     area: Rect,
@@ -70,7 +70,7 @@ pub(super) fn draw(
     shown
 }
 
-/// Letters of a row. An empty one counts as one, so that no two rows begin at the same place.
+/// Counts a row's non-whitespace characters. An empty row counts as one, so that every row has a distinct offset.
 fn length(row: &Line<'_>) -> usize {
     let letters = row.spans.iter().flat_map(|span| span.content.chars()).filter(|c| !c.is_whitespace());
     letters.count().max(1)

@@ -1,4 +1,4 @@
-//! The page of the conversation: messages above, the line to type in below. Only messages near those in view are laid out.
+//! Renders the conversation page: messages above, the input field below. Only messages near the viewport are laid out.
 
 use host::text::{begin, columns, wrap};
 use protocol::{consult::Status, time::Now};
@@ -20,9 +20,9 @@ use crate::{
     conversation::Letter,
 };
 
-/// Rows that messages have at least.
+/// Minimum height of the message area, in rows.
 const SHORTEST: u16 = 2;
-/// Rows of what is typed that are shown: the last ones.
+/// Maximum height of the input field. A longer draft shows its last rows.
 const TYPED: usize = 3;
 
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: Palette, now: Now) -> Seen {
@@ -50,7 +50,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     let (older, new) = (screen.talk.older, screen.talk.unread);
     let more = [
         (new > 0).then(|| format!("{new} new")),
-        (seen.up.is_none() && older > 0).then(|| format!("Up fetches {older} older")),
+        (seen.up.is_none() && older > 0).then(|| format!("Up loads {older} older")),
         seen.top.map(|_| "Down shows more".to_owned()),
     ];
     let more: String = more.into_iter().flatten().map(|said| format!("   ({said})")).collect();
@@ -62,7 +62,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     seen
 }
 
-/// What is being typed, or asked.
+/// Builds the input area: the draft, the attachment path or the withdrawal prompt.
 fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
     if !screen.can_write() {
         return rows(&cannot_write(screen), area, palette.warning());
@@ -85,7 +85,7 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
     };
     if talk.mode == Mode::Text && !talk.typed.file.is_empty() {
         said.extend(rows(
-            &format!("With the file {} (Tab, then Ctrl-U takes it off)", talk.typed.file),
+            &format!("Attached file {} (Tab, then Ctrl-U removes it)", talk.typed.file),
             area,
             Style::new(),
         ));
@@ -109,16 +109,16 @@ fn messages(screen: &Screen, area: Rect, palette: Palette, now: Now) -> (Vec<Lin
     let (letters, room) = (&screen.talk.letters, usize::from(area.height).max(1));
     if letters.is_empty() {
         let none = if screen.can_write() {
-            "Nothing was written yet. Type below what you want to say, then press Enter."
+            "No messages yet. Type your message below, then press Enter."
         } else {
-            "Nothing was written."
+            "No messages."
         };
         return ([vec![Line::default()], rows(none, area, Style::new())].concat(), Seen::default());
     }
     let top = screen.talk.top;
     let at =
         top.and_then(|(id, _)| letters.iter().position(|letter| letter.id == id)).unwrap_or(letters.len());
-    // Each has three rows at least: these fill two windows in both directions.
+    // Each message takes at least three rows, so this range covers two screens in each direction.
     let near = letters.iter().take(at + room + 1).skip(at.saturating_sub(room));
     let all: Vec<(Row, bool, Line<'static>)> = near
         .flat_map(|letter| {
@@ -142,7 +142,7 @@ fn messages(screen: &Screen, area: Rect, palette: Palette, now: Now) -> (Vec<Lin
     (shown.map(|(.., line)| line.clone()).collect(), seen)
 }
 
-/// The patient's own stand further to the right.
+/// Builds the rows of one message. The patient's own messages are indented further.
 fn message(screen: &Screen, letter: &Letter, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
     let margin = if letter.is_own() { width / 8 } else { 1 };

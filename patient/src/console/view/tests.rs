@@ -1,4 +1,4 @@
-//! What a person reads on the screen, in windows of all sizes.
+//! Tests of the rendered screen at various window sizes.
 
 mod messages;
 
@@ -29,7 +29,7 @@ use crate::{
 const SIZE: (u16, u16) = (80, 24);
 const SIZES: [(u16, u16); 5] = [(40, 10), (60, 15), SIZE, (120, 40), (200, 60)];
 
-/// The words on the screen, whatever rows they are in.
+/// Renders the screen as one line of text, with whitespace collapsed.
 fn words(screen: &mut Screen, size: (u16, u16), now: protocol::time::Now) -> String {
     look(screen, size, now).split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -58,7 +58,7 @@ fn vitals(quantities: Vec<protocol::vitals::Quantity>) -> AgentEvent {
 }
 
 #[test]
-fn when_all_is_well_a_sentence_says_so_and_there_is_no_word_of_the_trade() {
+fn connected_home_page_has_no_jargon() {
     let mut screen = connected();
     screen.see(&names(), NOW);
     let said = words(&mut screen, SIZE, NOW);
@@ -73,19 +73,19 @@ fn when_all_is_well_a_sentence_says_so_and_there_is_no_word_of_the_trade() {
     let details = words(&mut screen, SIZE, NOW);
     assert_shows(
         &details,
-        &["P001", "D001", "127.0.0.1:7300", "TLS post-quantum", "7.2", "Emergencies can be"],
+        &["P001", "D001", "127.0.0.1:7300", "TLS post-quantum", "7.2", "Ready to decrypt"],
     );
 }
 
 #[test]
-fn without_names_the_ids_stand_there() {
+fn ids_are_shown_when_names_are_unknown() {
     assert_shows(&words(&mut connected(), SIZE, NOW), &["P001", "Clinic D001"]);
 }
 
 #[test]
-fn the_patients_own_device_is_told_in_words() {
+fn device_status_is_shown_in_plain_language() {
     let mut screen = connected();
-    assert!(!words(&mut screen, SIZE, NOW).contains("Your device"), "none is known");
+    assert!(!words(&mut screen, SIZE, NOW).contains("Your device"), "no device has been reported yet");
     let measured = vec![
         KnownQuantity::HEART_RATE.measured(96, 0),
         KnownQuantity::SPO2.measured(97, 0),
@@ -104,11 +104,11 @@ fn the_patients_own_device_is_told_in_words() {
     screen.see(&vitals(vec![pulse, KnownQuantity::SPO2.reading(Err(Reason::FINGER_OFF))]), NOW);
     assert_shows(&words(&mut screen, SIZE, NOW), &["one of its sensors is off", "pulse 96 oxygen --"]);
     screen.see(&waiting(), NOW);
-    assert!(!words(&mut screen, SIZE, NOW).contains("Your device"), "nothing is known any more");
+    assert!(!words(&mut screen, SIZE, NOW).contains("Your device"), "the device status is cleared on disconnect");
 }
 
 #[test]
-fn the_news_of_a_restore_hides_no_vitals_and_goes_with_the_discharge() {
+fn restore_notice_hides_no_vitals_and_clears_on_discharge() {
     let mut screen = connected();
     screen.see(&vitals(vec![KnownQuantity::HEART_RATE.measured(96, 0)]), NOW);
     let shows_vitals = |screen: &mut Screen| {
@@ -124,7 +124,7 @@ fn the_news_of_a_restore_hides_no_vitals_and_goes_with_the_discharge() {
 }
 
 #[test]
-fn a_value_of_an_old_device_says_how_it_came() {
+fn legacy_device_reading_is_marked_insecure() {
     let (mut screen, mut measured) = (connected(), KnownQuantity::BODY_TEMPERATURE.measured(36_600, -3));
     measured.reading.as_mut().unwrap().method = protocol::reading::Method::INSECURE_LINK;
     screen.see(&vitals(vec![measured]), NOW);
@@ -132,32 +132,32 @@ fn a_value_of_an_old_device_says_how_it_came() {
 }
 
 #[test]
-fn what_was_measured_before_a_sleep_or_a_silence_is_not_shown_as_what_is_so_now() {
+fn stale_readings_are_not_shown_as_current() {
     let mut screen = connected();
     screen.see(&vitals(vec![KnownQuantity::HEART_RATE.measured(96, 0)]), NOW);
     assert_shows(&words(&mut screen, SIZE, later(10_000)), &["pulse 96"]);
     let since =
-        format!("sends nothing since {}", crate::wording::moment(UnixMillis(NOW.wall.0 - 2_000), NOW.wall));
+        format!("no readings since {}", crate::wording::moment(UnixMillis(NOW.wall.0 - 2_000), NOW.wall));
     let is_old = |said: &str| {
         assert_shows(said, &[&since]);
         assert!(["pulse", "worn", "SIMULATED"].iter().all(|now| !said.contains(now)), "{said}");
     };
     is_old(&words(&mut screen, SIZE, later(11_000)));
-    // The gateway is heard, the device is not.
+    // The gateway is still reporting, but the device sends no readings.
     screen.see(&vitals(Vec::new()), NOW);
     is_old(&words(&mut screen, SIZE, later(1_000)));
     let slept = words(&mut screen, SIZE, later(8 * 3_600_000));
-    assert!(slept.contains("sends nothing since") && !slept.contains("battery"), "{slept}");
+    assert!(slept.contains("no readings since") && !slept.contains("battery"), "{slept}");
 }
 
 #[test]
-fn without_a_connection_it_says_since_when_and_whom_to_call_also_beside_an_emergency() {
+fn outage_time_and_phone_are_shown_even_during_emergency() {
     let mut screen = connected();
     screen.see(&names(), NOW);
     screen.see(&waiting(), NOW);
     let parts = [
         "NO CONNECTION to your clinic since",
-        "no messages come, emergencies neither",
+        "no messages or emergency alerts",
         "Trying again in",
         "call Clinic West: 030 1234",
     ];
@@ -176,7 +176,7 @@ fn without_a_connection_it_says_since_when_and_whom_to_call_also_beside_an_emerg
     assert_shows(&words(&mut screen, (40, 12), NOW), &["E M E R G E N C Y", "Fire", "NO CONNECTION"]);
 }
 
-/// A patient whose device was sending when the gateway was lost.
+/// Builds a screen that lost its connection while the patient's device was sending.
 fn cut_off() -> Screen {
     let mut screen = connected();
     screen.see(&names(), NOW);
@@ -187,15 +187,15 @@ fn cut_off() -> Screen {
 }
 
 #[test]
-fn whoever_wears_a_device_reads_after_two_minutes_without_a_connection_that_nobody_sees_them_and_whom_to_call()
+fn device_wearer_is_warned_after_two_minutes_offline()
  {
     let mut screen = cut_off();
     let early = look(&mut screen, SIZE, later(119_000));
-    assert!(early.contains("NO CONNECTION") && !early.contains("NOBODY") && !early.contains('█'), "{early}");
-    // Further tries do not begin the two minutes anew.
+    assert!(early.contains("NO CONNECTION") && !early.contains("MONITORING") && !early.contains('█'), "{early}");
+    // Reconnection attempts do not restart the two-minute timer.
     screen.see(&AgentEvent::Connecting { gateway: String::new() }, later(100_000));
     screen.see(&waiting(), later(110_000));
-    let parts = ["NOBODY AT YOUR CLINIC SEES YOU", "call Clinic West: 030 1234", "q close"];
+    let parts = ["YOUR CLINIC MAY NOT BE MONITORING YOU", "call Clinic West: 030 1234", "q close"];
     for size in [(40, 14), (60, 15), SIZE, (120, 40)] {
         assert_shows(&words(&mut screen, size, later(120_000)), &parts);
         assert_eq!(look(&mut screen, size, later(120_000)).contains('█'), size.0 >= SIZE.0, "{size:?}");
@@ -209,16 +209,16 @@ fn whoever_wears_a_device_reads_after_two_minutes_without_a_connection_that_nobo
     assert_shows(&words(&mut screen, SIZE, later(130_000)), &parts[..1]);
     let session = SessionId::from_bytes([2; 16]);
     screen.see(&AgentEvent::Session { session, resumed: true, protected: true }, later(140_000));
-    assert!(!words(&mut screen, SIZE, later(140_000)).contains("NOBODY"));
+    assert!(!words(&mut screen, SIZE, later(140_000)).contains("MONITORING"));
 }
 
 #[test]
-fn that_nobody_sees_them_wakes_a_patient_once_and_then_every_hour_until_somebody_presses_a_key() {
+fn monitoring_warning_sounds_hourly_until_key_press() {
     let mut screen = cut_off();
     screen.open(Page::Keys, NOW);
     look(&mut screen, SIZE, NOW);
     assert_eq!(rings(&mut screen, 0..7_000), [(120, Priority::Medium), (3_720, Priority::Medium)]);
-    assert_eq!(screen.reading.page, Page::Home, "whoever comes sees why");
+    assert_eq!(screen.reading.page, Page::Home, "the home page shows the reason for the sound");
     screen.wakes(later(7_000_000));
     assert_eq!(rings(&mut screen, 7_000..40_000), []);
 }
@@ -232,7 +232,7 @@ fn a_start_during_an_outage_warns_a_patient_who_wears_a_device() {
 }
 
 #[test]
-fn nobody_is_woken_who_wears_no_device_or_whose_clinic_still_answers() {
+fn no_monitoring_warning_without_device_or_if_gateway_responds() {
     let mut without = connected();
     let mut taken_off = cut_off();
     taken_off.see(&vitals(Vec::new()), NOW);
@@ -241,12 +241,12 @@ fn nobody_is_woken_who_wears_no_device_or_whose_clinic_still_answers() {
     without.see(&waiting(), NOW);
     for screen in [&mut without, &mut taken_off, &mut refused] {
         assert_eq!(rings(screen, 0..20_000), []);
-        assert!(!words(screen, SIZE, later(20_000_000)).contains("NOBODY"));
+        assert!(!words(screen, SIZE, later(20_000_000)).contains("MONITORING"));
     }
 }
 
 #[test]
-fn no_page_and_no_open_message_hides_that_the_connection_is_lost_or_that_a_message_came() {
+fn every_page_shows_outage_and_new_messages() {
     for page in [Page::Keys, Page::Details, Page::Message(id(1))] {
         let mut screen = connected();
         screen.see(&AgentEvent::Alert(message(1, "Drink enough")), NOW);
@@ -266,23 +266,23 @@ fn no_page_and_no_open_message_hides_that_the_connection_is_lost_or_that_a_messa
 }
 
 #[test]
-fn that_nothing_can_be_stored_is_said_until_it_can_with_and_without_a_connection() {
+fn storage_warning_persists_until_recovery() {
     let mut screen = connected();
     let fault = "This computer cannot store anything (No space left on device (os error 28)).";
     screen.see(&AgentEvent::Storage { fault: Some(fault.into()) }, NOW);
-    let said = "This computer cannot keep messages";
+    let said = "This computer cannot save messages";
     assert_shows(&words(&mut screen, SIZE, NOW), &[said]);
     screen.see(&AgentEvent::Disconnected { reason: "lost".into(), stays_out: false }, NOW);
     screen.see(&waiting(), NOW);
     assert_shows(&words(&mut screen, SIZE, later(60_000)), &[said, "NO CONNECTION"]);
     screen.see(&AgentEvent::Storage { fault: None }, later(60_000));
     let again = words(&mut screen, SIZE, later(60_000));
-    assert!(again.contains("can store messages again") && !again.contains("cannot keep"), "{again}");
+    assert!(again.contains("can store messages again") && !again.contains("cannot save"), "{again}");
     screen.open(Page::Details, later(60_000));
     assert_shows(&words(&mut screen, SIZE, later(60_000)), &["No space left on device"]);
 }
 
-/// A refusal, with the wait that follows.
+/// Simulates a gateway refusal followed by the wait to reconnect.
 fn keep_out(screen: &mut Screen, refusal: Refusal) {
     let reason = refuse(screen, refusal);
     screen.see(&AgentEvent::Waiting { reason, retry: Duration::from_secs(60) }, NOW);
@@ -291,18 +291,18 @@ fn keep_out(screen: &mut Screen, refusal: Refusal) {
 const CLOCKS: Refusal = Refusal::Clock { client: NOW.wall, gateway: UnixMillis(0), tolerance_ms: 30_000 };
 
 #[test]
-fn a_refusal_is_explained_as_long_as_it_holds() {
+fn refusal_is_shown_only_while_it_applies() {
     let mut screen = connected();
     keep_out(&mut screen, CLOCKS);
     screen.see(&AgentEvent::Connecting { gateway: String::new() }, NOW);
     let reason = "The clocks of this computer and of your clinic differ by";
     assert_eq!(words(&mut screen, SIZE, NOW).matches(reason).count(), 1);
     screen.see(&waiting(), NOW);
-    assert!(!words(&mut screen, SIZE, NOW).contains(reason), "now it is the network");
+    assert!(!words(&mut screen, SIZE, NOW).contains(reason), "a network error replaces the earlier refusal");
 }
 
 #[test]
-fn whoever_the_clinic_discharged_is_told_so_in_plain_words_while_it_runs_and_at_the_next_start() {
+fn discharge_is_explained_live_and_at_next_start() {
     let (mut running, mut started) = (connected(), connected());
     stop(&mut running, Ending::Revoked, "To come back, (they run: gateway pair --patient P001).");
     keep_out(&mut started, Refusal::NotPaired);
@@ -310,7 +310,7 @@ fn whoever_the_clinic_discharged_is_told_so_in_plain_words_while_it_runs_and_at_
         screen.see(&names(), NOW);
         let said = words(screen, SIZE, NOW);
         let whom = "If you need help, or this is a mistake, call Clinic West: 030 1234.";
-        assert_shows(&said, &["Your clinic no longer watches over you", whom]);
+        assert_shows(&said, &["Your clinic no longer monitors you", whom]);
         assert!(!screen.loses_by_closing() && !said.contains("h call") && !said.contains("r try"), "{said}");
         screen.open(Page::Details, NOW);
         assert_shows(&words(screen, SIZE, NOW), &["gateway pair --patient P001"]);
@@ -318,16 +318,16 @@ fn whoever_the_clinic_discharged_is_told_so_in_plain_words_while_it_runs_and_at_
 }
 
 #[test]
-fn who_is_discharged_during_a_call_reads_whom_to_telephone_and_is_offered_nothing_that_cannot_work() {
+fn discharge_during_call_shows_phone_and_hides_unusable_keys() {
     let mut screen = connected();
     screen.see(&names(), NOW);
     screen.see(&AgentEvent::Help(Call::Coming { by: "Ann".into() }), NOW);
     stop(&mut screen, Ending::Revoked, "Off.");
-    // What the agent says of a call that it still has.
+    // The agent still holds the call for help and reports it as undelivered.
     screen.see(&AgentEvent::Help(Call::NotReached { phone: "030 1234".into() }), later(1_000));
     assert_eq!([1_000, 60_000].map(|at| screen.rings(later(at))), [Some(Priority::High), None]);
     let said = words(&mut screen, SIZE, later(60_000));
-    assert_shows(&said, &["no longer watches over you", "call Clinic West: 030 1234."]);
+    assert_shows(&said, &["no longer monitors you", "call Clinic West: 030 1234."]);
     screen.open(Page::Keys, later(60_000));
     let said = said + &words(&mut screen, SIZE, later(60_000));
     for gone in ["NOT REACHED", "Ann", "h call for help", "no help", "r try"] {
@@ -341,7 +341,7 @@ fn who_is_discharged_during_a_call_reads_whom_to_telephone_and_is_offered_nothin
 }
 
 #[test]
-fn a_computer_that_is_turned_away_but_still_tries_keeps_a_call_for_help() {
+fn rejected_client_keeps_call_for_help_while_retrying() {
     let mut screen = connected();
     screen.see(&names(), NOW);
     keep_out(&mut screen, Refusal::NotPaired);
@@ -351,12 +351,12 @@ fn a_computer_that_is_turned_away_but_still_tries_keeps_a_call_for_help() {
     assert_eq!(
         screen.call,
         Some(Call::NotReached { phone: "030 1234".into() }),
-        "at once, and it can be taken back"
+        "the call fails at once but can still be cancelled"
     );
 }
 
 #[test]
-fn nothing_that_keeps_messages_away_is_told_in_words_of_the_trade_and_all_of_it_fits_a_small_window() {
+fn connection_errors_avoid_jargon_and_fit_small_window() {
     let said = |act: &dyn Fn(&mut Screen)| {
         let mut screen = connected();
         screen.see(&names(), NOW);
@@ -377,33 +377,33 @@ fn nothing_that_keeps_messages_away_is_told_in_words_of_the_trade_and_all_of_it_
 }
 
 #[test]
-fn whoever_opens_the_program_twice_is_told_that_messages_come_in_the_other_window() {
+fn second_instance_points_to_other_window() {
     let mut screen = screen();
     stop(&mut screen, Ending::RunsAlready, "/home/x/patient-P001 is in use by another running program");
     let said = words(&mut screen, SIZE, NOW);
-    assert_shows(&said, &["open in another window already, and messages come there", "q close"]);
+    assert_shows(&said, &["already open in another window, and messages arrive there", "q close"]);
     assert!(!said.contains("NO MESSAGES") && !said.contains("/home") && !said.contains("None yet"), "{said}");
 }
 
 #[test]
-fn whoever_is_out_is_told_what_to_do() {
+fn offline_screen_explains_how_to_reconnect() {
     let mut screen = connected();
     for (reason, said) in [
         ("ended by the doctor", "your clinic ended the connection"),
-        ("ended by the patient; the gateway could not be told", "you wanted none"),
+        ("ended by the patient; the gateway could not be notified", "you paused them"),
     ] {
         screen.see(&AgentEvent::Disconnected { reason: reason.into(), stays_out: true }, NOW);
         assert_shows(&words(&mut screen, (60, 15), NOW), &[said, "Press r to get them again"]);
     }
 }
 
-/// In which of these seconds it rings, and how urgently.
+/// Returns each second in the range at which a sound plays, with its priority.
 fn rings(screen: &mut Screen, seconds: std::ops::Range<u64>) -> Vec<(u64, Priority)> {
     seconds.filter_map(|second| Some((second, screen.rings(later(second * 1_000))?))).collect()
 }
 
 #[test]
-fn a_hint_hides_no_key_and_goes_after_some_seconds_or_when_something_happens() {
+fn hint_is_temporary_and_does_not_hide_key_help() {
     let mut screen = connected();
     let hint = "Busy; press the key again";
     screen.say(hint, NOW);
@@ -415,7 +415,7 @@ fn a_hint_hides_no_key_and_goes_after_some_seconds_or_when_something_happens() {
 }
 
 #[test]
-fn the_code_is_asked_for_with_where_to_get_it() {
+fn code_prompt_explains_how_to_get_a_code() {
     let mut screen = screen();
     screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
     assert_shows(&words(&mut screen, SIZE, NOW), &["Type the code", "Ask your clinic for one."]);
@@ -433,7 +433,7 @@ fn the_code_is_asked_for_with_where_to_get_it() {
 }
 
 #[test]
-fn the_log_says_a_thing_once() {
+fn event_log_merges_repeated_entries() {
     let mut screen = connected();
     let before = screen.log.len();
     for n in 0..5 {
@@ -447,7 +447,7 @@ fn the_log_says_a_thing_once() {
 }
 
 #[test]
-fn no_size_and_no_text_breaks_it() {
+fn hostile_text_renders_safely_at_any_size() {
     let text = format!("{}\u{1b}[31m \u{7} {}", "Äöü 漢字 ".repeat(100), "x".repeat(500));
     let mut screens = [connected(), connected(), connected(), screen(), connected()];
     let hostile = Names { clinic: text[..150].into(), phone: "\u{1b}[2J".into(), patient: "漢".repeat(60) };
@@ -469,9 +469,9 @@ fn no_size_and_no_text_breaks_it() {
     }
 }
 
-/// A computer's clock that is set back must not keep a person from confirming.
+/// Setting the computer's clock back must not prevent the patient from confirming an alert.
 #[test]
-fn a_clock_that_was_set_back_holds_nothing_up() {
+fn clock_rollback_does_not_block_confirmation() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     look(&mut screen, SIZE, NOW);
@@ -480,7 +480,7 @@ fn a_clock_that_was_set_back_holds_nothing_up() {
 }
 
 #[test]
-fn what_became_of_a_call_for_help_stands_in_large_letters_and_a_lost_one_rings_until_a_key() {
+fn call_status_is_shown_large_and_failure_rings_until_key() {
     let mut screen = connected();
     screen.see(&names(), NOW);
     let large = |text: &str, size: (u16, u16)| {
@@ -493,7 +493,7 @@ fn what_became_of_a_call_for_help_stands_in_large_letters_and_a_lost_one_rings_u
     let said = [
         (Call::Sent, "Calling for help", "CALLING YOUR CLINIC"),
         (lost, "Call", "YOUR CLINIC WAS NOT REACHED. Call 030 1234."),
-        (Call::Heard, "Help is called", "HELP IS CALLED."),
+        (Call::Heard, "Help requested", "HELP REQUESTED."),
         (unanswered, "Call", "NOBODY HAS ANSWERED YET. Call 030 1234."),
         (
             coming,
@@ -519,10 +519,10 @@ fn what_became_of_a_call_for_help_stands_in_large_letters_and_a_lost_one_rings_u
     }
     screen.see(&AgentEvent::Help(Call::NotReached { phone: String::new() }), later(10_000));
     assert_eq!(screen.rings(later(10_000)), Some(Priority::High));
-    assert_eq!(screen.rings(later(20_000)), Some(Priority::High), "somebody else may hear it");
+    assert_eq!(screen.rings(later(20_000)), Some(Priority::High), "the sound repeats to alert anyone nearby");
     screen.wakes(later(25_000));
-    assert_eq!(screen.rings(later(31_000)), None, "whoever telephones must be heard");
-    // Beside a message it stands in small letters.
+    assert_eq!(screen.rings(later(31_000)), None, "a key silences the sound so that the patient can telephone");
+    // While an alert is open, the call's status is shown in normal-sized text.
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), later(32_000));
     assert_shows(&words(&mut screen, SIZE, later(32_000)), &["Fire", "NOT REACHED"]);
 }

@@ -1,4 +1,4 @@
-//! The conversation on the page: what it shows of it, how a message with its file comes in, and how a file goes out.
+//! The conversation on the browser page: its JSON state, message uploads and attachment downloads.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::{
     conversation::{Draft, Enclosure, Letter, Source},
 };
 
-/// The line of JSON before the bytes of a file.
+/// The JSON header line of a message upload, which precedes the attachment's bytes.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Written {
@@ -61,7 +61,7 @@ const fn is_here(file: &Enclosure) -> bool {
     !matches!(file.state, FileState::Receiving(_))
 }
 
-/// The files that the page may ask for, by the ids of their messages. No path comes from a browser.
+/// Lists the downloadable attachments by message ID, so that the browser never supplies a file path.
 pub(super) fn files(screen: &Screen) -> Vec<(String, Enclosure)> {
     let file = |letter: &Letter| Some((letter.id.to_string(), letter.file.clone().filter(is_here)?));
     screen.talk.letters.iter().filter_map(file).collect()
@@ -78,7 +78,7 @@ pub(super) async fn write(State(door): State<Arc<Door>>, body: Bytes) -> StatusC
     door.pass(Said::Write { clinic, draft: Draft { text, file } })
 }
 
-/// As what it was found to be; nothing in it runs, and only a picture is shown.
+/// Serves an attachment with its detected media type. Scripts are blocked, and only images are displayed inline.
 pub(super) async fn file(
     State(door): State<Arc<Door>>,
     Path(id): Path<String>,

@@ -1,14 +1,14 @@
-//! Messages and emergencies: how they are shown, called off, and how they ring.
+//! Tests of how alerts and their cancellations are displayed and sounded.
 
 use super::*;
 
 #[test]
-fn an_emergency_takes_the_screen_with_its_whole_text_in_every_window() {
-    // No two words are alike, and all fit the narrowest window.
+fn whole_emergency_text_is_shown_at_every_size() {
+    // Use unique words that each fit the narrowest window.
     let text: Vec<_> = (1..=150).map(|number| format!("no{number}.")).collect();
     let small = [(20, 5), (10, 2), (8, 1)];
     let mut windows: Vec<_> = SIZES.into_iter().chain(small).map(|size| vec![size]).collect();
-    // Also while somebody changes its size.
+    // Also cover windows that are resized while the alert is being read.
     windows.extend([vec![(40, 12), (120, 40)], vec![SIZE, (40, 12), (60, 15)], vec![(10, 2), SIZE, (20, 5)]]);
     for sizes in windows {
         let mut screen = connected();
@@ -26,7 +26,7 @@ fn an_emergency_takes_the_screen_with_its_whole_text_in_every_window() {
             screen.reading.down();
         }
         seen.retain(|word| text.contains(word));
-        // A page begins with the last row of the one before it.
+        // Remove duplicates, because consecutive screens overlap by one row.
         let mut first = std::collections::BTreeSet::new();
         seen.retain(|word| first.insert(word.clone()));
         assert_eq!(seen, text, "{sizes:?}");
@@ -34,7 +34,7 @@ fn an_emergency_takes_the_screen_with_its_whole_text_in_every_window() {
 }
 
 #[test]
-fn the_next_emergency_waits_until_the_first_is_confirmed() {
+fn next_emergency_waits_until_first_is_confirmed() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire on floor 2")), NOW);
     screen.see(&AgentEvent::Alert(notice(2, "Flood")), later(1_000));
@@ -47,7 +47,7 @@ fn the_next_emergency_waits_until_the_first_is_confirmed() {
 }
 
 #[test]
-fn a_short_emergency_is_written_large_in_a_large_window() {
+fn short_emergency_uses_large_letters_in_large_window() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire on floor 2. Leave by the west stairs.")), NOW);
     assert!(look(&mut screen, (120, 40), NOW).contains('█'));
@@ -56,7 +56,7 @@ fn a_short_emergency_is_written_large_in_a_large_window() {
 }
 
 #[test]
-fn an_emergency_is_red_and_neither_a_message_nor_a_call_off_is() {
+fn only_active_emergencies_are_red() {
     let is_red = |screen: &Screen, palette| {
         let mut terminal = Terminal::new(TestBackend::new(80, 24)).unwrap();
         let draw = |frame: &mut Frame<'_>| {
@@ -76,7 +76,7 @@ fn an_emergency_is_red_and_neither_a_message_nor_a_call_off_is() {
 }
 
 #[test]
-fn a_call_off_names_what_it_calls_off_and_nothing_else() {
+fn cancellation_quotes_only_the_cancelled_alert() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire on floor 2. Leave by the west stairs.")), NOW);
     screen.see(&AgentEvent::Alert(message(2, "Ice on the roads")), NOW);
@@ -84,20 +84,20 @@ fn a_call_off_names_what_it_calls_off_and_nothing_else() {
     let both = words(&mut screen, SIZE, NOW);
     assert_shows(
         &both,
-        &["CALLED OFF", "\"Fire on floor 2. Leave by the west stairs.\"", "\"False alarm.\""],
+        &["CANCELLED", "\"Fire on floor 2. Leave by the west stairs.\"", "\"False alarm.\""],
     );
-    assert_shows(&both, &["no longer counts", "All other messages still count."]);
+    assert_shows(&both, &["no longer applies", "All other messages still apply."]);
     assert!(!both.contains("Ice"));
     screen.reading.agree(later(5_000)).unwrap();
     screen.confirm(later(5_000), |_| true);
     let list = look(&mut screen, SIZE, NOW);
     let row = |part: &str| list.lines().find(|line| line.contains(part)).unwrap_or_else(|| panic!("{list}"));
-    assert!(row("Called off: \"Fire on floor 2.").contains("read"));
+    assert!(row("Cancelled: \"Fire on floor 2.").contains("read"));
     assert!(row("Ice on the roads").ends_with("new"));
 }
 
 #[test]
-fn what_was_called_off_is_named_once_whatever_the_clinics_release_says() {
+fn cancelled_alert_is_quoted_once_for_any_gateway_release() {
     let fire = "Fire on floor 2.\nLeave by the west stairs.";
     for (text, own) in [
         ("Called off: \"Fire on floor 2 ..\"", None),
@@ -112,25 +112,25 @@ fn what_was_called_off_is_named_once_whatever_the_clinics_release_says() {
         screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(1)), ..notice(3, text) }), NOW);
         let said = words(&mut screen, SIZE, NOW);
         assert_eq!(said.matches("Fire on floor 2").count(), 1, "{said}");
-        assert_shows(&said, &["\"Fire on floor 2. Leave by the west stairs.\"", "called it off at"]);
+        assert_shows(&said, &["\"Fire on floor 2. Leave by the west stairs.\"", "cancelled it at"]);
         assert_shows(&said, own.as_slice());
         assert!(own.is_some() || !said.contains("Called off: ") && !said.contains("earlier alert"), "{said}");
     }
 }
 
 #[test]
-fn a_call_off_of_what_never_came_says_so() {
+fn cancellation_of_unreceived_alert_is_explained() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(1)), ..notice(3, "Called off.") }), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["Nothing to do: called off before it came here"]);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["Nothing to do: cancelled before it arrived"]);
     screen.open(Page::Message(id(3)), NOW);
     assert_shows(
         &words(&mut screen, SIZE, NOW),
         &[
             "need not do anything",
-            "never came to this computer",
+            "never reached this computer",
             "\"Called off.\"",
-            "other messages still count",
+            "other messages still apply",
         ],
     );
     let named = "Called off: \"Ice on the roads\"";
@@ -138,11 +138,11 @@ fn a_call_off_of_what_never_came_says_so() {
     screen.open(Page::Home, NOW);
     assert_shows(&words(&mut screen, SIZE, NOW), &[named]);
     screen.open(Page::Message(id(4)), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["never came to this computer", ": \"Ice on the roads\""]);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["never reached this computer", ": \"Ice on the roads\""]);
 }
 
 #[test]
-fn an_emergency_is_marked_in_the_list_also_after_it_was_read() {
+fn read_emergency_stays_marked_in_list() {
     let mut screen = connected();
     for read in [notice(1, "Fire on floor 2"), message(2, "Drink enough")] {
         screen.see(&AgentEvent::Alert(AlertNotice { acknowledged: true, ..read }), NOW);
@@ -155,18 +155,18 @@ fn an_emergency_is_marked_in_the_list_also_after_it_was_read() {
 }
 
 #[test]
-fn an_unread_emergency_can_be_put_away_after_the_program_stopped() {
+fn emergency_can_be_dismissed_after_agent_stops() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     stop(&mut screen, Ending::Revoked, "Off.");
-    assert_shows(&words(&mut screen, SIZE, NOW), &["Fire", "no longer watches over you"]);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["Fire", "no longer monitors you"]);
     screen.reading.agree(later(5_000)).unwrap();
     screen.confirm(later(5_000), |_| true);
     assert_eq!(screen.reading.page, Page::Home);
 }
 
 #[test]
-fn an_emergency_is_as_old_as_it_is_though_the_gateways_clock_is_another() {
+fn emergency_age_ignores_gateway_clock_skew() {
     for created in [NOW.wall + Duration::from_secs(7_200), UnixMillis(NOW.wall.0 - 7_200_000)] {
         let mut screen = connected();
         let alert = AlertNotice { created, age: Duration::from_secs(8), ..notice(1, "Fire") };
@@ -176,25 +176,25 @@ fn an_emergency_is_as_old_as_it_is_though_the_gateways_clock_is_another() {
 }
 
 #[test]
-fn an_emergency_of_yesterday_is_not_taken_for_one_of_now() {
+fn old_emergency_shows_its_date_in_heading() {
     let mut screen = connected();
     let alert = AlertNotice { age: Duration::from_secs(86_400), ..notice(1, "Fire") };
     screen.see(&AgentEvent::Alert(alert), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["E M E R G E N C Y of yesterday"]);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["E M E R G E N C Y sent yesterday"]);
 }
 
 #[test]
-fn what_came_late_says_so_and_what_comes_again_is_not_shown_again() {
+fn late_alert_is_marked_and_duplicate_is_hidden() {
     let mut screen = connected();
     let late = AlertNotice { late: true, age: Duration::from_secs(240), ..notice(1, "Fire") };
     screen.see(&AgentEvent::Alert(late.clone()), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["it came 4 min late"]);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["arrived 4 min late"]);
     screen.see(&AgentEvent::Alert(AlertNotice { repeated: true, ..late }), NOW);
     assert_eq!(screen.messages.newest_first().count(), 1);
 }
 
 #[test]
-fn a_message_rings_once_and_an_emergency_until_it_is_confirmed() {
+fn announcement_rings_once_and_emergency_until_confirmed() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(message(1, "Drink")), NOW);
     assert_eq!(rings(&mut screen, 0..60), [(0, Priority::Low)]);
@@ -205,7 +205,7 @@ fn a_message_rings_once_and_an_emergency_until_it_is_confirmed() {
 }
 
 #[test]
-fn what_was_read_when_and_what_was_not_is_still_known_after_a_restart() {
+fn read_status_survives_restart() {
     let mut screen = screen();
     let (patient, doctor) = ("P001".parse().unwrap(), "D001".parse().unwrap());
     let read = AlertNotice { acknowledged: true, read: Some(NOW.wall), ..notice(1, "Ice") };
