@@ -1,25 +1,25 @@
-//! Terminals that show no Unicode, as their locale says: frames, bars and dots out of ASCII, letters without their accents.
-//! Decided here, and applied where cells are drawn and lines are printed.
+//! ASCII fallback for terminals whose locale lacks Unicode: replaces frames, bars and dots, and strips accents. Callers
+//! apply it when drawing cells and printing lines.
 
 use std::{borrow::Cow, env, sync::LazyLock};
 
 use deunicode::deunicode_char;
 
-/// Whether the terminal shows nothing but ASCII.
+/// Whether the terminal supports only ASCII.
 #[must_use]
 pub fn is_all_there_is() -> bool {
     static ANSWER: LazyLock<bool> = LazyLock::new(|| !shows_unicode(|name| env::var(name).ok()));
     *ANSWER
 }
 
-/// By the locale as programs choose it. Where none is named the terminal is most likely a modern one.
+/// Whether the locale uses UTF-8. With no locale set, a modern Unicode terminal is assumed.
 fn shows_unicode(variable: impl Fn(&str) -> Option<String>) -> bool {
     let mut named = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().filter_map(variable);
     let locale = named.find(|locale| !locale.is_empty());
     locale.is_none_or(|locale| locale.to_lowercase().replace('-', "").contains("utf8"))
 }
 
-/// A text as such a terminal shows it.
+/// Transliterates text to ASCII.
 #[must_use]
 pub fn text(text: &str) -> Cow<'_, str> {
     if text.is_ascii() {
@@ -35,18 +35,18 @@ pub fn text(text: &str) -> Cow<'_, str> {
     plain.into()
 }
 
-/// What stands in a cell, as one character.
+/// Converts a terminal cell's symbol to a single ASCII character.
 pub(crate) fn cell(symbol: &str) -> char {
     let first = symbol.chars().next().unwrap_or(' ');
     let letter = || deunicode_char(first).and_then(|letters| letters.chars().next());
     drawn(first).or_else(letter).unwrap_or('?')
 }
 
-/// ASCII itself, and what pictures are made of.
+/// Maps box-drawing, block and Braille characters to ASCII look-alikes. ASCII passes through.
 fn drawn(c: char) -> Option<char> {
     Some(match c {
         c if c.is_ascii() => c,
-        // A degree sign would become "deg", in a cell "d".
+        // Blank out the degree sign, which would otherwise become "deg", or "d" in a single cell.
         '\u{a0}' | '°' => ' ',
         '─' | '━' | '═' | '╌' | '┄' | '┈' => '-',
         '│' | '┃' | '║' | '╎' | '┆' | '┊' => '|',
@@ -65,7 +65,7 @@ fn drawn(c: char) -> Option<char> {
     })
 }
 
-/// By the height at which the dots of a Braille pattern stand.
+/// Approximates a Braille pattern with an ASCII character at the height of its dots.
 const fn dots(pattern: u32) -> char {
     const UPPER: u32 = 0x01 | 0x08;
     const MIDDLE: u32 = 0x02 | 0x10 | 0x04 | 0x20;
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_locale_says_whether_a_terminal_shows_unicode() {
+    fn locale_determines_unicode_support() {
         let shows = |named: &[(&str, &str)]| {
             shows_unicode(|asked| {
                 named.iter().find(|(name, _)| *name == asked).map(|(_, locale)| (*locale).to_owned())
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn names_stay_readable_and_pictures_stay_pictures() {
+    fn names_and_graphics_stay_legible_in_ascii() {
         assert_eq!(text("Jörg Müßig, Łucja, Ольга"), "Jorg Mussig, Lucja, Ol'ga");
         assert_eq!(text("┌─ 36.8 °C ▁▄█ ⠉⣀ ─┐"), "+- 36.8  C _o# '_ -+");
         let drawn: String = ["ü", "│", "漢", "e\u{301}", "x", ""].map(cell).iter().collect();

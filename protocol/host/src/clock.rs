@@ -1,4 +1,4 @@
-//! The one place that reads the clocks of the machine.
+//! The only module that reads the system clocks.
 
 use std::{
     fmt::Debug,
@@ -8,22 +8,22 @@ use std::{
 use protocol::time::{Monotonic, Now, UnixMillis};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Counts ages. It goes on while the machine sleeps: what is from last evening is a night old in the morning.
+/// The clock for elapsed time. It keeps running during suspend, so that data ages correctly while the machine sleeps.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const AGES: ClockId = ClockId::Boottime;
-/// Counts ages; whether it goes on while the machine sleeps is up to the system (that of macOS does).
+/// The clock for elapsed time. Whether it runs during suspend depends on the system; on macOS it does.
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 const AGES: ClockId = ClockId::Monotonic;
 
 /// Where a [`Clock`] reads the time: this machine, or a simulation.
 pub trait TimeSource: Debug + Sync {
-    /// Time since a moment in the past that stays the same.
+    /// Returns the monotonic time since an arbitrary fixed point.
     fn age(&self) -> Duration;
-    /// The time of day, as far as it is known.
+    /// Returns the wall-clock time, which may be inaccurate.
     fn wall(&self) -> UnixMillis;
 }
 
-/// The clocks of this machine.
+/// The time source backed by the real system clocks.
 #[derive(Debug)]
 pub struct Machine;
 
@@ -32,14 +32,14 @@ impl TimeSource for Machine {
         Duration::try_from(clock_gettime(AGES)).unwrap_or_default()
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the one real clock")]
+    #[expect(clippy::disallowed_methods, reason = "this is the only place that may read the system clock")]
     fn wall(&self) -> UnixMillis {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         UnixMillis(u64::try_from(wall.as_millis()).unwrap_or(u64::MAX))
     }
 }
 
-/// Both clocks of this machine. Copies agree.
+/// A wall clock and a monotonic clock. Copies share the same monotonic origin.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     source: &'static dyn TimeSource,
@@ -53,20 +53,20 @@ impl Clock {
         Self::start_by(&Machine)
     }
 
-    /// The same by another time than this machine's.
+    /// Starts a clock that reads a custom time source, such as a simulation.
     #[must_use]
     pub fn start_by(source: &'static dyn TimeSource) -> Self {
         Self { source, start: source.age() }
     }
 
-    /// What the clocks say.
+    /// Returns the current wall-clock and monotonic times.
     #[must_use]
     pub fn now(&self) -> Now {
         let mono = Monotonic(u64::try_from(self.elapsed().as_millis()).unwrap_or(u64::MAX));
         Now { wall: self.source.wall(), mono }
     }
 
-    /// Monotonic time as exactly as the machine has it, to measure with.
+    /// Returns the time since the clock started, at full precision for measurements.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.source.age().saturating_sub(self.start)

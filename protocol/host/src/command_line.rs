@@ -1,4 +1,4 @@
-//! What the command lines of the programs have in common.
+//! Command-line parsing and logging set-up shared by all programs.
 
 use std::{
     ffi::OsString,
@@ -25,18 +25,18 @@ use crate::{
     plain::Form,
 };
 
-/// What a person typed. If it was a mistake or a question for help, that is answered, and the exit code is given.
+/// Parses the process's arguments.
 ///
 /// # Errors
-/// The exit code.
+/// Returns the exit status after printing a usage error or the requested help.
 pub fn typed<A: Parser>() -> Result<A, ExitCode> {
     typed_as(A::command(), std::env::args_os())
 }
 
-/// The same with a help of its own, or with words in another order.
+/// Parses the given arguments with a customised command definition.
 ///
 /// # Errors
-/// The exit code.
+/// Returns the exit status after printing a usage error or the requested help.
 pub fn typed_as<A: Parser>(
     mut command: Command,
     words: impl IntoIterator<Item = OsString>,
@@ -54,13 +54,13 @@ pub fn typed_as<A: Parser>(
     let parsed =
         matches.and_then(|matches| A::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
     parsed.map_err(|error| {
-        // Nobody is left to tell if that fails.
+        // If printing fails, there is nowhere left to report it.
         error.print().ok();
         if error.use_stderr() { Exit::Usage } else { Exit::Done }.into()
     })
 }
 
-/// Whoever makes a package asks for its manual pages and shell completions: `gateway --manuals DIR`.
+/// Returns the directory from `--manuals DIR`, which packagers use to generate manual pages and shell completions.
 fn manuals_wanted() -> Option<PathBuf> {
     let mut words = std::env::args_os().skip(1);
     words.next().filter(|word| word == "--manuals")?;
@@ -76,29 +76,28 @@ fn write_manuals(mut command: Command, folder: &Path) -> io::Result<()> {
     clap_mangen::generate_to(command, folder)
 }
 
-/// What the patient's client and the wearable are asked in the same way. What is kept and made has another name in each: they
-/// say it with `mut_arg`.
+/// Flags shared by the patient client and the wearable. Each program customises their help text with `mut_arg`.
 #[derive(Debug, Clone, Args)]
 pub struct ClientFlags {
-    /// Where to keep it
+    /// Directory in which to store data
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
-    /// Make a new one even though others are stored here
+    /// Create a new identity even if others are stored here
     #[arg(long)]
     pub create: bool,
 
-    /// No screen: one JSON object per line (also when there is no terminal)
+    /// Print one JSON object per line instead of a screen (the default without a terminal)
     #[arg(long)]
     pub headless: bool,
 
-    /// No screen: sentences, for screen readers and old terminals; what you have to say is typed
+    /// Use plain text and typed commands, for screen readers and basic terminals
     #[arg(long, conflicts_with = "headless")]
     pub plain: bool,
 }
 
 impl ClientFlags {
-    /// How the program speaks.
+    /// Returns the output mode: full-screen, plain text or JSON.
     #[must_use]
     pub fn form(&self) -> Form {
         Form::of(self.plain, self.headless)
@@ -108,9 +107,9 @@ impl ClientFlags {
 /// The value of `--pair`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GivenCode {
-    /// Typed on the command line.
+    /// A pairing code given on the command line.
     Code(PairingCode),
-    /// `-`: comes as a line on standard input, so that no process list shows it.
+    /// `-`: read the code from standard input, which keeps it out of the process list.
     FromStdin,
 }
 
@@ -126,10 +125,10 @@ impl FromStr for GivenCode {
 }
 
 impl GivenCode {
-    /// The code, read from `stdin` if that was asked for.
+    /// Returns the pairing code, reading it from `stdin` if requested.
     ///
     /// # Errors
-    /// [`Stop`] with [`Exit::Usage`] if the line is none.
+    /// [`Stop`] with [`Exit::Usage`] if the line is not a valid code.
     pub fn read(self, stdin: &mut impl BufRead) -> Result<PairingCode, Stop> {
         match self {
             Self::Code(code) => Ok(code),
@@ -138,21 +137,21 @@ impl GivenCode {
     }
 }
 
-/// Reads a code from a line of `input`.
+/// Reads a pairing code from one line of `input`.
 ///
 /// # Errors
-/// [`Stop`] with [`Exit::Usage`] if it is none.
+/// [`Stop`] with [`Exit::Usage`] if the line is not a valid code.
 pub fn read_code(input: &mut impl BufRead) -> Result<PairingCode, Stop> {
     let line = file::read_line(input).map_err(|error| Stop::new(Exit::Usage, error.to_string()))?;
     line.trim().parse().map_err(|error| Stop::new(Exit::Usage, format!("{error}")))
 }
 
-/// A `HOST:PORT`; the host is looked up only when it is dialled.
+/// Validates the syntax of a `HOST:PORT` address without resolving the host.
 ///
 /// # Errors
-/// What is wrong with the text.
+/// Returns a message showing the expected format.
 pub fn parse_address(text: &str) -> Result<String, String> {
-    let wrong = || format!("{text:?} is no HOST:PORT (for example 192.0.2.7:7300 or [2001:db8::7]:7300)");
+    let wrong = || format!("{text:?} is not a valid HOST:PORT (for example 192.0.2.7:7300 or [2001:db8::7]:7300)");
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
     let bracketed = host.starts_with('[') && host.ends_with(']');
     if host.is_empty() || (host.contains(':') && !bracketed) || port.parse::<u16>().is_err() {
@@ -161,10 +160,10 @@ pub fn parse_address(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// A duration as people write it: `500ms`, `30s`, `10m`, `24h`, `7d`.
+/// Parses a duration such as `500ms`, `30s`, `10m`, `24h` or `7d`.
 ///
 /// # Errors
-/// What is wrong with the text.
+/// Returns a message explaining why the text is invalid.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
@@ -174,34 +173,36 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         "m" => 60_000,
         "h" => 3_600_000,
         "d" => 86_400_000,
-        _ => return Err(format!("{text:?} is no duration; write 500ms, 30s, 10m, 24h or 7d")),
+        _ => return Err(format!("{text:?} is not a duration; write 500ms, 30s, 10m, 24h or 7d")),
     };
-    let number: u64 = number.parse().map_err(|_| format!("{text:?} has no number"))?;
+    let number: u64 = number.parse().map_err(|_| format!("{text:?} does not start with a valid number"))?;
     number
         .checked_mul(millis_per_unit)
         .map(Duration::from_millis)
         .ok_or_else(|| format!("{text:?} is too long"))
 }
 
-/// Starts the log on standard error, unless `has_screen` and standard error is that screen: log lines would run through it.
+/// Starts logging to standard error, unless log lines would corrupt a full-screen interface on the same terminal.
 pub fn log_to_stderr(has_screen: bool) {
     if !(has_screen && io::stderr().is_terminal()) {
         start_log(LevelFilter::WARN);
     }
 }
 
-/// Starts the log on standard error: as much of it as `VITALWARD_LOG` asks for (`debug`, `gateway=debug,warn`), or `usual`.
+/// Starts logging to standard error, filtered by `VITALWARD_LOG` (such as `debug` or `gateway=debug,warn`) or else at
+/// level `usual`.
 pub fn start_log(usual: LevelFilter) {
     let asked = std::env::var("VITALWARD_LOG").ok().and_then(|asked| asked.parse::<Targets>().ok());
     let lines = fmt::layer().with_writer(io::stderr).with_ansi(io::stderr().is_terminal());
-    // Whoever sets up a hospital's pipeline looks for its lines.
+    // Log the `hospital` target at INFO by default, because integrators need it when setting up MQTT monitors.
     let filter = asked
         .map(|asked| with_moved_targets(&asked))
         .unwrap_or_else(|| Targets::new().with_default(usual).with_target("hospital", LevelFilter::INFO));
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
 }
 
-/// Released filters name modules of `gateway` that are now in other crates.
+/// Extends a log filter so that `gateway::` module names from earlier releases still match after moving to other
+/// crates.
 fn with_moved_targets(asked: &Targets) -> Targets {
     let moved = asked.iter().filter_map(|(target, level)| {
         let mut path = target.strip_prefix("gateway::")?.split("::");
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_read_from_a_line() {
+    fn pairing_code_is_read_from_first_line() {
         let code = GivenCode::FromStdin.read(&mut &b" abc-def-gh2 \nmore"[..]).unwrap();
         assert_eq!(code, "ABC-DEF-GH2".parse().unwrap());
         assert_eq!(Stop::exit_of(&read_code(&mut &b""[..]).unwrap_err()), Exit::Usage);
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_read_as_people_write_them() {
+    fn durations_parse_with_units() {
         assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(parse_duration("24h"), Ok(Duration::from_secs(86_400)));
         for bad in ["", "30", "s", "-1s", "1.5h", "99999999999999999999s", "9999999999999999999h"] {
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_have_a_host_and_a_port() {
+    fn addresses_require_host_and_port() {
         for good in ["127.0.0.1:7300", "gateway.clinic:1", "[::1]:7300"] {
             assert_eq!(parse_address(good).unwrap(), good);
         }

@@ -1,6 +1,6 @@
-//! How a verb talks to a running program of this machine: one JSON request per line over a Unix socket in the program's
-//! data folder, one JSON reply per line back, or from a request to watch on, events. Only the program's own user and root
-//! are let in. Knows no verb.
+//! The control socket through which CLI commands reach a running program. It is a Unix socket in the data directory,
+//! carrying one JSON request or reply per line, or a stream of events after a watch request. Only the program's own
+//! user and root may connect. Each program defines its own requests.
 
 use std::{
     fmt,
@@ -32,31 +32,31 @@ use crate::{
     running,
 };
 
-/// Longest request, in bytes: a firmware image in hexadecimal, and some.
+/// Maximum request size in bytes: enough for a hex-encoded firmware image plus overhead.
 const MAX_REQUEST: usize = 3 * 1024 * 1024;
-/// Longest wait of a verb for an answer, besides the time that what it asked for takes: it comes within milliseconds, and within some
-/// seconds where the disk is busy.
+/// How long a command waits for a reply, on top of the operation's own duration. Replies normally take milliseconds, or
+/// seconds on a busy disk.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
-/// An answer.
+/// A reply to a control request.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
-    /// What was asked for.
+    /// The result of a successful request.
     Done(Value),
-    /// Why not, with the exit code of the verb.
+    /// The request failed.
     Refused {
-        /// Exit code.
+        /// The exit status for the calling command.
         exit: u8,
-        /// The sentence.
+        /// The error message for the user.
         message: String,
-        /// The cause in a word, for programs.
+        /// A machine-readable error code.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         code: Option<String>,
     },
 }
 
-// By hand: replies carry pairing codes and vitals, which must not reach a log.
+// Implement `Debug` manually: replies carry pairing codes and vital signs, which must not be logged.
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -66,22 +66,22 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// What a watcher may know of an event.
+/// Redacts or drops each event according to what a subscriber may see.
 pub type Filter<'a, E> = Box<dyn FnMut(E) -> Option<E> + Send + 'a>;
 
-/// The program behind a socket.
+/// Handles the requests that arrive on a program's control socket.
 pub trait Desk: Send + Sync + 'static {
-    /// What can be asked.
+    /// The type of the requests that the program accepts.
     type Request: DeserializeOwned + Send + Sync;
-    /// What a watcher is told.
+    /// The type of the events sent to subscribers.
     type Event: Serialize + Clone + Send + Sync + 'static;
-    /// What people call the program.
+    /// The program's name in error messages.
     const PROGRAM: &'static str;
 
-    /// Whether this asks for every event from now on.
+    /// Whether the request subscribes to the event stream.
     fn watches(request: &Self::Request) -> bool;
 
-    /// Whether whoever asked so is told events, and how much of each.
+    /// Authorises a subscription and returns the filter to apply to its events.
     fn may_watch(
         &self,
         _request: &Self::Request,
@@ -90,15 +90,15 @@ pub trait Desk: Send + Sync + 'static {
         async { Ok(Box::new(Some) as Filter<'_, Self::Event>) }
     }
 
-    /// Events from now on, as the request wants them.
+    /// Subscribes to the future events that the request selects.
     fn subscribe(&self, request: &Self::Request) -> broadcast::Receiver<Self::Event>;
 
-    /// Whether whoever asked so wants to be told this one.
+    /// Whether an event matches the subscriber's request.
     fn tells(_request: &Self::Request, _event: &Self::Event) -> bool {
         true
     }
 
-    /// Does what was asked.
+    /// Executes a request and returns its result.
     fn carry_out(
         &self,
         request: Self::Request,
@@ -106,8 +106,8 @@ pub trait Desk: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Value, Stop>> + Send;
 }
 
-/// The socket in a data folder, by a path that is always short enough for a socket (107 bytes on Linux): it leads through
-/// a descriptor of the folder, so the folder's own permissions guard it, however long its path is.
+/// Addresses the control socket through a descriptor of its data directory. This keeps the path within the socket limit
+/// (107 bytes on Linux), while the directory's permissions still protect it.
 #[derive(Debug)]
 struct SocketPath {
     folder: File,
@@ -118,7 +118,7 @@ impl SocketPath {
         Ok(Self { folder: File::open(data_dir)? })
     }
 
-    /// Valid while `self` lives.
+    /// Returns the socket's path, which is valid only while `self` is alive.
     fn path(&self) -> PathBuf {
         PathBuf::from(format!("/proc/self/fd/{}/control.sock", self.folder.as_raw_fd()))
     }
@@ -128,7 +128,7 @@ impl SocketPath {
 #[derive(Debug)]
 pub struct ControlSocket {
     listener: UnixListener,
-    /// Where the program is found without its folder.
+    /// An abstract socket that lets clients find the program without knowing its data directory.
     announced: Option<UnixListener>,
     socket: SocketPath,
     own_uid: u32,
@@ -141,7 +141,8 @@ impl Drop for ControlSocket {
 }
 
 impl ControlSocket {
-    /// Binds the socket of a data folder whose lock the caller holds: a socket that lies there is stale.
+    /// Binds the control socket in a data directory. The caller must hold the directory's lock, so any existing socket
+    /// is stale and is replaced.
     ///
     /// # Errors
     /// A [`Stop`] naming the path.
@@ -153,27 +154,27 @@ impl ControlSocket {
                 _ => {}
             }
             let listener = UnixListener::bind(socket.path())?;
-            // Not the folder's owner, who is somebody else on some network file systems.
+            // Use the process's user ID, because the directory's owner differs on some network file systems.
             Ok(Self { listener, announced: None, socket, own_uid: rustix::process::geteuid().as_raw() })
         })();
         bound.map_err(|error: io::Error| {
             let advice = advice(data_dir);
             let message =
-                format!("cannot make the control socket in {}: {error}{advice}", data_dir.display());
+                format!("cannot create the control socket in {}: {error}{advice}", data_dir.display());
             Stop::new(Exit::Configuration, message)
         })
     }
 
-    /// From now on [`Caller::running`] finds the program, wherever its folder is.
+    /// Makes the program discoverable by [`Caller::running`], regardless of its data directory.
     ///
     /// # Errors
-    /// The socket's.
+    /// Fails if the discovery socket cannot be bound.
     pub fn announce(&mut self, program: &str, id: &str) -> io::Result<()> {
         self.announced = Some(running::announce(program, id)?);
         Ok(())
     }
 
-    /// Answers until this future is dropped.
+    /// Serves control requests until this future is dropped.
     pub async fn serve<D: Desk>(self, desk: Arc<D>) {
         let mut callers = JoinSet::new();
         let announced = async || match &self.announced {
@@ -191,10 +192,10 @@ impl ControlSocket {
                 accepted = accepted => match accepted {
                     Ok((stream, _)) => {
                         let (desk, own_uid) = (Arc::clone(&desk), self.own_uid);
-                        // Whoever goes away in the middle is not answered.
+                        // Ignore I/O errors from clients that disconnect mid-request.
                         callers.spawn(async move { answer(stream, own_uid, &*desk).await.ok() });
                     }
-                    // Out of descriptors, mostly: wait until some are given back.
+                    // `accept` usually fails for lack of file descriptors, so wait for some to be freed.
                     Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
                 },
                 Some(_) = callers.join_next() => {}
@@ -217,7 +218,7 @@ async fn answer<D: Desk>(stream: UnixStream, own_uid: u32, desk: &D) -> io::Resu
             Line::Whole(line) => serde_json::from_slice::<D::Request>(line)
                 .map_err(|error| Stop::new(Exit::Usage, format!("no request: {error}"))),
             Line::TooLong => {
-                let message = format!("no request: a line has at most {MAX_REQUEST} bytes; send less");
+                let message = format!("request too large: a line may have at most {MAX_REQUEST} bytes");
                 Err(Stop::new(Exit::Usage, message))
             }
         };
@@ -245,14 +246,14 @@ async fn answer<D: Desk>(stream: UnixStream, own_uid: u32, desk: &D) -> io::Resu
     }
 }
 
-/// A caller's line.
+/// A request line read from a client.
 enum Line {
     Whole(Vec<u8>),
-    /// Nothing of it is kept.
+    /// The line exceeded the size limit and was discarded.
     TooLong,
 }
 
-/// The next line to its end; `None` if the caller went away.
+/// Reads the next complete line, or returns `None` if the client disconnected.
 async fn next_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Option<Line>> {
     let mut line = Vec::new();
     let mut is_too_long = false;
@@ -284,7 +285,7 @@ async fn watch<E: Serialize + Clone>(
 ) -> io::Result<()> {
     loop {
         match events.recv().await {
-            // An event that cannot be written is over by now.
+            // Skip an event that cannot be serialised; it is obsolete by now.
             Ok(event) => {
                 if let Some(Ok(line)) = told(event).map(|event| serde_json::to_vec(&event)) {
                     send_line(writer, line).await?;
@@ -305,7 +306,7 @@ async fn send_line(writer: &mut OwnedWriteHalf, mut bytes: Vec<u8>) -> io::Resul
     writer.write_all(&bytes).await
 }
 
-/// A verb's end of the socket.
+/// The client end of a control socket.
 #[derive(Debug)]
 pub struct Caller {
     program: &'static str,
@@ -314,17 +315,17 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Connects to the program of a data folder.
+    /// Connects to the program that is using a data directory.
     ///
     /// # Errors
-    /// The socket's; mostly that nobody listens.
+    /// Returns the socket error, usually because the program is not running.
     pub async fn connect(program: &'static str, data_dir: &Path) -> io::Result<Self> {
         let socket = SocketPath::in_folder(data_dir)?;
         Ok(Self::new(program, UnixStream::connect(socket.path()).await?))
     }
 
-    /// Connects to all such programs of this machine that are [announced](ControlSocket::announce), each with the id that it gives
-    /// itself. Ask for the [peer](Self::peer) before anything else: it may be anybody's.
+    /// Connects to every [announced](ControlSocket::announce) instance of `program` on this machine, and returns each
+    /// with its self-declared ID. Check the [peer](Self::peer) first, because any user can announce an instance.
     pub async fn running(program: &'static str) -> Vec<(String, Self)> {
         let found = running::running(program).await.into_iter();
         found.map(|(id, stream)| (id, Self::new(program, stream))).collect()
@@ -335,30 +336,30 @@ impl Caller {
         Self { program, lines: BufReader::new(reader).lines(), writer }
     }
 
-    /// The process that listens at the other end, as the kernel knows it.
+    /// Returns the server process's credentials, as reported by the kernel.
     ///
     /// # Errors
-    /// The socket's.
+    /// Fails if the socket cannot be queried.
     pub fn peer(&self) -> io::Result<UCred> {
         self.writer.as_ref().peer_cred()
     }
 
-    /// Asks for something and waits for the answer.
+    /// Sends a request and waits for the reply.
     ///
     /// # Errors
-    /// A [`Stop`] with the exit code that the program gave, or [`Exit::Unavailable`] if it went away.
+    /// A [`Stop`] with the exit status from the program, or [`Exit::Unavailable`] if the connection was lost.
     pub async fn request<T: DeserializeOwned>(
         &mut self,
         request: &(impl Serialize + Sync),
     ) -> Result<T, Stop> {
         let program = self.program;
         let went_away =
-            |error: io::Error| Stop::new(Exit::Unavailable, format!("the {program} went away: {error}"));
+            |error: io::Error| Stop::new(Exit::Unavailable, format!("lost the connection to the {program}: {error}"));
         self.send(request).await.map_err(went_away)?;
         let line = self.lines.next_line().await.map_err(went_away)?;
         let line = line.ok_or_else(|| went_away(io::ErrorKind::UnexpectedEof.into()))?;
         let misunderstood = |error: serde_json::Error| {
-            Stop::new(Exit::Failed, format!("the {program} is of another version than this program: {error}"))
+            Stop::new(Exit::Failed, format!("the running {program} is a different version from this program: {error}"))
         };
         match serde_json::from_str(&line).map_err(misunderstood)? {
             Reply::Done(value) => serde_json::from_value(value).map_err(misunderstood),
@@ -372,7 +373,8 @@ impl Caller {
         }
     }
 
-    /// As [`Self::request`], but waits no longer than `limit`. After that ask nothing more here: the answer may still come.
+    /// Like [`Self::request`], with a timeout. Do not reuse the connection after a timeout, because the late reply may
+    /// still arrive.
     ///
     /// # Errors
     /// As [`Self::request`], and [`Exit::Unavailable`] if there is no answer in time.
@@ -384,20 +386,20 @@ impl Caller {
         answered_within(self.program, limit, self.request(request)).await
     }
 
-    /// Says something whose answer is not one reply.
+    /// Sends a request without reading a reply, as for a subscription.
     ///
     /// # Errors
-    /// The socket's.
+    /// Fails if writing to the socket fails.
     pub async fn send(&mut self, request: &(impl Serialize + Sync)) -> io::Result<()> {
         send(&mut self.writer, request).await
     }
 
-    /// The next line of a program that is watched; `None` when it went away. May be cancelled.
+    /// Reads the next line of the event stream, or `None` once the program disconnects. Cancel-safe.
     pub async fn next_line(&mut self) -> Option<String> {
         self.lines.next_line().await.ok().flatten()
     }
 
-    /// The next event of a program that is watched; `None` when it went away. May be cancelled.
+    /// Reads the next event that parses as `E`, or `None` once the program disconnects. Cancel-safe.
     pub async fn next_event<E: DeserializeOwned>(&mut self) -> Option<E> {
         loop {
             if let Ok(event) = serde_json::from_str(&self.next_line().await?) {
@@ -407,10 +409,10 @@ impl Caller {
     }
 }
 
-/// An answer of a program, or after `limit` that it gives none.
+/// Waits up to `limit` for a program's reply.
 ///
 /// # Errors
-/// The answer's, and [`Exit::Unavailable`] if there is none in time.
+/// Returns the reply's error, or [`Exit::Unavailable`] on timeout.
 pub async fn answered_within<T>(
     program: &str,
     limit: Duration,
@@ -418,7 +420,8 @@ pub async fn answered_within<T>(
 ) -> Result<T, Stop> {
     timeout(limit, answer).await.unwrap_or_else(|_| {
         let message = format!(
-            "the {program} runs but does not answer, and may still do what was asked; ask again, and if it stays so, end it and start it again"
+            "the {program} is running but does not answer, and may still complete the request; try again, \
+             and restart it if this continues"
         );
         Err(Stop::new(Exit::Unavailable, message))
     })
@@ -429,12 +432,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn debug_shows_no_content() {
+    fn debug_output_hides_reply_content() {
         let reply = Reply::Done(serde_json::json!({ "code": "ABC-DEF-GH2" }));
         assert!(!format!("{reply:?}").contains("DEF"));
     }
 
-    /// Echoes numbers; a watcher has lagged behind before it begins.
+    /// A test handler that echoes requests. Its subscribers start out having already missed events.
     struct Echo(broadcast::Sender<u32>);
 
     impl Desk for Echo {
@@ -457,7 +460,7 @@ mod tests {
         }
     }
 
-    /// What is answered to these bytes, by line.
+    /// Sends raw bytes to a test server and returns the first `count` reply lines.
     async fn answers(said: &[u8], count: usize) -> Vec<String> {
         let (ours, theirs) = UnixStream::pair().unwrap();
         let uid = theirs.peer_cred().unwrap().uid();
@@ -474,13 +477,13 @@ mod tests {
         };
         tokio::select! {
             heard = talk => heard,
-            _ = answer(theirs, uid, &desk) => panic!("it hung up"),
+            _ = answer(theirs, uid, &desk) => panic!("the server closed the connection"),
         }
     }
 
     #[tokio::test]
-    async fn a_line_that_is_too_long_is_refused_as_a_whole_and_the_next_one_is_heard() {
-        // Its tail alone would be a request.
+    async fn oversized_line_is_rejected_and_next_request_is_served() {
+        // The end of the oversized line is valid JSON, but must not be treated as a request.
         let said = [&vec![b' '; MAX_REQUEST][..], b"1\n2\n"].concat();
         let heard = answers(&said, 2).await;
         assert!(heard[0].contains("at most 3145728 bytes"), "{heard:?}");
@@ -492,7 +495,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_that_does_not_answer_is_told_from_one_that_is_gone() {
+    async fn timeout_and_disconnect_give_different_errors() {
         let folder = tempfile::tempdir().unwrap();
         let socket = ControlSocket::bind(folder.path()).unwrap();
         let mut caller = Caller::connect("echo", folder.path()).await.unwrap();
@@ -502,11 +505,11 @@ mod tests {
         drop(socket);
         let gone = caller.request_within::<u32>(Duration::from_secs(60), &1).await.unwrap_err();
         assert_eq!(Stop::exit_of(&gone), Exit::Unavailable);
-        assert!(gone.to_string().contains("went away"), "{gone}");
+        assert!(gone.to_string().contains("lost the connection"), "{gone}");
     }
 
     #[tokio::test]
-    async fn a_watcher_that_lagged_is_told_how_many_events_it_missed() {
+    async fn lagging_subscriber_receives_missed_event_count() {
         let heard = answers(b"\"watch\"\n", 3).await;
         assert_eq!(heard, [r#"{"count":3,"event":"lines_lost"}"#, "3", "4"]);
     }

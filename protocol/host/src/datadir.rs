@@ -1,4 +1,4 @@
-//! A program's data folder: where it is, that only its owner can read it, and that one process at a time uses it.
+//! Locates a program's data directory, keeps it private to its owner, and locks it to one process at a time.
 
 use std::{
     error::Error as _,
@@ -14,46 +14,46 @@ use thiserror::Error;
 
 use crate::exit::{Exit, Stop};
 
-/// A data folder that cannot be used, and what to do about it.
+/// Why a data directory cannot be used. The messages include a remedy.
 #[derive(Debug, Error)]
 pub enum DataDirError {
-    /// Another process holds the lock.
+    /// Another process holds the data directory's lock.
     #[error("{} is in use by another running program; stop that one first, or choose another --data-dir{}", .0.display(), advice(.0))]
     InUse(PathBuf),
-    /// Others may read the folder or a file in it.
+    /// Other users can access the data directory or a file in it.
     #[error("{} can be read by others (mode {mode:o}); run: chmod go-rwx {}{}", .path.display(), .path.display(), advice(.path))]
     TooOpen {
-        /// The folder or file.
+        /// The directory or file whose permissions are too open.
         path: PathBuf,
-        /// Its permission bits.
+        /// The path's permission bits.
         mode: u32,
     },
-    /// The folder does not exist and others do: probably a typing error.
-    #[error("there is no {wanted} here; there is: {}. Add --create to make a new one", .existing.join(", "))]
+    /// The requested ID has no data directory but other IDs do, which suggests a typo.
+    #[error("there is no {wanted} here; available: {}. Add --create to make a new one", .existing.join(", "))]
     Unknown {
-        /// The id asked for.
+        /// The requested ID.
         wanted: String,
-        /// Ids that exist.
+        /// The IDs that have a data directory.
         existing: Vec<String>,
     },
-    /// Neither `--data-dir`, `VITALWARD_HOME` nor `HOME` says where data goes.
-    #[error("nothing says where data goes; give --data-dir DIR or set VITALWARD_HOME")]
+    /// No data directory can be determined from `--data-dir`, `VITALWARD_HOME` or `HOME`.
+    #[error("cannot determine the data directory; give --data-dir DIR or set VITALWARD_HOME")]
     Nowhere,
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("cannot {action} {}{}", .path.display(), advice(.path))]
     Io {
-        /// What was tried.
+        /// The operation that failed, such as "read".
         action: &'static str,
-        /// On what.
+        /// The path on which the operation failed.
         path: PathBuf,
-        /// Why not.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
 }
 
 impl DataDirError {
-    /// The exit code of a program that cannot use its folder for this reason.
+    /// Returns the process exit status for this error.
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self {
@@ -71,7 +71,8 @@ impl From<DataDirError> for Stop {
     }
 }
 
-/// What to add to any error in a folder: a network file system may lack locks, sockets or modes. Where it has all, it is used.
+/// Returns a hint to append to errors if `folder` is on a network or FUSE file system. These are allowed, but may lack
+/// locks, sockets or permission bits.
 #[must_use]
 pub fn advice(folder: &Path) -> &'static str {
     let found = folder.ancestors().find_map(|folder| rustix::fs::statfs(folder).ok());
@@ -82,14 +83,15 @@ pub fn advice(folder: &Path) -> &'static str {
             0x6969 | 0x517b | 0xff53_4d42 | 0xfe53_4d42 | 0x6573_5546 | 0x0102_1997 | 0x00c3_6400
             | 0x5346_414f,
         ) => {
-            " (it is on a network or FUSE file system, which may not do all that a disk does: choose a \
-             --data-dir on a disk of this machine)"
+            " (it is on a network or FUSE file system, which may lack locks, sockets or permissions: choose \
+             a --data-dir on a local disk)"
         }
         _ => "",
     }
 }
 
-/// The folder below which all data folders lie: `VITALWARD_HOME`, else `vitalward` in `XDG_DATA_HOME` or in `~/.local/share`.
+/// Returns the parent of all data directories: `VITALWARD_HOME`, else `vitalward` in `XDG_DATA_HOME` or
+/// `~/.local/share`.
 ///
 /// # Errors
 /// [`DataDirError::Nowhere`].
@@ -97,7 +99,7 @@ pub fn home() -> Result<PathBuf, DataDirError> {
     home_of(|name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from))
 }
 
-/// Whether somebody chose a [`home`] for this program alone: what lies elsewhere is none of its business.
+/// Whether `VITALWARD_HOME` sets [`home`] explicitly, in which case installations elsewhere must be ignored.
 #[must_use]
 pub fn is_home_chosen() -> bool {
     std::env::var_os("VITALWARD_HOME").is_some_and(|value| !value.is_empty())
@@ -108,16 +110,16 @@ fn home_of(given: impl Fn(&str) -> Option<PathBuf>) -> Result<PathBuf, DataDirEr
         return Ok(home);
     }
     let usual = given("HOME").map(|home| home.join(".local/share/vitalward"));
-    // The XDG rules: a path that is not absolute is none.
+    // The XDG specification requires relative paths to be ignored.
     let chosen = given("XDG_DATA_HOME").filter(|data| data.is_absolute()).map(|data| data.join("vitalward"));
     match (chosen, usual) {
-        // Earlier versions did not ask for it: what they wrote is not left behind.
+        // Earlier versions ignored `XDG_DATA_HOME`, so keep using the directory that they created.
         (Some(chosen), Some(usual)) if !chosen.exists() && usual.exists() => Ok(usual),
         (chosen, usual) => chosen.or(usual).ok_or(DataDirError::Nowhere),
     }
 }
 
-/// Ids of a program that have a data folder below `home`, sorted: `D001` for `gateway-D001`.
+/// Lists, sorted, the IDs for which `program` has a data directory under `home`: `D001` for `gateway-D001`.
 #[must_use]
 pub fn existing(home: &Path, program: &str) -> Vec<String> {
     let prefix = format!("{program}-");
@@ -131,8 +133,8 @@ pub fn existing(home: &Path, program: &str) -> Vec<String> {
     ids
 }
 
-/// The data folder of `id`: `given`, else below [`home`]. An unknown id is refused where others exist, unless
-/// `create`: a typing error must not open an empty clinic.
+/// Returns the data directory for `id`: `given`, or else one under [`home`]. If other IDs exist, an unknown one
+/// requires `create`, so that a typo cannot start an empty clinic.
 ///
 /// # Errors
 /// [`DataDirError::Unknown`], [`DataDirError::Nowhere`].
@@ -148,17 +150,17 @@ pub fn resolve(program: &str, id: &str, given: Option<&Path>, create: bool) -> R
     Err(DataDirError::Unknown { wanted: id.to_owned(), existing })
 }
 
-/// Whether a program uses this data folder now.
+/// Whether a running program holds this data directory's lock.
 #[must_use]
 pub fn is_in_use(folder: &Path) -> bool {
     let lock = File::open(folder.join("lock"));
     lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-/// Whether something can be kept in a folder.
+/// Checks that a directory is writable.
 ///
 /// # Errors
-/// [`DataDirError::Io`]: a read-only disk, mostly.
+/// [`DataDirError::Io`], usually because the disk is read-only.
 pub fn writable(folder: &Path) -> Result<(), DataDirError> {
     rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).map_err(|error| DataDirError::Io {
         action: "write in",
@@ -167,7 +169,7 @@ pub fn writable(folder: &Path) -> Result<(), DataDirError> {
     })
 }
 
-/// A data folder that this process alone uses, until it is dropped.
+/// A data directory that is locked for this process until dropped.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -177,13 +179,13 @@ pub struct DataDir {
 
 impl Drop for DataDir {
     fn drop(&mut self) {
-        // Closing it is not enough while a program that is just being started still has a copy of it.
+        // Unlock explicitly: closing the file is not enough while a newly forked child still holds its descriptor.
         self.lock.unlock().ok();
     }
 }
 
 impl DataDir {
-    /// Opens a folder (0700), making it if it is not there, and locks it.
+    /// Opens and locks a data directory, creating it with mode 0700 if necessary.
     ///
     /// # Errors
     /// [`DataDirError::InUse`], [`DataDirError::TooOpen`], [`DataDirError::Io`].
@@ -205,7 +207,7 @@ impl DataDir {
         Self::locked(path, is_new, lock)
     }
 
-    /// As [`Self::open`], for a program that is of use where it can keep nothing: on a read-only disk what is there is read.
+    /// Like [`Self::open`], but also succeeds on a read-only disk, for programs that are useful without writing.
     ///
     /// # Errors
     /// As [`Self::open`].
@@ -222,9 +224,9 @@ impl DataDir {
         }
     }
 
-    #[expect(clippy::disallowed_methods, reason = "who looks says nothing when it has looked")]
+    #[expect(clippy::disallowed_methods, reason = "no notification exists for another process releasing the lock, so sleep and retry")]
     fn locked(path: &Path, is_new: bool, lock: File) -> Result<Self, DataDirError> {
-        /// Whoever only looks whether it is in use holds it for a moment.
+        /// Delay before retrying the lock, which another process may hold briefly just to check whether it is in use.
         const MOMENT: Duration = Duration::from_millis(50);
         let mut locked = lock.try_lock();
         if matches!(locked, Err(TryLockError::WouldBlock)) {
@@ -240,13 +242,13 @@ impl DataDir {
         }
     }
 
-    /// The folder.
+    /// Returns the data directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Whether [`Self::open`] made it.
+    /// Whether [`Self::open`] created the directory.
     #[must_use]
     pub const fn is_new(&self) -> bool {
         self.is_new
@@ -268,7 +270,7 @@ impl DataDir {
         }
     }
 
-    /// Writes a private file (0600) whole or not at all: a new file, synced, renamed over the old one.
+    /// Writes an owner-only file (0600) atomically, by syncing a temporary file and renaming it.
     ///
     /// # Errors
     /// [`DataDirError::Io`].
@@ -284,7 +286,7 @@ impl DataDir {
 
 fn refuse_open_mode(path: &Path) -> Result<(), DataDirError> {
     let metadata = fs::metadata(path).map_err(|source| DataDirError::Io {
-        action: "look at",
+        action: "inspect",
         path: path.to_owned(),
         source,
     })?;
@@ -306,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn one_process_at_a_time() {
+    fn directory_lock_is_exclusive() {
         let (_parent, path) = folder();
         let first = DataDir::open(&path).unwrap();
         assert!(first.is_new());
@@ -316,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_or_file_that_others_may_read_is_refused() {
+    fn directory_or_file_readable_by_others_is_rejected() {
         let (_parent, path) = folder();
         let dir = DataDir::open(&path).unwrap();
         dir.write("key", b"secret").unwrap();
@@ -339,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn data_goes_where_the_desktops_rules_say_but_not_away_from_what_is_there() {
+    fn xdg_data_home_is_used_unless_only_old_directory_exists() {
         let parent = tempfile::tempdir().unwrap();
         let (home, data) = (parent.path().join("home"), parent.path().join("data"));
         let of = |xdg: &str| {

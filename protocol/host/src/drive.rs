@@ -1,4 +1,5 @@
-//! Drives a client's endpoint over a byte stream: bytes, timeouts and transmissions go round here, events come out.
+//! Runs a client's protocol state machine over a byte stream, handling reads, writes and timeouts, and yields its
+//! events.
 
 use std::{io, time::Duration};
 
@@ -16,10 +17,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, Wr
 
 use crate::{clock::Clock, entropy::system_rng};
 
-/// Longest wait for a farewell to leave this machine.
+/// Timeout for flushing the disconnect message when closing.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 
-/// The two halves of a stream and what waits to be written. Every step may be cancelled without losing a byte.
+/// A split stream with its buffers. Every step is cancel-safe and loses no data.
 #[derive(Debug)]
 struct Pipe<S> {
     reader: ReadHalf<S>,
@@ -29,7 +30,7 @@ struct Pipe<S> {
     incoming: Box<[u8; 16 * 1024]>,
 }
 
-/// What one turn of a [`Pipe`] brought.
+/// The result of one I/O step of a [`Pipe`].
 enum Turn {
     Read(usize),
     Wrote,
@@ -42,7 +43,7 @@ impl<S: AsyncRead + AsyncWrite> Pipe<S> {
         Self { reader, writer, outgoing: Vec::new(), unflushed: false, incoming: Box::new([0; 16 * 1024]) }
     }
 
-    /// Reads, writes what waits, or sleeps until `due`, whichever is first.
+    /// Reads, writes pending output, or sleeps until `due`, whichever completes first.
     async fn turn(&mut self, now: Now, due: Option<Monotonic>) -> io::Result<Turn> {
         let sleep = due.map_or(Duration::MAX, |due| due.since(now.mono));
         let Self { reader, writer, outgoing, unflushed, incoming } = self;
@@ -72,7 +73,7 @@ impl<S: AsyncRead + AsyncWrite> Pipe<S> {
     }
 }
 
-/// A client's connection.
+/// A client's connection to the gateway.
 #[derive(Debug)]
 pub struct ClientLink<S> {
     pipe: Pipe<S>,
@@ -86,10 +87,10 @@ impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
         Self { pipe: Pipe::new(stream), endpoint, clock }
     }
 
-    /// Waits for the next event; after one that ends the conversation, or an error, there is none. May be cancelled.
+    /// Waits for the next protocol event. None follows an error or an event that ends the session. Cancel-safe.
     ///
     /// # Errors
-    /// The stream's.
+    /// Returns the stream's I/O error.
     pub async fn next_event(&mut self) -> io::Result<Event> {
         loop {
             self.collect();
@@ -114,7 +115,7 @@ impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
         }
     }
 
-    /// Says something in an established session; [`Self::next_event`] sends it.
+    /// Queues a message in an established session; [`Self::next_event`] transmits it.
     ///
     /// # Errors
     /// [`Fault`] of [`ClientEndpoint::say`].
@@ -128,16 +129,16 @@ impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
         self.endpoint.is_established()
     }
 
-    /// Whether the gateway in session has announced that it takes a message.
+    /// Whether the connected gateway has announced support for this message type.
     #[must_use]
     pub fn takes(&self, opcode: Opcode) -> bool {
         self.endpoint.takes(opcode)
     }
 
-    /// Says goodbye and closes; waits at most two seconds for it to leave.
+    /// Sends a disconnect message and closes the stream, waiting at most two seconds.
     ///
     /// # Errors
-    /// The stream's, or a timeout.
+    /// Fails on an I/O error or timeout.
     pub async fn close(mut self, farewell: Farewell) -> io::Result<()> {
         self.endpoint.disconnect(farewell, self.clock.now());
         self.collect();
@@ -149,10 +150,10 @@ impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
     }
 }
 
-/// Pairs over `stream` and gives the stream back for the login that follows.
+/// Pairs over `stream` and returns the stream for the login that follows.
 ///
 /// # Errors
-/// The stream's. The outcome itself is in the value.
+/// Fails only on I/O errors. A rejected pairing is reported in the returned outcome.
 pub async fn pair<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     mut endpoint: PairingEndpoint,

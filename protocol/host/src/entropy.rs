@@ -1,11 +1,12 @@
-//! The one place that draws randomness from the operating system.
+//! The only module that obtains randomness from the operating system.
 
 use rand_core::{Rng, UnwrapErr};
 
-/// The operating system's generator. It panics if the system has no randomness to give: no key may be made then.
+/// The operating system's random number generator. It panics if randomness is unavailable, because no key could be
+/// generated safely.
 pub type SystemRng = UnwrapErr<getrandom::SysRng>;
 
-/// A handle on it.
+/// Returns a handle to the operating system's random number generator.
 #[must_use]
 pub const fn system_rng() -> SystemRng {
     UnwrapErr(getrandom::SysRng)

@@ -1,5 +1,5 @@
-//! Event lines: what a headless program tells scripts, one JSON object per line on standard output. A reader that is too
-//! slow or gone loses lines, and is told how many; it never holds the program up.
+//! Writes a headless program's events to standard output, one JSON object per line. A slow or closed reader never
+//! blocks the program: lines are dropped and their count is reported.
 
 use std::{
     io::{self, Write},
@@ -14,19 +14,19 @@ use std::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// Lines that may wait for the reader.
+/// Maximum number of lines queued for a slow reader.
 const WAITING: usize = 4_096;
-/// How long the end of the program waits for the reader to take the last lines.
+/// How long to wait at exit for the remaining lines to be written.
 const FLUSH_LIMIT: Duration = Duration::from_secs(1);
 
-/// Where event lines go; copies share it.
+/// A writer of JSON event lines. Clones share the same output.
 #[derive(Debug, Clone)]
 pub struct EventLines(Option<Arc<Writer>>);
 
 #[derive(Debug)]
 struct Writer {
     queue: Mutex<Queue>,
-    /// Closed by the thread when it has written everything.
+    /// Closed by the writer thread once it has written all queued lines.
     done: Mutex<Receiver<()>>,
 }
 
@@ -36,14 +36,14 @@ struct Queue {
     lost: u64,
 }
 
-/// The line that stands for lines which a reader was too slow for.
+/// Builds the event that reports how many lines were dropped for a slow reader.
 #[must_use]
 pub fn lines_lost(count: u64) -> Value {
     json!({ "event": "lines_lost", "count": count })
 }
 
 impl EventLines {
-    /// Lines on standard output.
+    /// Creates a writer that prints events to standard output.
     #[must_use]
     pub fn to_stdout() -> Self {
         Self::to(io::stdout())
@@ -55,7 +55,7 @@ impl EventLines {
         thread::spawn(move || {
             let _closed_at_the_end = written;
             while let Ok(line) = queue.recv() {
-                // A reader that went away ends the lines, not the program.
+                // If the reader closes the pipe, stop writing but keep the program running.
                 if out.write_all(&line).and_then(|()| out.flush()).is_err() {
                     return;
                 }
@@ -65,13 +65,13 @@ impl EventLines {
         Self(Some(Arc::new(Writer { queue, done: Mutex::new(done) })))
     }
 
-    /// No lines (a screen is shown instead).
+    /// Creates a writer that discards events, for use while a screen is displayed.
     #[must_use]
     pub const fn silent() -> Self {
         Self(None)
     }
 
-    /// Writes one line.
+    /// Queues an event for output as one JSON line.
     pub fn emit(&self, event: &impl Serialize) {
         let Some(writer) = &self.0 else { return };
         let mut queue = writer.queue.lock().unwrap_or_else(PoisonError::into_inner);
@@ -85,7 +85,7 @@ impl EventLines {
 }
 
 impl Queue {
-    /// False if the line is lost because the reader is too slow.
+    /// Queues a line. Returns false if it was dropped because the reader is too slow.
     fn send(&self, event: &impl Serialize) -> bool {
         let (Some(lines), Ok(mut line)) = (&self.lines, serde_json::to_vec(event)) else { return true };
         line.push(b'\n');
@@ -96,7 +96,7 @@ impl Queue {
 impl Drop for Writer {
     fn drop(&mut self) {
         self.queue.get_mut().unwrap_or_else(PoisonError::into_inner).lines = None;
-        // Either end is fine: everything is written, or the reader does not read.
+        // Either outcome is acceptable: all lines were written, or the reader stalled and the wait timed out.
         self.done.get_mut().unwrap_or_else(PoisonError::into_inner).recv_timeout(FLUSH_LIMIT).ok();
     }
 }
@@ -107,7 +107,7 @@ mod tests {
 
     use super::*;
 
-    /// Tells of each write, and takes none before it may.
+    /// A test sink that blocks each write until permitted, then forwards the bytes.
     struct Reader {
         may_read: Receiver<()>,
         read: Sender<Vec<u8>>,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_does_not_read_holds_nobody_up_and_is_told_what_it_lost() {
+    fn stalled_reader_does_not_block_and_gets_loss_count() {
         let ((allow, may_read), (read, was_read)) = (channel(), channel());
         let lines = EventLines::to(Reader { may_read, read });
         let sent = WAITING + 10;
@@ -136,7 +136,7 @@ mod tests {
         for _ in 0..2 * sent {
             allow.send(()).unwrap();
         }
-        // Two lines were taken, so there is room for the word about those that were not, and for one more.
+        // Reading two lines frees queue space for the `lines_lost` event and one more line.
         was_read.recv().unwrap();
         was_read.recv().unwrap();
         lines.emit(&json!({ "last": true }));
@@ -144,11 +144,11 @@ mod tests {
         let rest: Vec<String> = was_read.iter().map(|line| String::from_utf8(line).unwrap()).collect();
         let told = rest.iter().position(|line| line.contains("lines_lost")).unwrap();
         assert!(rest[told + 1].contains("last"), "{:?}", &rest[told..]);
-        assert!(rest.len() < sent, "some were lost");
+        assert!(rest.len() < sent, "some lines must have been dropped");
     }
 
     #[test]
-    fn the_last_line_is_written_before_the_program_ends() {
+    fn last_line_is_flushed_on_drop() {
         let ((allow, may_read), (read, was_read)) = (channel(), channel());
         let lines = EventLines::to(Reader { may_read, read });
         allow.send(()).unwrap();

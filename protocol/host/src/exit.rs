@@ -1,4 +1,4 @@
-//! Exit codes, the same for all programs (the numbers are those of sysexits.h where it has one).
+//! Exit statuses shared by all programs. The numbers follow sysexits.h where it defines one.
 
 use std::{
     borrow::Cow,
@@ -9,25 +9,25 @@ use std::{
 
 use thiserror::Error;
 
-/// How a program or a verb ended.
+/// The exit status of a program or command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// All of it was done.
+    /// The command succeeded completely.
     Done,
-    /// It failed.
+    /// The command failed.
     Failed,
-    /// A part was done, for instance receipts are missing.
+    /// The command succeeded only in part, for example because some receipts are missing.
     InPart,
     /// The command line is wrong (EX_USAGE).
     Usage,
-    /// What is needed does not run or is taken (EX_UNAVAILABLE).
+    /// A required service is not running, or a resource is in use (`EX_UNAVAILABLE`).
     Unavailable,
-    /// The configuration or data folder is wrong (EX_CONFIG).
+    /// The configuration or data directory is invalid (`EX_CONFIG`).
     Configuration,
 }
 
 impl Exit {
-    /// The number.
+    /// Returns the numeric exit status.
     #[must_use]
     pub const fn code(self) -> u8 {
         match self {
@@ -42,7 +42,7 @@ impl Exit {
 }
 
 impl Exit {
-    /// The exit of a number; an unknown one is a failure.
+    /// Converts a numeric exit status. Unknown numbers map to a general failure.
     #[must_use]
     pub const fn from_code(code: u8) -> Self {
         match code {
@@ -62,7 +62,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// An error that knows its exit code. Put it anywhere in a chain of errors; [`Stop::exit_of`] finds it.
+/// An error that carries an exit status. [`Stop::exit_of`] finds it anywhere in an error chain.
 #[derive(Debug, Clone, Error)]
 pub struct Stop {
     exit: Exit,
@@ -78,37 +78,37 @@ impl fmt::Display for Stop {
 }
 
 impl Stop {
-    /// Ends with `exit` and says `message`, which tells what to do next.
+    /// Creates an error with an exit status and a message, which should include the remedy.
     #[must_use]
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self { exit, message: message.into(), code: None, summary: None }
     }
 
-    /// Names the cause for programs, in a word that never changes.
+    /// Attaches a stable, machine-readable error code.
     #[must_use]
     pub fn coded(self, code: impl Into<Cow<'static, str>>) -> Self {
         Self { code: Some(code.into()), ..self }
     }
 
-    /// Adds a version of the message for readers who have no terminal.
+    /// Adds an alternative message for users without a terminal, such as those of the web interface.
     #[must_use]
     pub fn with_summary(self, summary: String) -> Self {
         Self { summary: Some(summary.into()), ..self }
     }
 
-    /// The text of [`Self::with_summary`].
+    /// Returns the alternative message set by [`Self::with_summary`].
     #[must_use]
     pub fn summary(&self) -> Option<&str> {
         self.summary.as_deref()
     }
 
-    /// The cause in a word, if it has one.
+    /// Returns the machine-readable error code, if any.
     #[must_use]
     pub fn code(&self) -> Option<&str> {
         self.code.as_deref()
     }
 
-    /// The exit code that an error asks for.
+    /// Returns the first exit status found in an error chain, or a general failure if there is none.
     #[must_use]
     pub fn exit_of(error: &(dyn std::error::Error + 'static)) -> Exit {
         let chain = std::iter::successors(Some(error), |error| error.source());
@@ -120,17 +120,17 @@ impl Stop {
     }
 }
 
-/// The last word of a program that cannot go on: the error with its causes, and its exit code.
+/// Prints a fatal error with its causes to standard error and returns its exit status.
 #[must_use]
 pub fn failed(program: &str, error: &(dyn std::error::Error + 'static)) -> ExitCode {
     let chain = std::iter::successors(Some(error), |error| error.source());
     let said = chain.map(ToString::to_string).collect::<Vec<_>>().join(": ");
-    // With standard error closed the exit code still tells.
+    // If standard error is closed, the exit status still reports the failure.
     writeln!(io::stderr(), "{program}: {}", without_numbers(&said)).ok();
     Stop::exit_of(error).into()
 }
 
-/// Without the operating system's numbers of errors, which add nothing to its words.
+/// Removes "(os error N)" from a message, because the number adds nothing to the description.
 #[must_use]
 pub fn without_numbers(text: &str) -> String {
     let mut parts = text.split(" (os error ");
@@ -138,10 +138,10 @@ pub fn without_numbers(text: &str) -> String {
     parts.fold(first, |said, part| said + part.split_once(')').map_or(part, |(_, rest)| rest))
 }
 
-/// Whether output was written; a reader that went away had enough of it.
+/// Checks the result of writing output. A broken pipe counts as success, because the reader chose to stop.
 ///
 /// # Errors
-/// A [`Stop`] that says why the rest of it is missing, such as a full disk.
+/// A [`Stop`] for any other write failure, such as a full disk.
 pub fn written(output: io::Result<()>) -> Result<(), Stop> {
     match output {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_of_errors_are_left_out() {
+    fn os_error_numbers_are_stripped() {
         assert_eq!(without_numbers("Refused (os error 111); full (os error 28)."), "Refused; full.");
         assert_eq!(without_numbers("No answer."), "No answer.");
     }

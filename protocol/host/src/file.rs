@@ -1,5 +1,5 @@
-//! Files that a person hands to a program, and their text as it was saved: with or without a byte-order mark, in UTF-8 or
-//! UTF-16, with the line ends of any system. Knows nothing of what they say.
+//! Reads user-supplied files and decodes their text: UTF-8 or UTF-16, with or without a byte-order mark, and with any
+//! line endings. Does not interpret the content.
 
 use std::{
     fs::File,
@@ -10,18 +10,18 @@ use std::{
 
 use zeroize::Zeroizing;
 
-/// Longest line that is read from a person or a pipe, in bytes.
+/// Maximum length of a line read from a user or a pipe, in bytes.
 const MAX_LINE: usize = 4_096;
 
-/// All of a file, or of a pipe that is named like one.
+/// Reads a whole file or named pipe.
 ///
 /// # Errors
-/// The operating system's, and one for more than `limit` bytes.
+/// Fails on an I/O error or if the content exceeds `limit` bytes.
 pub fn read(path: &Path, limit: usize) -> io::Result<Vec<u8>> {
     read_from(File::open(path)?, limit)
 }
 
-/// As [`read`], of what is open already.
+/// Like [`read`], for an input that is already open.
 ///
 /// # Errors
 /// As [`read`].
@@ -34,7 +34,7 @@ pub fn read_from(input: impl Read, limit: usize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// All of a text file.
+/// Reads and decodes a whole text file.
 ///
 /// # Errors
 /// As [`read`] and [`text`].
@@ -42,14 +42,14 @@ pub fn read_text(path: &Path, limit: usize) -> io::Result<String> {
     text(&read(path, limit)?)
 }
 
-/// The first line, without its end.
+/// Reads one line, without its line ending.
 ///
 /// # Errors
-/// The operating system's, and that of [`text`].
+/// Fails on an I/O error or if [`text`] cannot decode the line.
 pub fn read_line(input: &mut impl BufRead) -> io::Result<String> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_LINE + 1));
     input.take(MAX_LINE as u64).read_until(b'\n', &mut bytes)?;
-    // The other half of the line's end.
+    // In UTF-16LE, reading stopped halfway through the newline, so add its second byte.
     if bytes.len() % 2 == 1 && (bytes.starts_with(&[0xff, 0xfe]) || bytes.get(1) == Some(&0)) {
         bytes.push(0);
     }
@@ -58,15 +58,16 @@ pub fn read_line(input: &mut impl BufRead) -> io::Result<String> {
     Ok(line)
 }
 
-/// The text of a file, its lines ended by `\n`. It is made in one piece: whoever read a secret can wipe it.
+/// Decodes UTF-8 or UTF-16 and normalises line endings to `\n`. It allocates only once, so the caller can wipe a secret
+/// completely.
 ///
 /// # Errors
-/// One that names the first line that is in no such encoding.
+/// Fails with the number of the first line that cannot be decoded.
 pub fn text(bytes: &[u8]) -> io::Result<String> {
     match bytes {
         [0xff, 0xfe, units @ ..] => wide(units, u16::from_le_bytes),
         [0xfe, 0xff, units @ ..] => wide(units, u16::from_be_bytes),
-        // No text has a zero; beside an ASCII character it is the other half of one in UTF-16.
+        // Text contains no NUL, so a zero in the first two bytes indicates UTF-16 without a byte-order mark.
         [0, _, ..] => wide(bytes, u16::from_be_bytes),
         [_, 0, ..] => wide(bytes, u16::from_le_bytes),
         _ => {
@@ -105,17 +106,17 @@ fn not_text(line: usize) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, said)
 }
 
-/// Writes a private file (0600) whole or not at all: a new file, synced, renamed over the old one.
+/// Writes an owner-only file (0600) atomically, by syncing a temporary file and renaming it.
 ///
 /// # Errors
-/// The disk's; if something else than a file has that name.
+/// Fails on an I/O error or if the path exists and is not a regular file.
 pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
     if path.exists() && !path.is_file() {
-        return Err(io::Error::other("that is no file"));
+        return Err(io::Error::other("not a regular file"));
     }
     let draft = path.with_added_extension("new");
-    // One that was left behind may be open to others.
+    // Remove any leftover temporary file, because other users may be able to read it.
     std::fs::remove_file(&draft).ok();
     let mut file = File::options().create_new(true).write(true).mode(0o600).open(&draft)?;
     file.write_all(bytes)?;
@@ -131,7 +132,7 @@ mod tests {
     const SAVED: &str = "µ = 1\nsecond\n";
 
     #[test]
-    fn a_text_is_the_same_in_whichever_way_it_was_saved() {
+    fn all_encodings_and_line_endings_decode_alike() {
         let units = |text: &str, order: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(order).collect();
         let marked = format!("\u{feff}{SAVED}").replace('\n', "\r\n");
         for file in [
@@ -145,11 +146,11 @@ mod tests {
             assert_eq!(read_line(&mut &*file).unwrap(), "µ = 1", "{file:?}");
         }
         let bare: Vec<u8> = units("a\n", u16::to_le_bytes);
-        assert_eq!(text(&bare).unwrap(), "a\n", "without a mark");
+        assert_eq!(text(&bare).unwrap(), "a\n", "UTF-16 without a byte-order mark");
     }
 
     #[test]
-    fn the_line_that_is_no_text_is_named() {
+    fn decoding_error_reports_line_number() {
         let refused = |bytes: &[u8]| text(bytes).unwrap_err().to_string();
         assert_eq!(refused(b"a\nb\nk\xfchl\n"), "line 3 is not UTF-8 text; save the file as UTF-8");
         assert!(refused(&[0xff, 0xfe, b'\n', 0, 0x00, 0xd8]).starts_with("line 2"));
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_the_limit_is_read() {
+    fn reads_stop_at_size_limit() {
         assert_eq!(read_from(&b"1234"[..], 4).unwrap(), b"1234");
         assert_eq!(read_from(&b"12345"[..], 4).unwrap_err().to_string(), "longer than 4 bytes");
         assert!(read(Path::new("/dev/zero"), 1_000).is_err() && read(Path::new("/"), 9).is_err());

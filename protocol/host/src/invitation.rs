@@ -1,5 +1,5 @@
-//! An invitation: the code with which a patient's computer pairs, and where the gateway is. One line of text, which the clinic's
-//! program writes and the patient's finds again in whatever it was sent or printed in.
+//! An invitation: one line of text with a pairing code and the gateway's address. The gateway writes it, and the
+//! patient client extracts it from any surrounding text.
 
 use std::{fmt, str::FromStr};
 
@@ -7,12 +7,12 @@ use protocol::{id::DoctorId, pairing::code::PairingCode};
 
 use crate::command_line::parse_address;
 
-/// What a patient's program needs to pair.
+/// The information that the patient client needs to pair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invitation {
-    /// Whose gateway it is and where, if that is said.
+    /// The doctor ID and gateway address, if included.
     pub place: Option<(DoctorId, String)>,
-    /// The code.
+    /// The pairing code.
     pub code: PairingCode,
 }
 
@@ -28,7 +28,7 @@ impl fmt::Display for Invitation {
 impl FromStr for Invitation {
     type Err = String;
 
-    /// Reads a code alone, in any form, or finds an invitation in a longer text, such as a page.
+    /// Parses a bare pairing code in any accepted format, or finds an invitation in longer text such as an HTML page.
     fn from_str(text: &str) -> Result<Self, String> {
         if let Ok(code) = text.trim().parse() {
             return Ok(Self { place: None, code });
@@ -38,13 +38,13 @@ impl FromStr for Invitation {
             let (doctor, address) = word.split_once('@')?;
             Some((doctor.parse().ok()?, parse_address(address).ok()?))
         };
-        // Many a word has nine letters; a code in a text has its dashes.
+        // Require the dashes when searching text, because an ordinary nine-letter word could parse as a code.
         let code = words().filter(|word| word.len() == 11 && word.matches('-').count() == 2);
         let code = code.filter_map(|word| word.parse().ok()).next();
         match code {
             Some(code) => Ok(Self { place: words().find_map(place), code }),
             None => {
-                Err("there is no code such as ABC-DEF-GH2 in it; ask the clinic for a new invitation".into())
+                Err("no code such as ABC-DEF-GH2 was found; ask the clinic for a new invitation".into())
             }
         }
     }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_invitation_is_found_in_whatever_it_was_sent_in() {
+    fn invitation_is_extracted_from_surrounding_text() {
         let line = "D001@192.0.2.7:7300 ABC-DEF-GH2";
         let invitation: Invitation = line.parse().unwrap();
         assert_eq!(invitation.to_string(), line);

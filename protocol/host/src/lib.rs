@@ -1,7 +1,6 @@
-//! What the three programs share because they are programs on a host: a real clock, real randomness, a data folder
-//! that only one process uses, files that people hand over, event lines for scripts and sentences for people, alarm sounds,
-//! exit codes, signals, the terminal and texts on it, what their command lines have in common, and the loop that drives a
-//! client's endpoint over a socket. It knows no message, no key, and nothing of what a screen shows.
+//! Operating system support shared by the gateway, the patient client and the wearable simulator: clocks, randomness,
+//! data directories, file input, JSON and plain-text output, alarm sounds, exit statuses, signals, terminal handling,
+//! common flags and the client I/O loop. It contains no application messages, keys or screen content.
 #![warn(missing_docs)]
 
 pub mod ascii;
@@ -33,11 +32,11 @@ pub use clock::Clock;
 pub use entropy::SystemRng;
 pub use protocol::backoff::Backoff;
 
-/// What the async functions at a library's door return. An `async fn` is compiled again in every program and test that awaits
-/// it, with all that it calls; a boxed one is compiled once, in its library.
+/// A boxed future, returned by a library's public async functions to cut build time. An `async fn` and its callees are
+/// compiled again in every binary that awaits it; a boxed future is compiled once.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A [`Boxed`] that stays on its thread.
+/// Like [`Boxed`], but not `Send`.
 pub type BoxedHere<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// Locks a mutex, even if a thread panicked while holding it.

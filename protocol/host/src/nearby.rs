@@ -1,6 +1,6 @@
-//! How programs on one network find a gateway that has moved: it says over multicast DNS where it is, and clients ask. Anybody can
-//! answer, so an answer is no more than an address to try: who answers there is decided by the pinned keys alone.
-//! A gateway finds a device that shows a code in the same way, and there the code decides.
+//! Multicast DNS discovery: clients find a gateway whose address has changed, and gateways find a device that is
+//! showing a pairing code. Responses are unauthenticated and only supply addresses to try; pinned keys or the pairing
+//! code authenticate the peer.
 
 use std::{
     collections::BTreeSet,
@@ -15,21 +15,21 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::entropy::system_rng;
 
-/// What gateways are called there.
+/// The mDNS service type that gateways advertise.
 const SERVICE: &str = "_vitalward._tcp.local.";
-/// What an answer says beside the ports.
+/// The TXT record key that holds the gateway ID.
 const ID: &str = "id";
-/// Addresses that are tried at most, whoever answers, and of each gateway.
+/// Maximum number of discovered addresses to try in total. The next constant is the limit per gateway.
 const MOST: usize = 8;
 const MOST_OF_ONE: usize = 3;
-/// How long gateways have to answer a client.
+/// How long a client waits for mDNS responses.
 pub const SEARCH: Duration = Duration::from_secs(3);
-/// How soon a client that has found none asks again.
+/// Minimum interval between a client's mDNS searches.
 pub const SEARCH_AGAIN: Duration = Duration::from_secs(20);
-/// Switches it off in clients: `VITALWARD_MDNS=off`.
+/// The environment variable that disables discovery: `VITALWARD_MDNS=off`.
 const SETTING: &str = "VITALWARD_MDNS";
 
-/// A gateway or a device that is found until this is dropped.
+/// Keeps a gateway or device advertised over mDNS until dropped.
 pub struct Announced(ServiceDaemon);
 
 impl std::fmt::Debug for Announced {
@@ -40,22 +40,22 @@ impl std::fmt::Debug for Announced {
 
 impl Drop for Announced {
     fn drop(&mut self) {
-        // It says goodbye, if it still can.
+        // Shutting down withdraws the advertisement, on a best-effort basis.
         self.0.shutdown().ok();
     }
 }
 
-/// Whether multicast DNS may be used on this machine: not where `VITALWARD_MDNS=off`.
+/// Whether multicast DNS is enabled. `VITALWARD_MDNS=off` disables it.
 #[must_use]
 pub fn is_allowed() -> bool {
     std::env::var_os(SETTING).is_none_or(|value| !value.eq_ignore_ascii_case("off"))
 }
 
-/// Lets clients on the same network find a gateway's ports. `None` if both can be reached from this machine alone: then nothing
-/// is sent.
+/// Advertises a gateway's ports on the local network. Returns `None` and sends nothing if both are loopback-only or
+/// mDNS is disabled.
 ///
 /// # Errors
-/// Why it cannot be found, in words.
+/// Returns a description of the mDNS failure.
 pub fn announce(
     gateway: GatewayId,
     patients: SocketAddr,
@@ -69,7 +69,7 @@ pub fn announce(
             .collect();
     let port = told.first().and_then(|(_, port)| port.parse().ok()).filter(|_| is_allowed());
     let Some(port) = port else { return Ok(None) };
-    // The name of an installation that answers twice is changed on the way.
+    // Put the gateway ID in the TXT record, because mDNS renames an instance whose name conflicts.
     told.push((ID.to_owned(), gateway.to_string()));
     let named = [patients, wearables].map(|address| address.ip());
     let named: BTreeSet<IpAddr> =
@@ -85,8 +85,8 @@ pub fn announce(
     Ok(Some(announced))
 }
 
-/// Addresses at which gateways say that they take such clients, for at most `patience`. With `wanted` only those of that gateway, as
-/// soon as it answers.
+/// Searches, for at most `patience`, for gateway addresses that serve this kind of client. With `wanted`, returns only
+/// that gateway's addresses, as soon as it responds.
 pub async fn search(kind: ClientKind, wanted: Option<GatewayId>, patience: Duration) -> Vec<SocketAddr> {
     let mut found = Vec::new();
     if !is_allowed() {
@@ -104,7 +104,8 @@ pub async fn search(kind: ClientKind, wanted: Option<GatewayId>, patience: Durat
                     found.push(address);
                 }
             }
-            // Its addresses may come one by one, those that are of no use first.
+            // Stop only once a usable address is found: a gateway's addresses may arrive one by one, unusable ones
+            // first.
             if (wanted.is_some() && !found.is_empty()) || found.len() == MOST {
                 break;
             }
@@ -113,12 +114,13 @@ pub async fn search(kind: ClientKind, wanted: Option<GatewayId>, patience: Durat
     found
 }
 
-/// What devices are called whose code begins so. As a subtype, so that of fifty only one answers: each does so once a second at most.
+/// Returns the mDNS subtype for devices whose pairing code starts with `selector`. A subtype makes only the matching
+/// device respond, which matters because each responds at most once a second.
 fn showing(selector: Selector) -> String {
     format!("_{selector}._sub._vitalward-pair._tcp.local.").to_ascii_lowercase()
 }
 
-/// With `is_local` nothing leaves this machine.
+/// Starts an mDNS daemon, restricted to the loopback interface if `is_local`.
 fn daemon(is_local: bool) -> Result<Announced, mdns_sd::Error> {
     let daemon = Announced(ServiceDaemon::new()?);
     if is_local {
@@ -128,10 +130,11 @@ fn daemon(is_local: bool) -> Result<Announced, mdns_sd::Error> {
     Ok(daemon)
 }
 
-/// Lets gateways find a device that listens for its code, by the code's first group. `None` where multicast DNS is off.
+/// Advertises a device that is waiting to be paired, under the first group of its code. Returns `None` if mDNS is
+/// disabled.
 ///
 /// # Errors
-/// Why it cannot be found, in words.
+/// Returns a description of the mDNS failure.
 pub fn announce_device(selector: Selector, listen: SocketAddr) -> Result<Option<Announced>, String> {
     let announce = || {
         let name = format!("vitalward-{:016x}", system_rng().next_u64());
@@ -144,7 +147,7 @@ pub fn announce_device(selector: Selector, listen: SocketAddr) -> Result<Option<
             listen.port(),
             None,
         )?;
-        // Nobody else has a random name, and asking for it would take a second.
+        // Skip the conflict probe, which takes a second: a random name will not collide.
         service.set_requires_probe(false);
         let daemon = daemon(listen.ip().is_loopback())?;
         daemon.0.register(if named.is_empty() { service.enable_addr_auto() } else { service })?;
@@ -153,8 +156,8 @@ pub fn announce_device(selector: Selector, listen: SocketAddr) -> Result<Option<
     is_allowed().then(announce).transpose().map_err(|error: mdns_sd::Error| error.to_string())
 }
 
-/// Where a device says that its code begins so, as soon as one does at an address that was not `tried`: two codes may begin alike.
-/// With `is_local` only devices on this machine are asked.
+/// Finds a device whose pairing code starts with `selector`. Skips addresses in `tried`, because two codes may share a
+/// prefix. With `is_local`, searches only this machine.
 pub async fn find_device(selector: Selector, tried: &[SocketAddr], is_local: bool) -> Option<SocketAddr> {
     let daemon = is_allowed().then(|| daemon(is_local))?.ok()?;
     let answers = daemon.0.browse(&showing(selector)).ok()?;
@@ -163,7 +166,8 @@ pub async fn find_device(selector: Selector, tried: &[SocketAddr], is_local: boo
         let ServiceEvent::ServiceResolved(service) = answer else { continue };
         let addresses =
             service.get_addresses().iter().map(|ip| SocketAddr::new(ip.to_ip_addr(), service.get_port()));
-        // At another of its addresses it is the same device, and each try costs it a guess.
+        // Skip a device already tried at any of its addresses, because each attempt uses one of its limited code
+        // guesses.
         let is_tried = addresses.clone().any(|address| tried.contains(&address));
         if is_tried {
             continue;
@@ -175,17 +179,17 @@ pub async fn find_device(selector: Selector, tried: &[SocketAddr], is_local: boo
     None
 }
 
-/// Whether one machine can be meant by this address alone.
+/// Whether an IP address identifies a single host: not multicast, unspecified or IPv6 link-local.
 #[must_use]
 pub fn can_be_dialled(ip: IpAddr) -> bool {
     !ip.is_multicast() && !ip.is_unspecified() && !is_of_a_link(ip)
 }
 
-/// Which gateway this is, and where it takes such clients.
+/// Extracts from an mDNS response the gateway ID and its addresses for this kind of client.
 fn places(service: &ResolvedService, kind: ClientKind) -> Option<(GatewayId, Vec<SocketAddr>)> {
     let gateway = service.get_property_val_str(ID)?.parse().ok()?;
     let port = service.get_property_val_str(&kind.to_string())?.parse().ok()?;
-    // The old kind of address first: more homes have a way for it.
+    // Sort IPv4 first, because more home networks can route it.
     let mut addresses: Vec<IpAddr> = service.get_addresses().iter().map(|ip| ip.to_ip_addr()).collect();
     addresses.retain(|ip| !ip.is_loopback() && can_be_dialled(*ip));
     addresses.sort_unstable();
@@ -193,12 +197,12 @@ fn places(service: &ResolvedService, kind: ClientKind) -> Option<(GatewayId, Vec
     Some((gateway, addresses.collect()))
 }
 
-/// IPv6 addresses that mean nothing without the name of a network card.
+/// Whether this is an IPv6 link-local address, which is unusable without an interface name.
 fn is_of_a_link(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
-/// Whether a `HOST:PORT` is on this machine, however the network is: a gateway there has not moved to another one.
+/// Whether a `HOST:PORT` is a loopback address, in which case there is no need to search the network for the gateway.
 #[must_use]
 pub fn is_this_machine(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
@@ -206,7 +210,7 @@ pub fn is_this_machine(address: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || ip.is_some_and(|ip| ip.is_loopback())
 }
 
-/// Under which address other machines reach a port that listens here; none if it listens for this machine alone.
+/// Returns the address at which other machines can reach a local listener, or `None` if it is loopback-only.
 #[must_use]
 pub fn reached_at(listen: SocketAddr) -> Option<SocketAddr> {
     if !listen.ip().is_unspecified() {
@@ -216,7 +220,8 @@ pub fn reached_at(listen: SocketAddr) -> Option<SocketAddr> {
     Some(SocketAddr::new(first, listen.port()))
 }
 
-/// The addresses that this machine has in its networks. Real network cards are there before those that containers and tunnels add.
+/// Returns this machine's network addresses, IPv4 first. Sorting by interface index puts physical interfaces before
+/// containers and tunnels.
 #[must_use]
 pub fn addresses() -> Vec<IpAddr> {
     let mut cards = if_addrs::get_if_addrs().unwrap_or_default();
@@ -234,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_of_this_machine_alone_sends_nothing_and_is_reached_by_nobody() {
+    fn loopback_gateway_is_not_advertised() {
         let gateway = GatewayId::from_random([7; 16]);
         assert!(announce(gateway, at("127.0.0.1:7300"), at("[::1]:7301")).unwrap().is_none());
         assert_eq!(reached_at(at("127.0.0.1:7300")), None);

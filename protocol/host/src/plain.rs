@@ -1,5 +1,5 @@
-//! Sentences in the place of a screen: for screen readers, for terminals that cannot draw, and for who keeps what was said. A line
-//! each, with the time where it matters; what a person has to say is typed and ended with Enter.
+//! Line-based text input and output, for screen readers, basic terminals and transcripts. Each message is one line,
+//! timestamped where useful, and the user types commands followed by Enter.
 
 use std::{
     env,
@@ -17,23 +17,23 @@ use crate::{
     text::{columns, harmless, wrap},
 };
 
-/// Most bytes of a typed line.
+/// Maximum length of an input line, in bytes.
 const LONGEST: u64 = 32_768;
 
-/// How a program speaks to whoever started it.
+/// A program's output mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
-    /// A screen, drawn again and again.
+    /// A full-screen terminal interface.
     Screen,
-    /// Sentences.
+    /// Plain lines of text, suitable for screen readers.
     Plain,
     /// Lines of JSON, for scripts.
     Json,
 }
 
 impl Form {
-    /// What `--plain` and `--headless` ask for; without them a screen where there is one, sentences where a terminal cannot draw,
-    /// and JSON where there is none.
+    /// Selects the output mode from `--plain` and `--headless`. The default is full-screen on a capable terminal, plain
+    /// text on a dumb one, and JSON without one.
     #[must_use]
     pub fn of(plain: bool, headless: bool) -> Self {
         let term = env::var("TERM").unwrap_or_default();
@@ -50,14 +50,14 @@ impl Form {
     }
 }
 
-/// Whether somebody sits there: a terminal on both sides.
+/// Whether both standard input and standard output are terminals.
 #[must_use]
 pub fn is_terminal() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal()
 }
 
-/// A text for people as standard output takes it. Whatever others wrote into it, it does nothing to a terminal; letters that this one
-/// does not have are replaced.
+/// Prepares untrusted text for standard output: removes control characters, and transliterates it on ASCII-only
+/// terminals.
 #[must_use]
 pub fn shown(text: &str) -> String {
     let text = text.split('\n').map(harmless).collect::<Vec<_>>().join("\n");
@@ -68,19 +68,19 @@ pub fn shown(text: &str) -> String {
     }
 }
 
-/// How many columns there are for people; none where the output goes into a file or another program.
+/// Returns the terminal width in columns, or `None` if output is redirected.
 #[must_use]
 pub fn width() -> Option<usize> {
-    /// A terminal that is narrower mostly does not know its width.
+    /// Reported widths below this are ignored, because they usually mean that the terminal does not know its size.
     const NARROWEST: u16 = 20;
     let (width, _) = io::stdout().is_terminal().then(crossterm::terminal::size)?.ok()?;
     Some(width).filter(|width| *width >= NARROWEST).map(Into::into)
 }
 
-/// Prints a sentence for people: a line, on a terminal as many as it takes without breaking a word.
+/// Prints a message, word-wrapped if standard output is a terminal.
 ///
 /// # Errors
-/// Those of standard output.
+/// Fails if writing to standard output fails.
 pub fn print(sentence: &str) -> io::Result<()> {
     let sentence = shown(sentence);
     let room = width().unwrap_or(usize::MAX);
@@ -93,24 +93,24 @@ pub fn print(sentence: &str) -> io::Result<()> {
     rows.iter().try_for_each(|row| writeln!(out, "{:indent$}{row}", ""))
 }
 
-/// A sound, for whoever does not look. In a file it would be rubbish.
+/// Rings the terminal bell. Does nothing if output is redirected.
 pub fn ring() {
     let mut out = io::stdout();
     if out.is_terminal() {
-        // Without sound the text remains.
+        // Ignore a failure to ring the bell, because the text is still shown.
         out.write_all(b"\x07").and_then(|()| out.flush()).ok();
     }
 }
 
-/// Says what happens, with the time of this machine's clock, and which day it is when that changes.
+/// Prints messages with local timestamps, and a date line whenever the day changes.
 #[derive(Debug, Default)]
 pub struct Teller(Option<Date>);
 
 impl Teller {
-    /// Says a sentence about `at`, on one line.
+    /// Prints a message prefixed with the time `at`.
     ///
     /// # Errors
-    /// Those of standard output.
+    /// Fails if writing to standard output fails.
     pub fn say(&mut self, at: UnixMillis, sentence: &str) -> io::Result<()> {
         let Some(time) = local(at) else { return print(&harmless(sentence)) };
         if self.0.replace(time.date()) != Some(time.date()) {
@@ -120,14 +120,14 @@ impl Teller {
     }
 }
 
-/// A time in this machine's zone, if a calendar has it.
+/// Converts a timestamp to the local time zone, or returns `None` if it is out of range.
 #[must_use]
 pub fn local(time: UnixMillis) -> Option<Zoned> {
     let time = Timestamp::from_millisecond(i64::try_from(time.0).ok()?).ok()?;
     Some(time.to_zoned(TimeZone::system()))
 }
 
-/// Lines as they are typed, without blanks around them.
+/// An asynchronous reader of input lines, with surrounding whitespace trimmed.
 #[derive(Debug)]
 pub struct Lines {
     typed: mpsc::Receiver<String>,
@@ -135,14 +135,14 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// Those of standard input.
+    /// Starts reading lines from standard input.
     #[must_use]
     pub fn typed() -> Self {
         Self { typed: read(), are_over: false }
     }
 
-    /// The next line; nothing if the terminal is gone. Where a file or nothing stands in its place no line may come, and that
-    /// ends no program. May be cancelled.
+    /// Returns the next line, or `None` if the terminal closed. At the end of redirected input it waits forever, so
+    /// that the program keeps running. Cancel-safe.
     pub async fn next(&mut self) -> Option<String> {
         match self.typed.recv().await {
             None if !is_terminal() => {
@@ -153,7 +153,7 @@ impl Lines {
         }
     }
 
-    /// Whether nobody can type any more.
+    /// Whether redirected standard input has reached its end.
     #[must_use]
     pub const fn are_over(&self) -> bool {
         self.are_over
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_that_cannot_draw_gets_sentences_and_a_pipe_json_unless_somebody_wants_sentences() {
+    fn output_mode_follows_flags_and_terminal_capability() {
         let form = Form::choose;
         assert_eq!(form(false, false, true, "xterm"), Form::Screen);
         for term in ["", "dumb"] {

@@ -1,4 +1,4 @@
-//! A program that starts with the machine: a unit of systemd, for the person who installs it.
+//! Installs a program as a systemd service that starts at boot and runs as the installing user.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -14,41 +14,41 @@ use rustix::process::{geteuid, getuid};
 
 use crate::exit::{Exit, Stop};
 
-/// Where systemd is, if it runs this machine.
+/// A directory that exists only if the machine runs systemd.
 const SYSTEMD: &str = "/run/systemd/system";
-/// Where units of the machine are.
+/// The directory of system-wide unit files.
 const UNITS: &str = "/etc/systemd/system";
 
-/// Whose systemd runs it.
+/// Which systemd instance manages a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// The machine's.
+    /// The system-wide systemd instance.
     Machine,
-    /// The person's own.
+    /// The current user's systemd instance.
     User,
 }
 
-/// A program as a service.
+/// A systemd service that runs one of the programs.
 #[derive(Debug, Clone)]
 pub struct Service {
-    /// Its unit, without `.service`.
+    /// The unit name, without `.service`.
     pub name: String,
-    /// Whose.
+    /// Whether this is a system or user service.
     pub scope: Scope,
 }
 
-/// What a unit says.
+/// The contents of a systemd unit file.
 #[derive(Debug)]
 pub struct Unit<'a> {
-    /// What it is, for people.
+    /// The service's human-readable description.
     pub description: &'a str,
-    /// The program, and all that it is started with.
+    /// The executable and its arguments.
     pub command: &'a [OsString],
-    /// Further lines of its part `[Service]`.
+    /// Additional lines for the `[Service]` section.
     pub more: &'a str,
 }
 
-/// What a service may not do: nothing that the programs need.
+/// Sandboxing directives for every service. They deny only what the programs do not need.
 const HARDENED: &str = "\
 NoNewPrivileges=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
@@ -62,7 +62,8 @@ SystemCallFilter=@system-service
 SystemCallErrorNumber=EPERM
 UMask=0077
 ";
-/// The same, for what only the machine's own systemd can take away. Folders stay as they are: a backup may lie anywhere.
+/// Additional sandboxing that only system services support. Directories are left accessible, because backups may be
+/// stored anywhere.
 const HARDENED_MACHINE: &str = "\
 CapabilityBoundingSet=
 AmbientCapabilities=
@@ -78,7 +79,7 @@ PrivateDevices=yes
 ";
 
 impl Unit<'_> {
-    /// The file. It is started again for as long as it takes, but stays ended when somebody has ended it.
+    /// Renders the unit file. The service restarts indefinitely after failures, but not after a deliberate stop.
     #[must_use]
     pub fn text(&self, scope: Scope) -> String {
         let command: Vec<String> = self.command.iter().map(|word| quoted(word)).collect();
@@ -101,7 +102,7 @@ impl Unit<'_> {
     }
 }
 
-/// A word as systemd reads it back.
+/// Quotes and escapes an argument for a systemd unit file.
 fn quoted(word: &OsStr) -> String {
     let word = String::from_utf8_lossy(word.as_bytes());
     let mut quoted = String::from("\"");
@@ -116,34 +117,36 @@ fn quoted(word: &OsStr) -> String {
 }
 
 impl Service {
-    /// The service of this name, wherever it is installed.
+    /// Finds an installed user or system service by name.
     #[must_use]
     pub fn installed(name: &str) -> Option<Self> {
         let there = [Scope::User, Scope::Machine].map(|scope| Self { name: name.to_owned(), scope });
         there.into_iter().find(|service| service.file().is_some_and(|file| file.exists()))
     }
 
-    /// The service that this person can install: the machine's, or with `user` one of their own.
+    /// Prepares a system service, or a user service if `user` is set.
     ///
     /// # Errors
-    /// A [`Stop`] that says what to do instead; `line` starts the program.
+    /// A [`Stop`] with advice if run through sudo or if systemd is missing. `line` is the start command quoted in that
+    /// advice.
     pub fn new(name: String, user: bool, line: &str) -> Result<Self, Stop> {
         if !Path::new(SYSTEMD).exists() {
             let said = format!(
-                "this machine has no systemd. Have its own means start this line with the machine, for instance as \"@reboot ..\" in crontab -e:\n  {line}"
+                "this machine has no systemd. Run this command at boot another way, for example with \"@reboot ..\" in crontab -e:\n  {line}"
             );
             return Err(Stop::new(Exit::Unavailable, said).coded("no_systemd"));
         }
         let is_through_sudo =
             geteuid().is_root() && std::env::var_os("SUDO_USER").is_some_and(|who| who != "root");
         if is_through_sudo {
-            let said = "type it without sudo: it runs as you, on your data, and asks for the password where it needs it";
+            let said = "run this command without sudo: the service runs as your user with your data, and you \
+                are asked for your password when needed";
             return Err(Stop::new(Exit::Usage, said));
         }
         Ok(Self { name, scope: if user { Scope::User } else { Scope::Machine } })
     }
 
-    /// Its file.
+    /// Returns the path of the unit file.
     #[must_use]
     pub fn file(&self) -> Option<PathBuf> {
         let folder = match self.scope {
@@ -158,30 +161,30 @@ impl Service {
         Some(folder.join(format!("{}.service", self.name)))
     }
 
-    /// Whether it is the service of what lies in this folder.
+    /// Whether this service uses the given data directory.
     #[must_use]
     pub fn is_of(&self, data_dir: &Path) -> bool {
         let text = self.file().and_then(|file| fs::read_to_string(file).ok());
         text.is_some_and(|text| text.contains(&quoted(data_dir.as_os_str())))
     }
 
-    /// Writes its unit, and has it start with the machine. What runs now goes on.
+    /// Writes the unit file and enables it at boot. Does not restart a running instance.
     ///
     /// # Errors
-    /// A [`Stop`] with what did not work.
+    /// A [`Stop`] describing the step that failed.
     pub fn install(&self, unit: &Unit<'_>) -> Result<(), Stop> {
         if let Some(other) = Self::installed(&self.name).filter(|other| other.scope != self.scope) {
-            let whose = if other.scope == Scope::User { "your own" } else { "the machine's" };
-            let said = format!("{} is {whose} service already; take that away first: uninstall", self.name);
+            let whose = if other.scope == Scope::User { "a user" } else { "a system" };
+            let said = format!("{} is already installed as {whose} service; uninstall it first", self.name);
             return Err(Stop::new(Exit::Failed, said));
         }
         let is_plain = |word: &OsString| word.to_str().is_some_and(|word| !word.contains(char::is_control));
         if !unit.command.iter().all(is_plain) {
             let said =
-                "a service cannot be started with such names; choose a folder without special characters";
+                "the service's command contains unsupported characters; choose a directory without special characters";
             return Err(Stop::new(Exit::Usage, said));
         }
-        let file = self.file().ok_or_else(|| Stop::new(Exit::Configuration, "nothing says where HOME is"))?;
+        let file = self.file().ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
         let text = unit.text(self.scope);
         if self.scope == Scope::User {
             let written =
@@ -189,9 +192,9 @@ impl Service {
             written.map_err(|error| {
                 Stop::new(Exit::Failed, format!("cannot write {}: {error}", file.display()))
             })?;
-            // Else it would start when the person logs in, and end when they leave.
+            // Without lingering, a user service would start at login and stop at logout.
             if let Err(stop) = run(Command::new("loginctl").arg("enable-linger"), "") {
-                tracing::warn!("it starts when you log in, not with the machine: {stop}");
+                tracing::warn!("the service will start when you log in, not at boot: {stop}");
             }
         } else {
             run(as_root("tee").arg(&file).stdout(Stdio::null()), &text)?;
@@ -200,10 +203,10 @@ impl Service {
         self.systemctl(&["enable", &self.name])
     }
 
-    /// Takes it away. What it ran ends.
+    /// Stops the service and removes its unit file.
     ///
     /// # Errors
-    /// A [`Stop`] with what did not work.
+    /// A [`Stop`] describing the step that failed.
     pub fn uninstall(&self) -> Result<(), Stop> {
         self.systemctl(&["disable", "--now", &self.name])?;
         let Some(file) = self.file() else { return Ok(()) };
@@ -216,15 +219,15 @@ impl Service {
         self.systemctl(&["daemon-reload"])
     }
 
-    /// Starts it, anew if it runs.
+    /// Starts the service, or restarts it if it is running.
     ///
     /// # Errors
-    /// A [`Stop`] with what did not work.
+    /// A [`Stop`] if `systemctl` fails.
     pub fn start(&self) -> Result<(), Stop> {
         self.systemctl(&["restart", &self.name])
     }
 
-    /// Units of this machine, running or not, whose names begin like this.
+    /// Lists the enabled system units whose names start with `begin`, whether or not they are running.
     #[must_use]
     pub fn of_machine(begin: &str) -> Vec<String> {
         let started =
@@ -233,7 +236,7 @@ impl Service {
         names.filter(|name| name.starts_with(begin)).collect()
     }
 
-    /// Where its log is read.
+    /// Returns the `journalctl` command that shows the service's log.
     #[must_use]
     pub fn log(&self) -> String {
         let user = if self.scope == Scope::User { "--user " } else { "" };
@@ -248,7 +251,7 @@ impl Service {
     }
 }
 
-/// A command with the rights of root; whoever has none is asked for the password.
+/// Builds a command that runs as root, through sudo if necessary.
 fn as_root(program: &str) -> Command {
     if geteuid().is_root() {
         return Command::new(program);
@@ -258,7 +261,7 @@ fn as_root(program: &str) -> Command {
     command
 }
 
-/// Runs a command to its end and hands it `input`.
+/// Runs a command to completion, passing `input` on its standard input.
 fn run(command: &mut Command, input: &str) -> Result<(), Stop> {
     let named = || format!("{command:?}").replace('"', "");
     let named = named();
@@ -269,7 +272,7 @@ fn run(command: &mut Command, input: &str) -> Result<(), Stop> {
         stdin.write_all(input.as_bytes()).map_err(|error| failed(error.to_string()))?;
     }
     let status = child.wait().map_err(|error| failed(error.to_string()))?;
-    if status.success() { Ok(()) } else { Err(failed(format!("did not work ({status})"))) }
+    if status.success() { Ok(()) } else { Err(failed(format!("failed ({status})"))) }
 }
 
 #[cfg(test)]
@@ -277,14 +280,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_with_any_name_is_read_back_as_it_is() {
+    fn special_characters_are_escaped_for_systemd() {
         for (word, expected) in [("/a b", r#""/a b""#), (r#"/100%/$x"\"#, r#""/100%%/$$x\"\\""#)] {
             assert_eq!(quoted(OsStr::new(word)), expected);
         }
     }
 
     #[test]
-    fn a_service_goes_on_for_ever_and_stays_ended_when_somebody_ends_it() {
+    fn unit_restarts_without_limit_but_only_on_failure() {
         let command = ["/usr/bin/gateway".into(), "--headless".into()];
         let unit = Unit { description: "x", command: &command, more: "" };
         for scope in [Scope::Machine, Scope::User] {

@@ -1,24 +1,24 @@
-//! The signals that ask a program to end.
+//! Handles termination signals.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// SIGINT and SIGTERM, and with a screen SIGHUP too.
+/// Listens for SIGINT and SIGTERM, and for SIGHUP in interactive programs.
 #[derive(Debug)]
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    /// Only with a screen: `nohup` must keep its meaning for programs without one.
+    /// SIGHUP is handled only in interactive mode, so that `nohup` still works for headless programs.
     hangup: Option<Signal>,
 }
 
 impl Signals {
-    /// From now on these signals are heard here instead of ending the process. Call it before telling anybody that the
-    /// program is ready: whoever reads that may end it.
+    /// Installs the signal handlers. Call this before reporting that the program is ready, because a supervisor may
+    /// signal it immediately.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails if a handler cannot be installed.
     pub fn listen(with_screen: bool) -> io::Result<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,
@@ -27,7 +27,7 @@ impl Signals {
         })
     }
 
-    /// Waits for the next of them. May be cancelled.
+    /// Waits for the next termination signal. Cancel-safe.
     pub async fn next(&mut self) {
         let hung_up = async {
             match &mut self.hangup {

@@ -1,5 +1,5 @@
-//! Alarm sounds: the terminal's bell, and where a sound server runs on this machine, pulses that say how urgent it is. Nothing here
-//! waits or fails: without sound the text remains.
+//! Alarm sounds: the terminal bell, plus a pulse pattern for each priority if a local sound server is running. Playback
+//! never blocks or returns an error, because the alarm is also shown as text.
 
 use std::{
     env,
@@ -22,21 +22,21 @@ use tokio::{runtime::Builder, select, sync::mpsc, time::timeout};
 
 use crate::plain::ring;
 
-/// Sounds that may wait while the sound server is asked.
+/// Maximum number of sounds queued while waiting for the sound server.
 const QUEUE: usize = 16;
-/// Longest wait for an answer of the sound server.
+/// Timeout for a response from the sound server.
 const ANSWER: Duration = Duration::from_secs(2);
-/// Longer than any pattern lasts: a server that stands still must not keep the next one away.
+/// Playback timeout, longer than any pattern, so that a stalled sound server cannot block the next sound.
 const LONGEST: Duration = Duration::from_secs(8);
-/// Samples in a millisecond.
+/// Audio sample rate, in samples per millisecond.
 const RATE: u16 = 48;
 
-/// Plays alarm sounds, one at a time: what is more urgent breaks off what is less. It falls silent when dropped.
+/// Plays one alarm sound at a time; a higher priority interrupts a lower one. Playback stops on drop.
 #[derive(Debug)]
 pub struct Speaker(mpsc::Sender<Priority>);
 
 impl Speaker {
-    /// Gets ready. The sound server is looked for whenever something is played: it may start later.
+    /// Creates a speaker. It connects for each sound, because the sound server may start later.
     #[must_use]
     pub fn open() -> Self {
         Self::at(Server::find(|name| env::var_os(name)))
@@ -45,30 +45,30 @@ impl Speaker {
     fn at(server: Option<Server>) -> Self {
         let (sender, asked) = mpsc::channel(QUEUE);
         if let Some(server) = server {
-            // Without the thread the bell rings all the same.
+            // If the playback thread cannot start, the terminal bell still works.
             thread::Builder::new().name("sound".into()).spawn(move || serve(&server, asked)).ok();
         }
         Self(sender)
     }
 
-    /// Rings, and plays the pattern of this priority unless one that is as urgent is playing.
+    /// Rings the terminal bell and plays this priority's pattern, unless one of equal or higher priority is playing.
     pub fn play(&self, priority: Priority) {
         ring();
-        // There is no room only while the sound server does not answer.
+        // Drop the sound if the queue is full, which happens only while the sound server is unresponsive.
         self.0.try_send(priority).ok();
     }
 }
 
-/// The sound server of this user: `PulseAudio`, or `PipeWire`, which speaks its protocol.
+/// The user's sound server: `PulseAudio`, or `PipeWire` through the same protocol.
 #[derive(Debug, PartialEq, Eq)]
 struct Server {
     socket: PathBuf,
-    /// The file that shows it whose program this is.
+    /// The path of the cookie file that authenticates this client to the sound server.
     cookie: PathBuf,
 }
 
 impl Server {
-    /// Where it listens, by the environment. One on another machine is left alone.
+    /// Locates the sound server from environment variables. Remote servers are ignored.
     fn find(variable: impl Fn(&str) -> Option<OsString>) -> Option<Self> {
         let variable = |name| variable(name).filter(|value| !value.is_empty());
         let inside = |name, path| variable(name).map(|folder| Path::new(&folder).join(path));
@@ -84,7 +84,7 @@ impl Server {
     }
 }
 
-/// Plays what is asked for until nobody can ask any more.
+/// Plays requested sounds until the channel closes.
 fn serve(server: &Server, mut asked: mpsc::Receiver<Priority>) {
     let Ok(runtime) = Builder::new_current_thread().enable_time().build() else { return };
     runtime.block_on(async {
@@ -93,7 +93,7 @@ fn serve(server: &Server, mut asked: mpsc::Receiver<Priority>) {
             next = select! {
                 played = timeout(LONGEST, play(server, priority)) => {
                     if let Ok(Err(error)) = played {
-                        tracing::debug!(%error, "no sound but the bell");
+                        tracing::debug!(%error, "audio playback failed; only the terminal bell sounds");
                     }
                     asked.recv().await
                 }
@@ -112,9 +112,9 @@ async fn more_urgent(asked: &mut mpsc::Receiver<Priority>, than: Priority) -> Op
     }
 }
 
-/// Plays a pattern to its end; silent at once when dropped.
+/// Plays a pulse pattern to its end. Dropping the future stops the sound at once.
 async fn play(server: &Server, priority: Priority) -> Result<(), ClientError> {
-    /// The length that servers insist on, also those that want none.
+    /// A placeholder cookie. Sound servers require this length even if they do not authenticate.
     const NO_COOKIE: [u8; 256] = [0; 256];
     let cookie = fs::read(&server.cookie).unwrap_or_else(|_| NO_COOKIE.into());
     let socket = UnixStream::connect(&server.socket)?;
@@ -133,9 +133,11 @@ async fn play(server: &Server, priority: Priority) -> Result<(), ClientError> {
     stream.play_all().await
 }
 
-/// Pulses in the manner of medical alarm signals (IEC 60601-1-8): the more urgent, the more of them, the shorter and the higher.
+/// A pulse pattern modelled on medical alarm signals (IEC 60601-1-8). Higher priorities use more, shorter and
+/// higher-pitched pulses.
 struct Pattern {
-    /// In hertz. Three overtones lie below 4 kHz, so that small loudspeakers carry it and ears find where it comes from.
+    /// Fundamental frequency in hertz. Three overtones stay below 4 kHz, so that the sound carries on small speakers
+    /// and is easy to locate.
     pitch: f32,
     /// How long a pulse is, in milliseconds.
     pulse: u16,
@@ -161,15 +163,15 @@ impl Pattern {
         all.flat_map(f32::to_le_bytes).collect()
     }
 
-    /// A sample of a pulse, which swells and fades: an edge would click.
+    /// Computes one audio sample of a pulse, which fades in and out to avoid clicks.
     fn sample(&self, at: u16) -> f32 {
-        /// Milliseconds.
+        /// Duration of the fade-in and fade-out, in milliseconds.
         const SWELLING: u16 = 25;
         let edge = at.min(self.pulse * RATE - at).min(SWELLING * RATE);
         let loudness = f32::from(edge) / f32::from(SWELLING * RATE);
         let turns = self.pitch * f32::from(at) / f32::from(RATE) / 1_000.0;
         let tone = |part: f32| (turns * part * std::f32::consts::TAU).sin() / part;
-        // Together they stay below 1.
+        // Scale the sum of the harmonics to stay below 1 and avoid clipping.
         loudness * [1.0, 2.0, 3.0, 4.0].map(tone).iter().sum::<f32>() / 2.1
     }
 }
@@ -185,18 +187,18 @@ mod tests {
 
     use super::*;
 
-    /// A sound server with no loudspeaker, and what would come out of one.
+    /// A test sound server with a null sink, and a recorder of its output.
     struct Room {
         folder: TempDir,
         daemon: Child,
         recorder: Child,
     }
 
-    /// Samples of the recording in a millisecond.
+    /// The recording's sample rate, in samples per millisecond.
     const RECORDED: usize = 8;
 
     impl Room {
-        /// `None` where no `pulseaudio` is installed.
+        /// Starts the test sound server, or returns `None` if `pulseaudio` is not installed.
         fn start() -> Option<Self> {
             let folder = tempfile::tempdir().unwrap();
             let command = |program: &str| {
@@ -220,8 +222,8 @@ mod tests {
                 daemon => daemon.unwrap(),
             };
             let mut said = BufReader::new(daemon.stderr.take().unwrap()).lines().map_while(Result::ok);
-            assert!(said.any(|line| line.contains("startup complete")), "it starts");
-            // It must not wait for somebody to read on.
+            assert!(said.any(|line| line.contains("startup complete")), "pulseaudio did not start");
+            // Drain the daemon's log so that it does not block on a full pipe.
             thread::spawn(move || said.count());
             let recorder = command("parec")
                 .args(["--device=room.monitor", "--raw", "--format=s16le", "--channels=1"])
@@ -232,7 +234,7 @@ mod tests {
             Some(Self { folder, daemon, recorder })
         }
 
-        /// How many pulses are heard until it has been quiet for longer than inside any pattern.
+        /// Counts recorded pulses until a silence longer than any gap within a pattern.
         fn pulses(&mut self, play: impl FnOnce(&Speaker)) -> usize {
             let speaker = Speaker::at(Server::find(|name| {
                 ["XDG_RUNTIME_DIR", "XDG_CONFIG_HOME"].contains(&name).then(|| self.folder.path().into())
@@ -243,7 +245,7 @@ mod tests {
                 heard.read_exact(&mut block).unwrap();
                 block.chunks_exact(2).any(|s| i16::from_le_bytes([s[0], s[1]]).unsigned_abs() > 1_000)
             };
-            assert!(!is_loud(), "the recorder hears the silence before");
+            assert!(!is_loud(), "the recording must be silent before playback");
             play(&speaker);
             let (mut pulses, mut was_loud, mut quiet) = (0, false, 0);
             while quiet < 100 || pulses == 0 {
@@ -267,9 +269,9 @@ mod tests {
     }
 
     #[test]
-    fn a_loudspeaker_says_how_urgent_it_is_and_the_more_urgent_wins() {
+    fn pulse_count_matches_priority_and_higher_priority_wins() {
         let Some(mut room) = Room::start() else {
-            eprintln!("SKIP: no alarm sound was heard; install pulseaudio");
+            eprintln!("SKIP: alarm sounds were not tested; install pulseaudio");
             return;
         };
         for (priority, pulses) in [(Priority::High, 10), (Priority::Medium, 3), (Priority::Low, 1)] {
@@ -283,11 +285,11 @@ mod tests {
         };
         assert_eq!(room.pulses(both(Priority::High, Priority::Medium)), 10);
         let began = room.pulses(both(Priority::Low, Priority::High));
-        assert!((10..=11).contains(&began), "{began}: the first may have begun");
+        assert!((10..=11).contains(&began), "{began} pulses; expected 10, plus at most one from the interrupted sound");
     }
 
     #[test]
-    fn only_a_sound_server_on_this_machine_is_asked() {
+    fn remote_sound_servers_are_ignored() {
         let socket = |server: &str| {
             let found = Server::find(|name| match name {
                 "PULSE_SERVER" => Some(server.into()),
@@ -306,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_sound_server_nothing_waits_or_fails() {
+    fn missing_sound_server_does_not_block_or_fail() {
         let nowhere = tempfile::tempdir().unwrap();
         for speaker in [Speaker::at(None), Speaker::at(Server::find(|_| Some(nowhere.path().into())))] {
             (0..2 * QUEUE).for_each(|_| speaker.play(Priority::High));
@@ -314,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn no_pulse_begins_or_ends_with_a_click_or_is_cut_off_at_the_top() {
+    fn pulses_do_not_click_or_clip() {
         for priority in [Priority::High, Priority::Medium, Priority::Low] {
             let pattern = Pattern::of(priority);
             let samples: Vec<f32> = (0..pattern.pulse * RATE).map(|at| pattern.sample(at)).collect();

@@ -1,45 +1,46 @@
-//! Tables as people, spreadsheets and devices save them: with commas, semicolons or tabs, quoted cells, names in capitals, a
-//! title above them, decimal commas where these do not separate. Owns how a table is taken apart; knows no column.
+//! A lenient CSV parser for files from users, spreadsheets and devices. It accepts comma, semicolon or tab separators,
+//! quoted cells, headers in any case, title rows, and decimal commas if the separator is not a comma. Callers define
+//! the columns.
 
 pub use csv::StringRecord;
 use csv::{ReaderBuilder, Trim, WriterBuilder};
 use thiserror::Error;
 
-/// Longest row in bytes. A quote that is never closed makes one of the rest of the file.
+/// Maximum row length in bytes. It catches an unclosed quote, which would turn the rest of the file into one row.
 const MAX_ROW: usize = 1024;
-/// Five hours at 100 a second.
+/// Maximum number of rows: enough for five hours of samples at 100 Hz.
 const MOST_ROWS: usize = 2_000_000;
-/// Rows among which the names of the columns are looked for.
+/// The number of leading rows searched for the header.
 const HEAD: usize = 20;
 
-/// What is wrong with a table.
+/// An error parsing a table.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadTable {
-    /// A column that is needed.
+    /// A required column is missing.
     #[error("has no column {0:?}")]
     NoColumn(&'static str),
-    /// A line that says something else than it should.
+    /// A line has invalid content.
     #[error("line {line}: {what}")]
     Line {
-        /// From 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
+        /// A description of the problem with the line.
         what: String,
     },
-    /// It is none.
-    #[error("is no table: {0}")]
+    /// The text cannot be parsed as a table.
+    #[error("is not a valid table: {0}")]
     None(String),
 }
 
-/// A text table; `#` begins a line that is a remark.
+/// A parsed CSV table. Lines starting with `#` are comments.
 #[derive(Debug)]
 pub struct Table {
-    /// Number of the line, cells. None is empty.
+    /// The non-empty rows, each with its line number.
     rows: Vec<(usize, StringRecord)>,
 }
 
 impl Table {
-    /// Takes a text apart.
+    /// Parses text as a table, detecting its separator.
     ///
     /// # Errors
     /// [`BadTable::Line`] for a row that is too long.
@@ -58,10 +59,10 @@ impl Table {
             if !read {
                 return Ok(Self { rows });
             }
-            // Where it ended: before it may have been remarks.
+            // Derive the line number from the row's end, because its start position may include preceding comments.
             let within = row.iter().map(|cell| cell.matches('\n').count()).sum::<usize>();
             let next = usize::try_from(reader.position().line()).unwrap_or(usize::MAX);
-            // The last line may have no end.
+            // The last line may lack a trailing newline.
             let read = usize::try_from(reader.position().byte()).ok().and_then(|end| text.get(..end));
             let ended = usize::from(read.is_some_and(|read| read.ends_with('\n')));
             let line = next.saturating_sub(ended + within).max(1);
@@ -73,20 +74,21 @@ impl Table {
                 continue;
             }
             if rows.len() == MOST_ROWS {
-                return Err(BadTable::Line { line, what: format!("is one of more than {MOST_ROWS}") });
+                return Err(BadTable::Line { line, what: format!("exceeds the limit of {MOST_ROWS} rows") });
             }
             let row = if separator == b',' { row.clone() } else { row.iter().map(with_point).collect() };
             rows.push((line, row));
         }
     }
 
-    /// (line number, cells) of all rows, titles and names among them.
+    /// Returns every row with its line number, including title and header rows.
     #[must_use]
     pub fn rows(&self) -> &[(usize, StringRecord)] {
         &self.rows
     }
 
-    /// The row that names all of these columns, in capitals or not, and where in a row each is. The rows below it are theirs.
+    /// Finds the header row that contains all `names`, ignoring case. Returns its index and the position of each
+    /// column.
     ///
     /// # Errors
     /// [`BadTable::NoColumn`].
@@ -101,7 +103,7 @@ impl Table {
         let found = head.find_map(|(at, (_, row))| Some((at, places(row).ok()?)));
         found.map_or_else(
             || {
-                // Of several the first one: names stand above what they name.
+                // To report the missing column, treat the first of the widest rows as the header.
                 let rows = self.rows.iter().take(HEAD).map(|(_, row)| row);
                 let widest = rows.rev().max_by_key(|row| row.len());
                 Ok((0, places(&widest.cloned().unwrap_or_default())?))
@@ -110,7 +112,7 @@ impl Table {
         )
     }
 
-    /// (line number, cells) of the columns with these names below the row that has them all.
+    /// Returns the line number and the named columns' cells for each row below the header.
     ///
     /// # Errors
     /// [`BadTable::NoColumn`]; [`BadTable::Line`] for a row that has too few cells.
@@ -122,10 +124,10 @@ impl Table {
         self.rows.iter().skip(head + 1).map(|(line, row)| Ok((*line, cells(*line, row, &places)?))).collect()
     }
 
-    /// As [`Self::columns`], with every cell a number.
+    /// Like [`Self::columns`], but parses every cell as a number.
     ///
     /// # Errors
-    /// As there, and [`BadTable::Line`] for anything but a finite number.
+    /// As [`Self::columns`], and [`BadTable::Line`] for a cell that is not a finite number.
     pub fn numbers<const N: usize>(&self, names: [&'static str; N]) -> Result<Vec<[f64; N]>, BadTable> {
         let row = |(line, cells): (usize, [&str; N])| {
             let mut numbers = [0.0; N];
@@ -151,7 +153,7 @@ fn cells<'a, const N: usize>(
     Ok(cells)
 }
 
-/// A row for spreadsheets, with its line end. What would be a formula there stays text.
+/// Formats a CSV row with its line ending, escaping cells that a spreadsheet would run as formulas.
 pub fn row(cells: impl Iterator<Item = String>) -> String {
     let as_text = |cell: String| {
         let is_formula =
@@ -159,12 +161,12 @@ pub fn row(cells: impl Iterator<Item = String>) -> String {
         if is_formula { format!("'{cell}") } else { cell }
     };
     let mut writer = WriterBuilder::new().from_writer(Vec::new());
-    // Memory takes it, and it is UTF-8 as its cells are.
+    // Writing to memory cannot fail, and the output is UTF-8 because the cells are.
     writer.write_record(cells.map(as_text)).ok();
     writer.into_inner().ok().and_then(|row| String::from_utf8(row).ok()).unwrap_or_default()
 }
 
-/// A finite number.
+/// Parses a cell as a finite number.
 ///
 /// # Errors
 /// [`BadTable::Line`].
@@ -172,13 +174,14 @@ pub fn finite(line: usize, cell: &str) -> Result<f64, BadTable> {
     number(cell).ok_or_else(|| BadTable::Line { line, what: format!("{cell:?} is not a number") })
 }
 
-/// The finite number that a cell is.
+/// Parses a cell as a finite number, or returns `None`.
 #[must_use]
 pub fn number(cell: &str) -> Option<f64> {
     cell.parse().ok().filter(|number: &f64| number.is_finite())
 }
 
-/// The one that most lines have: titles have none, and remarks others. Of several the one that is not in a decimal number.
+/// Detects the separator as the one found in the most lines, since titles and free text can mislead. On a tie the comma
+/// loses, because it may be a decimal comma.
 fn separator(text: &str) -> u8 {
     let lines = text.lines().filter(|line| !line.starts_with('#')).take(HEAD);
     let have = |separator: u8| {
@@ -189,7 +192,7 @@ fn separator(text: &str) -> u8 {
     [b',', b';', b'\t'].into_iter().max_by_key(|separator| have(*separator)).unwrap_or(b',')
 }
 
-/// `1,5` as `1.5`.
+/// Converts a decimal comma to a point: `1,5` becomes `1.5`.
 fn with_point(cell: &str) -> String {
     let is_number = cell.chars().all(|c| c.is_ascii_digit() || "+-,eE".contains(c));
     if is_number { cell.replacen(',', ".", 1) } else { cell.to_owned() }
@@ -200,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_last_line_without_an_end_has_its_own_number() {
+    fn last_line_is_numbered_correctly_without_newline() {
         for text in ["t\n1\n2", "t\n1\n2\n", "t\r\n1\r\n2\r\n"] {
             assert_eq!(Table::parse(text).unwrap().rows()[2].0, 3, "{text:?}");
         }
@@ -214,14 +217,14 @@ mod tests {
     }
 
     #[test]
-    fn columns_are_found_by_name_and_remarks_skipped() {
+    fn columns_are_found_by_name_and_comments_skipped() {
         let table = Table::parse("# a\nx, v ,t\n1,2,3\n\n#\n4,5.5,6e1\n").unwrap();
         assert_eq!(table.numbers(["t", "v"]).unwrap(), [[3.0, 2.0], [60.0, 5.5]]);
         assert_eq!(table.columns(["t", "v"]).unwrap().last(), Some(&(6, ["6e1", "5.5"])));
     }
 
     #[test]
-    fn a_table_is_the_same_however_it_was_saved() {
+    fn csv_dialects_parse_alike() {
         for saved in [
             "t,v,remark\n1,2.5,still\n2,3.5,still\n",
             "t;v;remark\n1;2.5;still\n2;3.5;still",
@@ -237,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_table_is_said_with_its_line() {
+    fn parse_errors_report_line_number() {
         assert_eq!(refused(""), "has no column \"t\"");
         assert_eq!(refused("t,w\n"), "has no column \"v\"");
         assert_eq!(refused("t,v\n1,2\n3\n"), "line 3: has no field 2");

@@ -1,5 +1,5 @@
-//! The terminal itself: raw mode and second page while a screen is shown, as it was on every way out, and the thread
-//! that reads keys.
+//! Terminal handling: enters raw mode and the alternate screen, restores the terminal on every exit path, and reads
+//! keys on a thread.
 
 use std::{
     io::{self, stdout},
@@ -22,27 +22,27 @@ use tokio::sync::mpsc;
 
 use crate::ascii;
 
-/// Whether colours are wanted (<https://no-color.org>). They only repeat what words and marks say.
+/// Whether to use colours (<https://no-color.org>). Colour is never the only carrier of information.
 #[must_use]
 pub fn has_colours() -> bool {
     std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// How long the thread waits for a key before it looks whether anybody still wants one.
+/// How often the input thread checks whether its receiver has been dropped.
 const POLL: Duration = Duration::from_millis(200);
 
-/// From the terminal.
+/// An input event from the terminal.
 #[derive(Debug, Clone)]
 pub enum Input {
     /// A key was pressed or repeats.
     Key(KeyEvent),
-    /// Several characters at once; a line end in it is no Enter key.
+    /// Pasted text. Newlines in it do not count as the Enter key.
     Pasted(String),
-    /// Draw again.
+    /// The terminal was resized and must be redrawn.
     Resized,
 }
 
-/// The terminal in raw mode and on its second page, until dropped.
+/// Keeps the terminal in raw mode and on the alternate screen until dropped.
 #[derive(Debug)]
 pub struct Page {
     terminal: DefaultTerminal,
@@ -50,11 +50,11 @@ pub struct Page {
 }
 
 impl Page {
-    /// Takes the terminal. A panic of this thread restores it before it is reported; one of another thread, which the
-    /// screen survives, is kept for [`Self::fault`] instead of being printed across the screen.
+    /// Enters full-screen mode. A panic on this thread restores the terminal before it is printed. Panics on other
+    /// threads are saved for [`Self::fault`], so that they do not corrupt the display.
     ///
     /// # Errors
-    /// The terminal's.
+    /// Fails if the terminal cannot be configured.
     pub fn open() -> io::Result<Self> {
         let (report, faults) = sync_channel(4);
         let report = Mutex::new(report);
@@ -64,7 +64,7 @@ impl Page {
                 restore();
                 earlier(fault);
             } else if let Ok(report) = report.lock() {
-                // A full queue: the first faults are the ones that matter.
+                // Drop the panic report if the queue is full, because the earliest ones matter most.
                 report.try_send(fault.to_string()).ok();
             }
         }));
@@ -80,10 +80,10 @@ impl Page {
         }
     }
 
-    /// Draws; what the terminal cannot show becomes what it can.
+    /// Draws a frame, converting it to ASCII if the terminal lacks Unicode.
     ///
     /// # Errors
-    /// The terminal's.
+    /// Fails if writing to the terminal fails.
     pub fn draw(&mut self, render: impl FnOnce(&mut Frame<'_>)) -> io::Result<()> {
         let drawn = self.terminal.draw(|frame| {
             render(frame);
@@ -96,15 +96,15 @@ impl Page {
         drawn.map(drop)
     }
 
-    /// How large it is.
+    /// Returns the terminal's size.
     ///
     /// # Errors
-    /// The terminal's.
+    /// Fails if the terminal cannot be queried.
     pub fn size(&self) -> io::Result<Size> {
         self.terminal.size()
     }
 
-    /// A panic elsewhere in this process since the last call.
+    /// Returns the next unreported panic message from another thread, if any.
     #[must_use]
     pub fn fault(&self) -> Option<String> {
         self.faults.try_recv().ok()
@@ -113,22 +113,23 @@ impl Page {
 
 impl Drop for Page {
     fn drop(&mut self) {
-        // In a panic the hook has done it; a second time would put the cursor over its report.
+        // During a panic the hook has already restored the terminal. Doing so again would move the cursor over the
+        // panic message.
         if !thread::panicking() {
             restore();
-            // Back to the standard hook: the page that ours protected is gone.
+            // Reinstate the default panic hook now that full-screen mode has ended.
             drop(panic::take_hook());
         }
     }
 }
 
 fn restore() {
-    // A terminal that went away needs no restoring.
+    // Ignore errors, because a closed terminal does not need restoring.
     disable_raw_mode().ok();
     execute!(stdout(), DisableBracketedPaste, LeaveAlternateScreen, crossterm::cursor::Show).ok();
 }
 
-/// Keys as they are pressed, until the receiver is dropped; closed when the terminal is gone.
+/// Reads terminal input on a thread until the receiver is dropped. The channel closes if the terminal does.
 #[must_use]
 pub fn keys() -> mpsc::Receiver<Input> {
     let (sender, receiver) = mpsc::channel(16);

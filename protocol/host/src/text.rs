@@ -1,14 +1,13 @@
-//! Texts of others as rows of a terminal: nothing in them moves the cursor or turns the direction of writing, and none of
-//! their words is lost. Widths are columns, not characters or bytes.
+//! Sanitises and wraps untrusted text for a terminal, so that it cannot move the cursor or change the text direction
+//! and loses no words. Widths are in columns, not characters or bytes.
 
 use ratatui::{style::Style, text::Span};
 
-/// A blank at which no row ends.
+/// A non-breaking space.
 pub const KEPT_TOGETHER: char = '\u{a0}';
 
-/// The text in rows of at most `width` columns; only a character that is itself wider is in a row of its own. Words move on as
-/// a whole, and are broken only if they are longer than a row. Several empty lines count as one: nobody has to scroll
-/// through nothing.
+/// Wraps text to `width` columns, splitting only words longer than a row. A character wider than `width` gets its own
+/// row. Consecutive blank lines collapse into one to save scrolling.
 #[must_use]
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut rows: Vec<String> = Vec::new();
@@ -23,7 +22,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
                 rows.push(std::mem::take(&mut row).trim_end().to_owned());
                 used = 0;
             }
-            // As the terminal's cells will hold them: an accent stays with its letter.
+            // Iterate by grapheme, as terminal cells do, so that an accent stays with its letter.
             for cell in Span::raw(word).styled_graphemes(Style::new()) {
                 let wide = columns(cell.symbol);
                 if used > 0 && used + wide > width {
@@ -42,13 +41,13 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     rows.into_iter().map(|row| row.replace(KEPT_TOGETHER, " ")).collect()
 }
 
-/// How many columns a text takes.
+/// Returns the display width of a text in terminal columns.
 #[must_use]
 pub fn columns(text: &str) -> usize {
     Span::raw(text).width()
 }
 
-/// The text in one row of at most `width` columns, from five on; ` ..` stands for what does not fit.
+/// Truncates text to one row of `width` columns (at least five), ending with ` ..` if it was shortened.
 #[must_use]
 pub fn begin(text: &str, width: usize) -> String {
     let line = harmless(text).split_whitespace().collect::<Vec<_>>().join(" ");
@@ -59,12 +58,11 @@ pub fn begin(text: &str, width: usize) -> String {
     format!("{first} ..")
 }
 
-/// The text in one line, without what does something to a terminal instead of being seen: control characters are blanks, and
-/// those that turn the direction of writing, which could make "no" out of "on", are left out. Letters that are written from the
-/// right stay.
+/// Sanitises text into one line that is safe for a terminal. Control characters become spaces. Bidirectional controls,
+/// which could make "on" read as "no", are removed; right-to-left letters are preserved.
 #[must_use]
 pub fn harmless(text: &str) -> String {
-    // <https://www.unicode.org/reports/tr9/#Directional_Formatting_Characters>
+    // Unicode's bidirectional controls: <https://www.unicode.org/reports/tr9/#Directional_Formatting_Characters>
     let turns = |c: &char| matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let ends_line = |c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}');
     text.chars().filter(|c| !turns(c)).map(|c| if ends_line(c) { ' ' } else { c }).collect()
@@ -75,16 +73,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_move_on_as_a_whole_and_only_longer_ones_are_broken() {
+    fn wrap_splits_only_words_longer_than_a_row() {
         assert_eq!(wrap("Leave by the west stairs", 12), ["Leave by the", "west stairs"]);
         assert_eq!(wrap("a abcdefgh b", 3), ["a", "abc", "def", "gh", "b"]);
         assert_eq!(wrap("one\ttwo\r\n\n\n\nthree\u{1b}[31m", 20), ["one two", "", "three [31m"]);
         assert_eq!(wrap("press\u{a0}q now", 8), ["press q", "now"]);
     }
 
-    /// Wide characters, accents and emoji out of several code points are where columns and characters part.
+    /// Covers text whose column width differs from its character count: wide characters, accents and composite emoji.
     #[test]
-    fn no_text_is_wider_than_its_row_and_none_of_it_is_lost() {
+    fn wrap_respects_width_and_loses_no_text() {
         let hostile = [
             "漢字".repeat(50),
             "x".repeat(1_000),
@@ -100,23 +98,23 @@ mod tests {
                 assert_eq!(bare(&rows.concat()), bare(&text));
             }
         }
-        assert!(!wrap("漢字", 1).is_empty() && !wrap("x", 0).is_empty(), "it ends");
+        assert!(!wrap("漢字", 1).is_empty() && !wrap("x", 0).is_empty(), "wrapping must terminate when a character is wider than the row");
     }
 
     #[test]
-    fn a_long_text_begins_in_the_list_and_a_short_one_is_whole() {
+    fn only_long_text_is_truncated() {
         assert_eq!(begin("Fire on floor 2.\nLeave by the west stairs.", 22), "Fire on floor 2. ..");
         assert_eq!(begin("Fire on\nfloor 2.", 22), "Fire on floor 2.");
     }
 
     #[test]
-    fn nothing_in_a_text_moves_the_cursor_or_turns_the_direction_of_writing() {
+    fn control_and_bidi_characters_are_removed() {
         let hostile = "on\u{202e}eriF\u{202c} \u{2067}\u{1b}[2J\u{9b}31m\u{7}\u{2029}\u{200f}x \u{5d0}";
         for said in [wrap(hostile, 40).concat(), begin(hostile, 40), begin(hostile, 9)] {
             let is_harmful =
                 |c: char| c.is_control() || "\u{202e}\u{202c}\u{2067}\u{2029}\u{200f}".contains(c);
             assert!(said.starts_with("oneriF") && !said.contains(is_harmful), "{said:?}");
         }
-        assert!(wrap(hostile, 40).concat().ends_with("x \u{5d0}"), "letters stay");
+        assert!(wrap(hostile, 40).concat().ends_with("x \u{5d0}"), "right-to-left letters are preserved");
     }
 }
