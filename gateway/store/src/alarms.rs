@@ -1,4 +1,4 @@
-//! Alarms, each from its beginning to its end, and after which times they go on to others.
+//! Stores alarms and their escalation times.
 
 use alarms::{Alarm, Reminders, Times};
 use protocol::{id::PatientId, time::UnixMillis};
@@ -10,17 +10,17 @@ use crate::{
     column::{Millis, Text, damaged, integer, optional_time, to_json},
 };
 
-/// An alarm as it is kept.
+/// A stored alarm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Episode {
-    /// How it is, or was in the end.
+    /// The alarm's current or final state.
     pub alarm: Alarm,
-    /// When it ended.
+    /// When the alarm ended.
     pub ended: Option<UnixMillis>,
 }
 
 impl ReadTx<'_> {
-    /// Those that have not ended, and the highest number that was ever given.
+    /// Returns the active alarms and the highest alarm number ever assigned.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -32,7 +32,7 @@ impl ReadTx<'_> {
         Ok((active, last.and_then(|last| u64::try_from(last).ok()).unwrap_or_default()))
     }
 
-    /// Up to `limit` of all that there ever were, the newest first; of one patient, if one is said.
+    /// Returns up to `limit` active or ended alarms, newest first, optionally for one patient.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -46,7 +46,7 @@ impl ReadTx<'_> {
         }
     }
 
-    /// The last `limit` before one, the newest first.
+    /// Returns up to `limit` alarms numbered below `number`, newest first.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -55,7 +55,7 @@ impl ReadTx<'_> {
         self.episodes(sql, params![integer(number), limit])
     }
 
-    /// One of them.
+    /// Returns the alarm with this number.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -72,12 +72,12 @@ impl ReadTx<'_> {
         Ok(self.value(sql, [])?.unwrap_or_default())
     }
 
-    /// Whether an alarm was written after that version.
+    /// Whether the alarm was written after `version`.
     fn alarm_is_newer(&self, number: u64, version: i64) -> Result<bool> {
         self.exists("SELECT 1 FROM alarms WHERE alarm = ?1 AND version > ?2", [integer(number), version])
     }
 
-    /// The signal that was asked for when it began.
+    /// Returns the ECG stored with an alarm.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -92,7 +92,7 @@ impl ReadTx<'_> {
         self.json_setting("SELECT alarm_reminders FROM identity WHERE doctor = ?1")
     }
 
-    /// After which times alarms go on.
+    /// Returns the alarm escalation times.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -106,17 +106,17 @@ impl ReadTx<'_> {
         stored.map_or_else(|| Ok(T::default()), |stored| serde_json::from_str(&stored).map_err(damaged))
     }
 
-    /// The readable alarms that a query returns.
+    /// Runs a query for alarms, skipping rows that cannot be decoded.
     fn episodes(&self, sql: &str, params: impl Params) -> Result<Vec<Episode>> {
         Ok(self.all(sql, params, episode)?.into_iter().flatten().collect())
     }
 }
 
 impl WriteTx<'_> {
-    /// Keeps how an alarm is, in place of how it was.
+    /// Inserts or updates an alarm.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_alarm(&self, Episode { alarm, ended }: &Episode) -> Result<()> {
         self.run(
             "INSERT INTO alarms VALUES (?1, ?2, ?3, ?4, ?5, NULL, (SELECT coalesce(max(version), 0) + 1 FROM alarms))
@@ -131,7 +131,8 @@ impl WriteTx<'_> {
         )
     }
 
-    /// Stores a copy that was taken at `version`, unless the alarm has been stored or its patient erased since then.
+    /// Stores a snapshot of an alarm taken at `version`, unless the alarm has been stored or its patient erased since
+    /// then.
     ///
     /// # Errors
     /// If the store fails.
@@ -143,10 +144,10 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Keeps the signal that was asked for when an alarm began.
+    /// Stores the ECG recorded for an alarm.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_ecg(&self, alarm: u64, ecg: &[u8]) -> Result<()> {
         let sql =
             "UPDATE alarms SET ecg = ?2, version = (SELECT max(version) + 1 FROM alarms) WHERE alarm = ?1";
@@ -160,17 +161,17 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(self.doctor), to_json(reminders)?])
     }
 
-    /// Keeps after which times alarms go on.
+    /// Stores the alarm escalation times.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_alarm_times(&self, times: &Times) -> Result<()> {
         let sql = "UPDATE identity SET alarm_times = ?2 WHERE doctor = ?1";
         self.run(sql, params![Text(self.doctor), to_json(times)?])
     }
 }
 
-/// A ward does not stand still over an alarm that cannot be read.
+/// Decodes an alarm row. An unreadable alarm is logged and skipped, so that it cannot stop the ward.
 pub(crate) fn episode(row: &Row<'_>) -> rusqlite::Result<Option<Episode>> {
     let alarm = serde_json::from_str(row.get_ref("episode")?.as_str()?);
     let alarm = alarm.inspect_err(|error| tracing::error!(%error, "an alarm cannot be read")).ok();

@@ -1,5 +1,5 @@
-//! Alerts and the proof of who received them. An alert is kept as the signed bytes that every patient gets, and is
-//! verified again whenever it is read. It does not sign, seal or send.
+//! Stores alerts and their receipts. An alert is stored as the signed bytes sent to patients, and is verified on every
+//! read. Signing, encryption and delivery happen elsewhere.
 
 use std::collections::BTreeSet;
 
@@ -15,44 +15,44 @@ use crate::{
     column::{Millis, Text, damaged, integer, optional_time, text, to_json},
 };
 
-/// What a receipt changed.
+/// The effect of recording a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReceiptOutcome {
-    /// The alert has come further with this patient.
+    /// The receipt advanced the alert's delivery stage for this patient.
     New,
-    /// It had come as far before.
+    /// The alert had already reached this delivery stage.
     Repeated,
 }
 
-/// How far an alert has come.
+/// An alert's delivery status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlertProgress {
-    /// Each recipient, by id.
+    /// The status of each recipient, ordered by patient id.
     pub recipients: Vec<RecipientProgress>,
 }
 
-/// How far an alert has come with one patient. Times are the gateway's, of the receipts' arrival.
+/// An alert's delivery status for one patient. Times are when the receipts arrived, by the gateway's clock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecipientProgress {
-    /// The patient.
+    /// The recipient's patient id.
     pub patient: PatientId,
-    /// When it was known to be decrypted; an acknowledgement tells that too.
+    /// When the first receipt arrived. A read confirmation also proves decryption.
     pub decrypted: Option<UnixMillis>,
-    /// When the person was known to have read it.
+    /// When the patient's read confirmation arrived.
     pub acknowledged: Option<UnixMillis>,
-    /// Whether the patient's computer may log in now.
+    /// Whether the patient currently has a paired client.
     pub is_paired: bool,
-    /// Whether one might since the alert was raised. Who has none must be told by somebody.
+    /// Whether the patient had a paired client that could receive the alert. If not, staff must inform them in person.
     pub had_computer: bool,
-    /// When that was last connected.
+    /// When the patient's client was last connected.
     pub last_seen: Option<UnixMillis>,
 }
 
-/// A recipient, and the receipts as they were signed.
+/// A recipient and their signed receipts.
 pub type Signed = (PatientId, Vec<Vec<u8>>);
 
 impl ReadTx<'_> {
-    /// The alert of this id.
+    /// Returns the alert with this id.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if it does not verify.
@@ -61,7 +61,7 @@ impl ReadTx<'_> {
         Ok(self.verified_alerts(sql, params![Text(self.doctor), Text(id)])?.pop())
     }
 
-    /// The alert that called this one off.
+    /// Returns the id of the alert that cancelled alert `id`.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -93,8 +93,8 @@ impl ReadTx<'_> {
         Ok(alerts)
     }
 
-    /// The alerts that a patient should get now, in order: no receipt has come, and it has neither expired nor been
-    /// called off by a later one (which is itself an alert to be delivered).
+    /// Returns the alerts to deliver to a patient, oldest first: those without a receipt that are neither expired nor
+    /// cancelled. A cancellation is itself an alert to deliver.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if one does not verify.
@@ -113,14 +113,15 @@ impl ReadTx<'_> {
             let first = self
                 .first(sql, params![Text(self.doctor), Text(patient)], |row| optional_time(row, "first"))?;
             let first = first.flatten();
-            // Who had no computer then has not seen what is called off. A pairing in the future tells of a clock that fell back, not of that.
+            // Skip cancellations from before the patient's first pairing, since they never saw the original. A pairing
+            // time in the future only means that the clock was set back.
             let had_computer = |alert: &Alert| first <= Some(alert.created()) || first > Some(now);
             due.retain(|alert| alert.cancels().is_none() || had_computer(alert));
         }
         Ok(due)
     }
 
-    /// The newest alerts that a patient's computer has opened and nobody has read, and that still hold; in order.
+    /// Returns the latest valid alerts that were delivered to a patient but not read, oldest first.
     ///
     /// # Errors
     /// If the store fails.
@@ -136,7 +137,7 @@ impl ReadTx<'_> {
         Ok(unread)
     }
 
-    /// How far an alert has come with each of its recipients; `None` if it is unknown.
+    /// Returns an alert's delivery status per recipient, or `None` for an unknown alert.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -174,7 +175,7 @@ impl ReadTx<'_> {
         Ok(Some(AlertProgress { recipients }))
     }
 
-    /// An alert's recipients by id, each with the receipts as it signed them, the first one first.
+    /// Returns an alert's recipients ordered by id, each with their signed receipts in stage order.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -195,7 +196,8 @@ impl ReadTx<'_> {
         Ok(receipts)
     }
 
-    /// The number for the next alert: above those of this life, and above those that another copy gave before it. Whoever draws it sees to it that nobody else has it meanwhile.
+    /// Returns the next alert sequence number, above those of this and all earlier incarnations. The number is not
+    /// reserved, so the caller must prevent concurrent use.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -210,18 +212,18 @@ impl ReadTx<'_> {
         if signed.is_empty() {
             return Ok(Vec::new());
         }
-        // An alert's signature names its key, so only one of them fits.
+        // An alert's signature covers its key's id, so at most one key verifies it.
         let keys: Vec<_> = self.alert_keys()?.iter().map(|key| key.verifying_key()).collect();
         let verify = |bytes: Vec<u8>| {
             let verified = keys.iter().find_map(|key| UnverifiedAlert::decode(&bytes).ok()?.verify(key).ok());
-            verified.ok_or_else(|| damaged("an alert that no key of this gateway has signed"))
+            verified.ok_or_else(|| damaged("an alert is not signed by any key of this gateway"))
         };
         signed.into_iter().map(verify).collect()
     }
 }
 
 impl WriteTx<'_> {
-    /// Records an alert and whom it is for.
+    /// Stores an alert and its recipients.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if its id or sequence is taken.
@@ -243,12 +245,11 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(self.doctor), Text(alert.id()), to_json(&recipients)?])
     }
 
-    /// Records a receipt of `patient`. Receipts only bring an alert further: one that comes late or again changes
-    /// nothing.
+    /// Stores a patient's receipt. The delivery stage only advances, so late and duplicate receipts change nothing.
     ///
     /// # Errors
-    /// [`StoreError::UnknownAlert`] if the patient is not among the recipients of such an alert;
-    /// [`StoreError::OtherContent`] if the receipt is about another content.
+    /// [`StoreError::UnknownAlert`] if the patient is not a recipient of the alert; [`StoreError::OtherContent`] if the
+    /// receipt's content hash differs.
     pub fn record_receipt(
         &self,
         patient: &PatientId,
@@ -263,7 +264,7 @@ impl WriteTx<'_> {
         if content_hash.ok_or(StoreError::UnknownAlert)? != receipt.content_hash() {
             return Err(StoreError::OtherContent);
         }
-        // An acknowledgement goes further than every decryption.
+        // A read confirmation supersedes any decryption receipt.
         let as_far = match receipt.stage() {
             Stage::Decrypted => "SELECT 1 FROM receipts WHERE doctor = ?1 AND alert = ?2 AND patient = ?3",
             Stage::Acknowledged => {

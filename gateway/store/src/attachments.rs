@@ -1,4 +1,4 @@
-//! The files of messages, in chunks: what has come stays, so a transfer goes on where it broke off.
+//! Stores message attachments in chunks, so that an interrupted transfer can resume.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ use crate::{
     reserve,
 };
 
-/// For so long a file waits for its message.
+/// How long an uploaded attachment is retained if its message is never sent.
 const DRAFT: Duration = Duration::from_secs(24 * 3_600);
-/// Files that a patient's program is asked for at once.
+/// Maximum number of incomplete attachments requested from a patient client at once.
 const LACKS: u32 = 32;
 
-/// How far a file has come.
+/// The progress of an attachment upload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Upload {
     n: i64,
@@ -35,7 +35,7 @@ impl Upload {
         self.held == self.size && !self.is_given_up
     }
 
-    /// Whether so many bytes at this offset are what it needs next: whole chunks, or the rest.
+    /// Whether `bytes` bytes at `offset` continue the upload. They must be whole chunks or the rest of the file.
     pub const fn takes(&self, offset: u32, bytes: usize) -> bool {
         let rest = self.size.saturating_sub(self.held) as usize;
         let fits = bytes == rest || bytes < rest && bytes.is_multiple_of(CHUNK as usize);
@@ -59,7 +59,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// From `offset` to the end of the chunk that has the last of `most` bytes.
+    /// Reads `most` bytes of an attachment from `offset`, rounded up to the end of a chunk.
     ///
     /// # Errors
     /// If the store fails.
@@ -75,7 +75,7 @@ impl ReadTx<'_> {
         Ok(bytes)
     }
 
-    /// The newest files of a patient's conversation that are not whole, and how much is there of each.
+    /// Returns a patient's newest incomplete attachments, with the bytes received of each.
     ///
     /// # Errors
     /// If the store fails.
@@ -89,7 +89,8 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// A file will come; `draft`: before its message, from now on. A draft ends when it is expected without that.
+    /// Registers an attachment for upload. `draft` is the start time of an upload that precedes its message;
+    /// registering it again with `None` makes it permanent.
     ///
     /// # Errors
     /// If the store fails.
@@ -106,7 +107,7 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(patient), message.as_bytes(), size, draft.map(Millis)])
     }
 
-    /// Adds bytes that it [takes](Upload::takes); gives how many it has then.
+    /// Appends bytes that the upload [accepts](Upload::takes), and returns the total received.
     ///
     /// # Errors
     /// If the store fails.
@@ -131,7 +132,7 @@ impl WriteTx<'_> {
         self.give_up(upload.n)
     }
 
-    /// Deletes files whose message never came.
+    /// Deletes expired draft attachments whose message was never sent.
     ///
     /// # Errors
     /// If the store fails.

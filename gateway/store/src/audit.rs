@@ -1,5 +1,5 @@
-//! The journal for whoever checks it: its rows as they lie on the disk, whatever was done to them; searching it; segments that leave
-//! the disk; and heads that patients hold against it.
+//! Audit access to the journal: raw and possibly tampered rows, search, archived segments, and conflicting tree heads
+//! presented by patient clients.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +18,13 @@ use crate::{
     journal::{Chain, Kept, audited, entry},
 };
 
-/// Numbers that one search looks through.
+/// Maximum number of journal rows scanned by one search.
 const SEARCHED: u64 = 20_000;
-/// Rows of a segment that are deleted in one transaction.
+/// Number of archived journal rows deleted per transaction.
 const DELETED: u32 = 1_000;
 
 impl ReadTx<'_> {
-    /// The last row that has left the disk.
+    /// Returns the number and hash of the last archived journal row.
     ///
     /// # Errors
     /// If the store fails.
@@ -35,10 +35,10 @@ impl ReadTx<'_> {
         Ok(last.unwrap_or_default())
     }
 
-    /// Up to `limit` numbers after `after` under which there is anything.
+    /// Returns up to `limit` journal positions after `after` that have a row or a Merkle leaf.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the store fails.
     pub fn places_after(&self, after: u64, limit: u32) -> Result<Vec<AuditSlot>> {
         let sql = "SELECT n, hashes, mark FROM tree WHERE n > ?1 ORDER BY n LIMIT ?2";
         let planted = self.all(sql, params![integer(after), limit], |row| {
@@ -53,10 +53,11 @@ impl ReadTx<'_> {
         Ok(places.into_values().take(limit as usize).collect())
     }
 
-    /// Up to `limit` rows before number `before` that fit, the newest first; and before which number to go on, if there may be more.
+    /// Returns up to `limit` matching journal rows below `before`, newest first, and the next `before` if there may be
+    /// more.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the store fails.
     pub fn search(&self, filter: &Filter, before: u64, limit: u32) -> Result<(Vec<Entry>, Option<u64>)> {
         let last = "SELECT max(coalesce((SELECT n FROM journal WHERE n < ?1 ORDER BY n DESC LIMIT 1), 0),
                                coalesce((SELECT n FROM audit WHERE n < ?1 ORDER BY n DESC LIMIT 1), 0)) AS n";
@@ -73,7 +74,7 @@ impl ReadTx<'_> {
                         OR happening ->> 'event' = 'consultation' AND happening ->> 'step' IN ('read', 'file_opened')
                            AND happening ->> 'by' IS NOT NULL)
                    ORDER BY n DESC LIMIT ?7";
-        // One that was made unreadable hides no other.
+        // Show a placeholder for an unreadable row, so that it does not hide the others.
         let mut found = self.all(sql, asked, |row| {
             entry(row).or_else(|_| {
                 let (what, detail) = ("UNREADABLE ROW".to_owned(), row.get("happening")?);
@@ -91,7 +92,7 @@ impl ReadTx<'_> {
         Ok((found, cut.or_else(|| (from > 0).then_some(from + 1))))
     }
 
-    /// Readers outside that have not dealt with all rows up to this one.
+    /// Lists the external consumers that have not yet processed the journal up to row `n`.
     ///
     /// # Errors
     /// If the store fails.
@@ -100,7 +101,7 @@ impl ReadTx<'_> {
         self.all(sql, params![Text(self.doctor), integer(n)], |row| row.get(0))
     }
 
-    /// Those that no restore explains.
+    /// Returns the conflicting tree heads presented by patient clients that no restore explains.
     ///
     /// # Errors
     /// If the store fails.
@@ -111,7 +112,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Number and time of each row that told of a restore, also if it has left the disk.
+    /// Returns the number and time of each journal row that records a restore, including archived rows.
     ///
     /// # Errors
     /// If the store fails.
@@ -121,7 +122,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Whether rows are still on the disk that have left it by the books.
+    /// Whether any archived journal rows are still waiting to be deleted.
     ///
     /// # Errors
     /// If the store fails.
@@ -132,10 +133,11 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Rows up to `last` may leave the disk. The caller notes that in the same transaction, so the journal is never empty.
+    /// Marks the journal rows up to `last` as archived. The caller records this in the same transaction, so the journal
+    /// is never empty.
     ///
     /// # Errors
-    /// [`StoreError::NoSuchRow`] if that row is not on the disk.
+    /// [`StoreError::NoSuchRow`] if row `last` is not in the database.
     pub fn close_segment(&self, last: u64) -> Result<()> {
         let Some(kept) = self.stored_row(last)? else {
             return Err(StoreError::NoSuchRow { cursor: last, last: self.end_of(Stream::Journal)? });
@@ -143,10 +145,10 @@ impl WriteTx<'_> {
         self.run("INSERT OR IGNORE INTO segments VALUES (?1, ?2)", params![integer(last), kept.hash])
     }
 
-    /// Deletes some rows of closed segments; whether there were any.
+    /// Deletes one batch of archived journal rows, and returns whether there were any.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn drop_archived(&self) -> Result<bool> {
         let asked = params![integer(self.archived()?.n), DELETED];
         let earlier = "DELETE FROM audit WHERE n IN (SELECT n FROM audit WHERE n <= ?1 ORDER BY n LIMIT ?2)";
@@ -155,7 +157,8 @@ impl WriteTx<'_> {
         Ok(self.execute(earlier, asked)? > 0 || self.execute(sql, asked)? > 0)
     }
 
-    /// Keeps a head that a patient has shown, unless they have shown it or a later one; whether it is new.
+    /// Stores a conflicting tree head from a patient client, unless it has already presented this or a later one.
+    /// Returns whether it was stored.
     ///
     /// # Errors
     /// If the store fails.

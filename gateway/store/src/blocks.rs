@@ -1,6 +1,6 @@
-//! Files of samples, beside the database. What a device sent of a patient in about an hour is a block: pieces one after another,
-//! compressed, and sealed under the patient's key, so that a patient can be forgotten by forgetting the key. A file is written whole before
-//! the database knows of it, and never changes.
+//! Sample files, stored next to the database. A block holds about an hour of one device's samples for one patient. It
+//! is compressed and encrypted with the patient's key, so deleting the key erases the samples. A file is fully written
+//! before the database references it, and is immutable.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,18 +29,19 @@ use crate::{
     vitals::in_series,
 };
 
-/// The form of a block, its first byte.
+/// Format version, stored as a block's first byte.
 const FORM: u8 = 1;
 const NONCE: usize = 12;
-/// What a device sends is mostly the same again: more effort gains little.
+/// The zstd level. Samples are highly repetitive, so higher levels gain little.
 const LEVEL: i32 = 3;
 pub(crate) const HOUR: u64 = 3_600_000;
-/// What a file may weigh: the bytes of its pieces, which are held in memory, and for each row of `hours` the time that it takes. Only a
-/// hostile device comes that far with fewer than 100 000 samples.
+/// Cost limit per sample file: the bytes buffered in memory, plus `ROW` for the time needed to write each row of
+/// `hours`. Only a malicious device reaches it with fewer than 100 000 samples.
 const HEAVIEST: usize = 64 << 20;
 const ROW: usize = 16 << 10;
 
-/// Where a block is, and whose.
+/// A sample block's location, patient and device. `run` identifies its file by the last sample cursor that the file
+/// covers.
 pub(crate) struct Block {
     pub(crate) run: u64,
     file: u64,
@@ -51,13 +52,13 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// No two have the same.
+    /// The block's unique key: its file's `run` and its offset.
     pub(crate) const fn place(&self) -> (u64, u64) {
         (self.run, self.start)
     }
 }
 
-/// A row of the view `places`.
+/// Decodes a block's location from a row of the SQL view `places`.
 pub(crate) fn block(row: &Row<'_>) -> rusqlite::Result<Block> {
     Ok(Block {
         run: unsigned(row, "run")?,
@@ -69,12 +70,12 @@ pub(crate) fn block(row: &Row<'_>) -> rusqlite::Result<Block> {
     })
 }
 
-/// The number and size in a row of `files`.
+/// Reads a sample file's number and size from a row of `files`.
 pub(crate) fn file_and_size(row: &Row<'_>) -> rusqlite::Result<(u64, u64)> {
     Ok((unsigned(row, "file")?, unsigned(row, "bytes")?))
 }
 
-/// A file that is written and not known to the database yet.
+/// A sample file that is written but not yet registered in the database.
 pub(crate) struct Packed {
     file: u64,
     first: u64,
@@ -87,13 +88,13 @@ pub(crate) struct Packed {
 }
 
 impl Packed {
-    /// How many samples of each device it has.
+    /// The number of samples in each block of the file, with the block's device.
     pub(crate) fn counts(&self) -> impl Iterator<Item = (DeviceId, u64)> {
         self.blocks.iter().map(|(_, device, group)| (*device, group.samples))
     }
 }
 
-/// Pieces on their way into a file.
+/// Collects stored sample batches and writes them to a sample file.
 #[derive(Default)]
 pub(crate) struct Packer {
     groups: BTreeMap<(PatientId, DeviceId), Group>,
@@ -103,11 +104,11 @@ pub(crate) struct Packer {
     weight: usize,
 }
 
-/// Pieces of one block.
+/// The data collected for one block: one patient's samples from one device.
 #[derive(Default)]
 struct Group {
     pieces: Vec<u8>,
-    /// The hash of the last one's batch.
+    /// Hash of the batch most recently added to this block.
     last: Option<[u8; 32]>,
     samples: u64,
     numbers: Option<(i64, i64)>,
@@ -116,14 +117,14 @@ struct Group {
 }
 
 impl Packer {
-    /// Pieces come in the order of their cursors.
+    /// Adds a stored batch to the file. Batches must be added in cursor order.
     pub(crate) fn add(&mut self, mut piece: Piece<'_>) -> Result<()> {
         let new = piece.new_count();
         self.first.get_or_insert_with(|| piece.head.cursor + 1 - new.max(1));
         self.run = self.run.max(piece.head.cursor);
         self.received = self.received.max(Some(piece.received));
         if piece.samples.is_empty() {
-            // Its patient was erased, and gets no key again.
+            // An empty piece belongs to an erased patient, who must not get a new sample key.
             return Ok(());
         }
         let group = self.groups.entry((piece.patient.clone(), piece.device)).or_default();
@@ -152,16 +153,16 @@ impl Packer {
         self.weight >= HEAVIEST
     }
 
-    /// Writes the file; `None` if there is nothing to write.
+    /// Writes the sample file, or returns `None` if nothing was added.
     pub(crate) fn write(self, view: &ReadTx<'_>) -> Result<Option<Packed>> {
         let run = self.run;
         self.write_as(view, 0, run)
     }
 
-    /// The same for one that takes the place of the file of a run.
+    /// Writes a sample file at the given retention stage, to replace any file that ends at cursor `run`.
     pub(crate) fn write_as(self, view: &ReadTx<'_>, stage: u8, run: u64) -> Result<Option<Packed>> {
         let (Some(first), Some(received)) = (self.first, self.received) else { return Ok(None) };
-        // A number is never used again, also after its file is gone.
+        // File numbers are never reused, even after a file is deleted.
         let last = view.number("SELECT seq FROM sqlite_sequence WHERE name = 'files'", [])?;
         let file = last.unwrap_or_default() + 1;
         let (mut blocks, mut content) = (Vec::new(), Vec::new());
@@ -184,7 +185,7 @@ impl Packer {
 }
 
 impl ReadTx<'_> {
-    /// The one that seals, then those before it.
+    /// Returns a patient's sample encryption keys: the current one first, then earlier ones.
     fn sample_keys(&self, patient: &PatientId) -> Result<Vec<Secret<purpose::SampleKey>>> {
         let keys =
             self.first("SELECT key, former FROM sample_keys WHERE patient = ?1", [Text(patient)], |row| {
@@ -194,22 +195,22 @@ impl ReadTx<'_> {
         Ok(keys?.unwrap_or_default())
     }
 
-    /// All blocks in the file of a run.
+    /// Returns all blocks in the sample file identified by `run`.
     pub(crate) fn blocks_in(&self, run: u64) -> Result<Vec<Block>> {
         self.all("SELECT * FROM places WHERE run = ?1", [integer(run)], block)
     }
 
-    /// The pieces of a block, encoded, in order.
+    /// Reads, decrypts and decompresses a sample block.
     pub(crate) fn open_block(&self, block: &Block) -> Result<Pieces> {
         self.sealed(block)?.open()
     }
 
-    /// The same for a thread that has no database: opening takes much longer than finding.
+    /// Looks up a block's location and keys, so that the much slower decryption can run without a database connection.
     pub(crate) fn sealed(&self, block: &Block) -> Result<Sealed> {
         let name = block.file.to_string();
         let keys = Some(self.sample_keys(&block.patient)?).filter(|keys| !keys.is_empty());
         Ok(Sealed {
-            keys: keys.ok_or_else(|| StoreError::Corrupt(format!("samples/{name}: its key is gone")))?,
+            keys: keys.ok_or_else(|| StoreError::Corrupt(format!("samples/{name}: its encryption key is missing")))?,
             context: context(&block.patient, block.device, block.run),
             file: folder(self.path()).join(name),
             start: block.start,
@@ -217,7 +218,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Removes files that the database does not know: left by a crash, or others took their place.
+    /// Deletes sample files that the database does not reference: crash leftovers and replaced files.
     pub(crate) fn sweep(&self) -> Result<()> {
         let entries = match fs::read_dir(folder(self.path())) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -236,7 +237,7 @@ impl ReadTx<'_> {
     }
 }
 
-/// A block as it lies in its file, with what opens it.
+/// The location of an encrypted sample block, with the keys to decrypt it.
 #[derive(Debug)]
 pub(crate) struct Sealed {
     keys: Vec<Secret<purpose::SampleKey>>,
@@ -247,6 +248,8 @@ pub(crate) struct Sealed {
 }
 
 impl Sealed {
+    /// Reads, decrypts and decompresses the sample block.
+    ///
     /// # Errors
     /// [`StoreError::Corrupt`].
     pub(crate) fn open(&self) -> Result<Pieces> {
@@ -259,15 +262,15 @@ impl Sealed {
             .iter()
             .find_map(|key| open(key, &self.context, &sealed))
             .map(Pieces)
-            .ok_or_else(|| lost("it is not what was written"))
+            .ok_or_else(|| lost("it failed its integrity check"))
     }
 }
 
 impl WriteTx<'_> {
-    /// Gives every patient a new key for the files to come; those that there are stay as they are.
+    /// Gives every patient a new key for future sample files. Existing files are not re-encrypted.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn rotate_sample_keys(&self) -> Result<()> {
         for patient in
             self.all("SELECT patient FROM sample_keys", [], |row| row.get::<_, String>("patient"))?
@@ -280,7 +283,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// From now on the samples are in this file.
+    /// Registers a written sample file in the database, so that its samples are read from the file from now on.
     pub(crate) fn enter(&self, packed: &Packed) -> Result<()> {
         for (patient, key) in &packed.new_keys {
             let sql = "INSERT OR IGNORE INTO sample_keys (patient, key) VALUES (?1, ?2)";
@@ -305,7 +308,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// There is no file of this run any more.
+    /// Removes the database entries of the sample file identified by `run`.
     pub(crate) fn forget_run(&self, run: u64) -> Result<()> {
         let run = integer(run);
         self.execute("DELETE FROM blocks WHERE run = ?1", [run])?;
@@ -314,11 +317,11 @@ impl WriteTx<'_> {
     }
 }
 
-/// The content of a block.
+/// The decrypted content of a sample block: a sequence of length-prefixed `Piece` values.
 pub(crate) struct Pieces(Vec<u8>);
 
 impl Pieces {
-    /// Each piece's bytes.
+    /// Iterates over the block's pieces without decoding them.
     pub(crate) fn encoded(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.0.as_slice();
         std::iter::from_fn(move || {
@@ -330,7 +333,7 @@ impl Pieces {
         })
     }
 
-    /// Each piece as it was before it came into the block, with its batch's link to the one before.
+    /// Decodes the block's pieces, restoring the hash chain links that were omitted to save space.
     pub(crate) fn whole(&self) -> Result<Vec<Piece<'static>>> {
         let mut last = None;
         let whole = |bytes| {
@@ -349,7 +352,7 @@ fn context(patient: &PatientId, device: DeviceId, run: u64) -> Vec<u8> {
 
 fn seal(key: &Secret<purpose::SampleKey>, context: &[u8], plain: &[u8]) -> Result<Vec<u8>> {
     let mut nonce = [0; NONCE];
-    // Some ten thousand blocks are sealed under a key: two random nonces never meet.
+    // Random nonces are safe, because a key encrypts only some tens of thousands of blocks.
     system_rng().fill_bytes(&mut nonce);
     let compressed = zstd::bulk::compress(plain, LEVEL).map_err(damaged)?;
     let sealed = AeadKey::new(key).seal(&nonce, context, &compressed).map_err(damaged)?;
@@ -362,7 +365,7 @@ fn open(key: &Secret<purpose::SampleKey>, context: &[u8], bytes: &[u8]) -> Optio
     zstd::stream::decode_all(&*compressed).ok()
 }
 
-/// The folder of the files that belong to a database.
+/// Returns the directory of a database's sample files.
 pub(crate) fn folder(database: &Path) -> PathBuf {
     database.with_file_name("samples")
 }
@@ -373,7 +376,7 @@ pub(crate) fn write_file(database: &Path, file: u64, content: &[u8]) -> Result<(
         .map_err(|error| cipher::told_full(unavailable(error), database))
 }
 
-/// Under its name there is the whole file or none.
+/// Writes a sample file atomically and durably, using a temporary file and a rename.
 fn write_atomically(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> {
     if !folder.exists() {
         DirBuilder::new().mode(0o700).create(folder)?;
@@ -382,12 +385,12 @@ fn write_atomically(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> 
     let mut new = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
     let written = new.write_all(content).and_then(|()| new.sync_all());
     if let Err(error) = written {
-        // It may be what the disk is full of.
+        // Remove the partial file, which may be what filled the disk.
         fs::remove_file(&unfinished).ok();
         return Err(error);
     }
     fs::rename(&unfinished, folder.join(file.to_string()))?;
     File::open(folder)?.sync_all()?;
-    // The folder may be new itself.
+    // Sync the parent too, because the samples directory may have just been created.
     folder.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
 }

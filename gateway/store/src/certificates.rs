@@ -1,5 +1,5 @@
-//! The key of the gateway's authority, the certificates that it has issued, and what makers say of their devices. It signs and
-//! verifies nothing.
+//! Stores the key of the gateway's certificate authority, the certificates it issued, and manufacturers' device
+//! manifests. Signing and verification happen elsewhere.
 
 use crypto::identity::SigningKey;
 use protocol::{
@@ -14,46 +14,46 @@ use crate::{
     column::{Millis, Text, integer, text, time, unsigned},
 };
 
-/// How far a certificate has come.
+/// A device certificate's lifecycle state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// Its device may have it.
+    /// Issued, but not yet confirmed by the device.
     Issued,
-    /// Its device has it.
+    /// Installed on the device.
     Installed,
-    /// Taken back, or followed by another.
+    /// Revoked, or superseded by a newer certificate.
     Revoked,
 }
 
-/// How a device was provisioned; each of its certificates hands this on to the next.
+/// How a device was provisioned. Renewed certificates inherit these details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
-    /// What the device calls itself.
+    /// The serial number reported by the device.
     pub device_serial: String,
-    /// Where it was told to log in.
+    /// The gateway URL that the device was configured with.
     pub server_url: String,
-    /// The public group of its code.
+    /// The public part of the device's pairing code.
     pub selector: String,
-    /// The hash of its configuration.
+    /// The hash of the device's configuration.
     pub configuration: String,
 }
 
-/// What is kept of a certificate.
+/// The stored record of an issued device certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issued {
-    /// Its number.
+    /// The certificate's serial number.
     pub serial: [u8; 16],
-    /// Whose it is.
+    /// The client the certificate was issued to.
     pub client: ClientId,
-    /// The login key of the binding that it belongs to.
+    /// The id of the client login key that the certificate covers.
     pub login: KeyId,
-    /// How far it has come.
+    /// Whether the certificate is issued, installed or revoked.
     pub stage: Stage,
-    /// Its last moment.
+    /// The last moment at which the certificate is valid.
     pub expires: UnixMillis,
-    /// The number of the key that has signed it.
+    /// The number of the CA key that signed the certificate.
     pub authority: u64,
-    /// How its device came.
+    /// How the device was provisioned.
     pub origin: Origin,
 }
 
@@ -66,7 +66,7 @@ impl ReadTx<'_> {
         self.all("SELECT * FROM certificates WHERE client = ?1 ORDER BY n DESC", [Text(client)], issued)
     }
 
-    /// All that are installed or revoked, the oldest first.
+    /// Returns all installed or revoked certificates, oldest first.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -74,7 +74,8 @@ impl ReadTx<'_> {
         self.all("SELECT * FROM certificates WHERE state != 'issued' ORDER BY n", [], issued)
     }
 
-    /// Those that are installed and end by then, or are from before this authority.
+    /// Returns the installed certificates due for renewal: those expiring no later than `by`, or signed by a CA key
+    /// older than `authority`.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -84,7 +85,7 @@ impl ReadTx<'_> {
         self.all(sql, params![Millis(by), integer(authority)], issued)
     }
 
-    /// The number of the oldest key that has signed a certificate which a device may have.
+    /// Returns the number of the oldest CA key that signed a certificate that is not revoked.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -93,7 +94,7 @@ impl ReadTx<'_> {
         self.number(sql, [])
     }
 
-    /// The revocation list.
+    /// Returns the serial numbers of all revoked certificates.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -101,7 +102,7 @@ impl ReadTx<'_> {
         self.all("SELECT serial FROM certificates WHERE state = 'revoked'", [], |row| row.get("serial"))
     }
 
-    /// Serial numbers and their devices, as makers say.
+    /// Returns the serial numbers and device ids from manufacturers' manifests.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -109,7 +110,7 @@ impl ReadTx<'_> {
         self.all("SELECT * FROM manifests ORDER BY serial", [], manifest)
     }
 
-    /// A manifest that has this serial number or this device, and not both.
+    /// Finds a conflicting manifest entry: one with this serial number or this device id, but not both.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -120,7 +121,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// `fresh` becomes the first key of the authority, if there is none yet.
+    /// Stores `fresh` as the first CA key, unless one exists.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -129,7 +130,7 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(self.doctor), fresh.to_secret().expose()])
     }
 
-    /// Keeps a certificate as issued, unless it is known, in the place of one that its device never took.
+    /// Stores a newly issued certificate, replacing any that the device never installed. Duplicates are ignored.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -154,8 +155,8 @@ impl WriteTx<'_> {
         )
     }
 
-    /// The client has the certificate that was issued for its active binding with this number, or else last; those before it are
-    /// revoked. `None` if there is no such.
+    /// Marks an active client's certificate as installed and revokes its predecessors. Without `serial`, uses the
+    /// latest one issued. Returns `None` if there is no match.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -174,13 +175,13 @@ impl WriteTx<'_> {
         Ok(Some(installed))
     }
 
-    /// Revokes a client's certificates, but for those of one login key.
+    /// Revokes a client's certificates, except those for the login key `but`.
     pub(crate) fn revoke_certificates(&self, client: &ClientId, but: Option<KeyId>) -> Result<()> {
         let sql = "UPDATE certificates SET state = 'revoked' WHERE client = ?1 AND key_id IS NOT ?2";
         self.run(sql, params![Text(client), but.map(Text)])
     }
 
-    /// Forgets those that ended before then and are not in use.
+    /// Deletes certificates that expired before `before` and are not installed.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -189,7 +190,7 @@ impl WriteTx<'_> {
         self.run(sql, [Millis(before)])
     }
 
-    /// Keeps what a maker says, in the place of what contradicts it; false if it was known.
+    /// Stores a manufacturer's manifest entry, replacing conflicting ones. Returns false if it was already stored.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].

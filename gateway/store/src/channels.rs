@@ -1,4 +1,4 @@
-//! Where members of the staff are told of alarms, their rotas and their quiet hours. There are few of each.
+//! Stores staff members' notification channels, rotas and quiet hours. These tables stay small.
 
 use gateway_model::{
     hours::Hours,
@@ -12,27 +12,27 @@ use crate::{
     column::{Millis, Text, text, time},
 };
 
-/// Where somebody is told.
+/// A staff member's address on one notification channel.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Contact {
-    /// The [`key`](super::staff::key) of their name.
+    /// The staff member's lookup [`key`](super::staff::key).
     pub member: String,
     pub kind: ChannelKind,
     pub address: String,
-    /// Whether they chose names of patients.
+    /// Whether the staff member chose to include patient names in notifications.
     pub names: bool,
     pub added: UnixMillis,
     pub added_by: String,
 }
 
-// By hand: who knows a topic of ntfy can read it.
+// `Debug` omits the address, because anyone who knows an ntfy topic can read its messages.
 impl std::fmt::Debug for Contact {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Contact({}, {})", self.member, self.kind)
     }
 }
 
-/// Somebody's rota or quiet hours.
+/// A staff member's rota or quiet hours.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timetable {
     pub member: String,
@@ -40,7 +40,7 @@ pub struct Timetable {
     pub hours: Hours,
     pub changed: UnixMillis,
     pub changed_by: String,
-    /// The shift for which a rota has put them on duty.
+    /// The shift for which the rota has put the staff member on duty.
     pub shift: Option<String>,
 }
 
@@ -60,7 +60,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// What a channel remembers; empty: nothing.
+    /// Returns a notification channel's saved delivery state, or an empty string if there is none.
     ///
     /// # Errors
     /// If the store fails.
@@ -86,7 +86,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// In the place of the one of its kind that they had.
+    /// Stores a staff member's contact, replacing their existing one of the same kind.
     ///
     /// # Errors
     /// If the store fails.
@@ -103,7 +103,7 @@ impl WriteTx<'_> {
         self.run(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), told])
     }
 
-    /// Whether there was one.
+    /// Deletes a staff member's contact, and returns whether it existed.
     ///
     /// # Errors
     /// If the store fails.
@@ -134,7 +134,8 @@ impl WriteTx<'_> {
         self.run(sql, params![member, Text(&kind)])
     }
 
-    /// Somebody leaves. Should they come back, their old phone does not.
+    /// Deletes a departing staff member's channels and timetables, so that adding them again does not reactivate an old
+    /// phone.
     ///
     /// # Errors
     /// If the store fails.

@@ -1,5 +1,5 @@
-//! Looks for damage after an end that did not close the database: a crash, a power cut, or a copy of a folder in use, whose files are
-//! of different moments. It runs beside everything else, on a connection of its own.
+//! Checks database integrity after an unclean shutdown: a crash, a power cut, or an inconsistent copy of a live data
+//! directory. The check runs in the background on its own connection.
 
 use std::{
     ffi::OsString,
@@ -19,18 +19,18 @@ use tokio::sync::watch::Sender;
 
 use crate::{ReadTx, Result, reserve, transaction::collect};
 
-/// Steps of SQLite between two looks at whether to go on: some milliseconds.
+/// SQLite VM steps between cancellation checks (a few milliseconds).
 const STEPS: i32 = 10_000;
 
-/// What is known of the database's content.
+/// The database's integrity status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Integrity {
-    /// Nothing speaks against it.
+    /// No damage is known.
     #[default]
     Good,
-    /// This table is being checked.
+    /// The named table is being checked.
     Checking(String),
-    /// Damage was found here. What lies there can neither be read nor written for certain.
+    /// Damage was found at the named location. Reads and writes there are unreliable.
     Damaged(String),
 }
 
@@ -42,7 +42,7 @@ impl Integrity {
     }
 }
 
-/// Notes something, unless damage was found before.
+/// Updates the integrity status, unless damage has already been found.
 pub(crate) fn note(integrity: &Sender<Integrity>, now: Integrity) {
     integrity.send_if_modified(|was| {
         let is_news = !was.is_damaged() && *was != now;
@@ -57,21 +57,22 @@ fn mark_of(database: &Path) -> PathBuf {
     database.with_extension("unchecked")
 }
 
-/// Has the next start check the database, unless a check finds it whole before.
+/// Schedules an integrity check for the next start, unless a check passes before then.
 pub(crate) fn demand(database: &Path) {
-    // Where the disk does not take the mark, the check may be forgotten; nothing else depends on it.
+    // Ignore a failure to create the marker file: at worst, the check is skipped.
     OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(mark_of(database)).ok();
 }
 
-/// A check that is due.
+/// A pending database integrity check.
 pub(crate) struct Check {
     database: PathBuf,
-    /// Lies beside the database until that was found whole.
+    /// Marker file that exists until the database passes the check.
     mark: PathBuf,
 }
 
 impl Check {
-    /// Asked before the database is opened, which tidies up: whether a log was left behind, or a check not finished.
+    /// Returns a check if a WAL was left behind or an earlier check is unfinished. Call it before opening the database,
+    /// which recovers the WAL.
     pub(crate) fn due(database: &Path) -> Option<Self> {
         let mut log = OsString::from(database);
         log.push("-wal");
@@ -80,8 +81,8 @@ impl Check {
         is_due.then(|| Self { database: database.to_owned(), mark })
     }
 
-    /// Checks all tables, small ones first. It gives up when `closing` is set, or when the disk gets short: what is written
-    /// meanwhile stays in the log. The next start then begins anew.
+    /// Checks all tables, small ones first. It aborts when `closing` is set or disk space is low, because the WAL grows
+    /// during the check. The next start then repeats it.
     pub(crate) fn run(
         &self,
         db: &Connection,
@@ -91,7 +92,7 @@ impl Check {
     ) {
         demand(&self.database);
         let found = self.look(db, integrity, closing).and_then(|()| {
-            // Pages of different moments may fit together, and rows be missing all the same.
+            // An inconsistent copy can pass SQLite's structural check and still lack sample rows.
             let lost = ReadTx::new(db, doctor).in_snapshot(|view| view.lost_piece());
             if lost? {
                 tracing::error!("samples are missing in the database");
@@ -106,7 +107,7 @@ impl Check {
                 note(integrity, Integrity::Good);
             }
             Err(error) => {
-                tracing::warn!(%error, "the check of the database was left; the next start does it");
+                tracing::warn!(%error, "the database integrity check was interrupted; it will run again at the next start");
                 note(integrity, Integrity::Good);
             }
         }

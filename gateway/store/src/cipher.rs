@@ -1,5 +1,5 @@
-//! Opens the encrypted database: key, durability, migrations. It knows no table; from here a connection goes to a
-//! `lane`.
+//! Opens the encrypted database, applying the key, durability settings and migrations. The connections are then handed
+//! to the threads in `worker`.
 
 use std::{fs, io::ErrorKind, path::Path, sync::Once, time::Duration};
 
@@ -13,10 +13,10 @@ use crate::{Result, StoreError};
 /// The key that encrypts a database.
 pub(crate) type Key = Secret<purpose::DatabaseKey>;
 
-/// Longest wait for another connection.
+/// How long to wait for a database lock held by another connection.
 pub(crate) const BUSY_LIMIT: Duration = Duration::from_secs(5);
 
-/// Each runs once, in order; one that was released never changes.
+/// Schema migrations, each applied once and in order. Never change a released migration.
 pub(crate) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0001-first.sql")),
     M::up(include_str!("migrations/0002-wearables.sql")),
@@ -52,13 +52,13 @@ pub(crate) const STEPS: &[M<'_>] = &[
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 
-/// Opens the database for writing, creates it if it is not there, and brings its tables up to date.
+/// Opens the database for writing, creating and migrating it as needed.
 pub(crate) fn writer(path: &Path, key: &Key) -> Result<Connection> {
     open_writer(path, key).map_err(|error| told_full(error, path))
 }
 
-/// SQLite says "disk I/O error" where there is no room for what it keeps beside the database, and where this user's share of the
-/// disk is used up.
+/// Reclassifies an I/O error as a full disk where that is the cause. SQLite reports only "disk I/O error" for an
+/// exceeded quota or when its auxiliary files cannot grow.
 pub(crate) fn told_full(error: StoreError, database: &Path) -> StoreError {
     match error {
         StoreError::Unavailable(_) if is_full(database) => StoreError::Full,
@@ -66,11 +66,11 @@ pub(crate) fn told_full(error: StoreError, database: &Path) -> StoreError {
     }
 }
 
-/// Whether the disk, or this user's share of it, has no room left: it is tried.
+/// Tests for a full disk or exceeded quota by writing a probe file.
 fn is_full(database: &Path) -> bool {
     let probe = database.with_extension("probe");
     let written = fs::write(&probe, [0; 64 * 1024]);
-    // It may not be there.
+    // The probe file may not have been created.
     fs::remove_file(&probe).ok();
     written.is_err_and(|error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
 }
@@ -78,8 +78,8 @@ fn is_full(database: &Path) -> bool {
 fn open_writer(path: &Path, key: &Key) -> Result<Connection> {
     let mut db = open(path, key, OpenFlags::SQLITE_OPEN_CREATE)?;
     journal_mode(&db, "wal")?;
-    // In WAL mode, FULL syncs the log at every commit; without it a power cut takes back what was acknowledged.
-    // A log that had to grow, because somebody read for long, gives its room back.
+    // In WAL mode, FULL syncs every commit, so a power cut cannot lose acknowledged writes. The size limit shrinks a
+    // WAL that grew during a long read.
     db.execute_batch(
         "PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON; PRAGMA journal_size_limit = 67108864",
     )?;
@@ -93,25 +93,25 @@ fn open_writer(path: &Path, key: &Key) -> Result<Connection> {
     Ok(db)
 }
 
-/// Opens the database, which is there already, for reading only.
+/// Opens an existing database read-only.
 pub(crate) fn reader(path: &Path, key: &Key) -> Result<Connection> {
     let db = open(path, key, OpenFlags::empty())?;
     db.execute_batch("PRAGMA query_only = ON")?;
     Ok(db)
 }
 
-/// Opens the database of a backup, or fills an empty file with its tables. It may lie on any disk, which may be pulled out at any
-/// time: it needs no memory that processes share, and a commit leaves a single file.
+/// Opens a backup database, creating the schema if the file is empty. It uses a rollback journal to suit any removable
+/// disk: that needs no shared memory, and a commit leaves a single file.
 pub(crate) fn copy(path: &Path, key: &Key) -> Result<Connection> {
     let mut db = open(path, key, OpenFlags::empty())?;
     journal_mode(&db, "delete")?;
-    // Its rows are a gateway's, which checked them; they come table by table.
+    // Disable foreign keys: the gateway has already checked the rows, and they are copied table by table.
     db.execute_batch("PRAGMA synchronous = EXTRA; PRAGMA foreign_keys = OFF")?;
     MIGRATIONS.to_latest(&mut db)?;
     Ok(db)
 }
 
-/// Opens a connection anew that is good for nothing any more: SQLCipher leaves it so, for good, after a page that it cannot open.
+/// Reopens a broken connection. SQLCipher leaves a connection permanently unusable after a page fails to decrypt.
 pub(crate) fn renew_if_lost(db: &mut Connection, open: impl Fn() -> Result<Connection>) {
     let answers = |db: &Connection| {
         if !db.is_autocommit() {
@@ -129,7 +129,7 @@ pub(crate) fn renew_if_lost(db: &mut Connection, open: impl Fn() -> Result<Conne
 /// Whether the key opens the database, which must exist and be closed.
 ///
 /// # Errors
-/// [`StoreError::Unavailable`], [`StoreError::Full`] or [`StoreError::Damaged`] if it cannot be told.
+/// [`StoreError::Unavailable`], [`StoreError::Full`] or [`StoreError::Damaged`] if this cannot be determined.
 pub fn fits(path: &Path, key: &Key) -> Result<bool> {
     match open(path, key, OpenFlags::empty()) {
         Ok(_) => Ok(true),
@@ -138,40 +138,41 @@ pub fn fits(path: &Path, key: &Key) -> Result<bool> {
     }
 }
 
-/// Encrypts every page anew under `next`, in one transaction. Nobody else may have the database open.
+/// Re-encrypts every page with `next`, in one transaction. No other connection may be open.
 ///
 /// # Errors
-/// [`StoreError::WrongKey`]; [`StoreError::Full`] or [`StoreError::Unavailable`], and the present key goes on fitting.
+/// [`StoreError::WrongKey`], [`StoreError::Full`] or [`StoreError::Unavailable`]. The key is then unchanged.
 pub fn rekey(path: &Path, present: &Key, next: &Key) -> Result<()> {
     let db = open(path, present, OpenFlags::empty())?;
-    // The write-ahead log would hold pages under both keys; the rollback journal holds those under the present one only.
+    // Use a rollback journal, which holds pages under the current key only. A WAL would mix both keys.
     journal_mode(&db, "delete")?;
     db.execute_batch("PRAGMA synchronous = FULL")?;
     if db.query_row("PRAGMA freelist_count", [], |row| row.get::<_, i64>(0))? > 0 {
-        // Every page is read, and some are holes.
+        // Rekeying reads every page, but free pages may be sparse-file holes, which cannot be decrypted.
         db.execute_batch("VACUUM")?;
     }
     pragma_key(&db, "rekey", next)
 }
 
 fn open(path: &Path, key: &Key, more: OpenFlags) -> Result<Connection> {
-    // SQLite says that it is ready before SQLCipher's part is: of the first connections of a process, opened at once, some
-    // would find no cipher.
+    // SQLite reports itself initialised before SQLCipher is, so concurrent first connections could find no cipher.
+    // Open one alone first.
     static READY: Once = Once::new();
     READY.call_once(|| drop(Connection::open_in_memory()));
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | more;
     let db = Connection::open_with_flags(path, flags)?;
-    // Its own log goes to the terminal, over the console; its failures come back as errors anyway.
+    // Disable SQLCipher's log, which would write over the console. Its failures are returned as errors anyway.
     db.execute_batch("PRAGMA cipher_log_level = NONE")?;
     pragma_key(&db, "key", key)?;
-    // cipher_memory_security stays off: wiping and locking all of SQLite's memory, not only its keys, was measured to
-    // cost three quarters of the writes per second, and the lock fails beyond `ulimit -l`.
+    // Leave cipher_memory_security off. Wiping and locking all of SQLite's memory, not only keys, cut measured write
+    // throughput by 75%, and locking fails beyond `ulimit -l`.
     db.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF")?;
     db.busy_timeout(BUSY_LIMIT)?;
     db.set_prepared_statement_cache_capacity(64);
-    // Otherwise SQLite compiles a statement anew at each call if a bound value might choose a partial index, or is a LIMIT.
+    // Keep query plans stable. Otherwise SQLite recompiles a statement on every call if a bound value is a LIMIT or
+    // could select a partial index.
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-    // The key is first used by the first read.
+    // Read the schema to test the key, which SQLCipher does not use until the first read.
     match db.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())) {
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::NotADatabase) => Err(StoreError::WrongKey),
         other => Ok(other.map(|()| db)?),
@@ -197,13 +198,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_migrations_are_valid() {
+    fn migrations_are_valid() {
         MIGRATIONS.validate().unwrap();
     }
 
-    /// `.cargo/config.toml` sees to it.
+    /// `.cargo/config.toml` disables the SQLite option that shares one page cache between connections.
     #[test]
-    fn each_connection_has_a_cache_of_its_own() {
+    fn each_connection_has_its_own_page_cache() {
         let sql = "SELECT sqlite_compileoption_used('ENABLE_MEMORY_MANAGEMENT')";
         assert!(
             !Connection::open_in_memory().unwrap().query_row(sql, [], |row| row.get::<_, bool>(0)).unwrap()
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_is_compiled_once_whatever_is_bound() {
+    fn statement_is_not_recompiled_for_new_parameters() {
         let folder = tempfile::tempdir().unwrap();
         let db = writer(&folder.path().join("ward.db"), &Secret::new([7; 32])).unwrap();
         let sql = "SELECT * FROM bindings WHERE doctor = 'D001' AND kind = ?1 AND client = 'P1' AND state = 'active'";

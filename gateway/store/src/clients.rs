@@ -1,5 +1,5 @@
-//! Who may log in. A binding (client, key, patient) is made pending by a pairing and becomes active with the first
-//! full login under the new key; only then the older one is replaced. It does not judge a login.
+//! Stores paired clients. Pairing creates a pending binding of client, key and patient. The first full login with the
+//! new key activates it and replaces the previous binding. Logins are verified elsewhere.
 
 use std::{
     cmp::Reverse,
@@ -22,68 +22,69 @@ use crate::{
     keys::Pins,
 };
 
-/// A computer that was granted a patient's place logs in at once. So long nobody else is granted it; then it never got its grant.
+/// How long a newly paired patient client blocks competing pairings. It should log in at once, so after this time its
+/// grant is presumed lost.
 const FIRST_LOGIN: Duration = Duration::from_secs(20);
 
-/// Where a binding stands.
+/// The state of a client's pairing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// Paired, but not logged in yet with the new key.
     Pending,
-    /// May log in.
+    /// Paired and allowed to log in.
     Active,
-    /// Taken back by a person.
+    /// Revoked by staff at this time.
     Revoked(UnixMillis),
 }
 
-/// A client and what the gateway knows of it. Its keys stay bytes until [`Self::pinned`] is called: lists need none.
+/// A paired client. Its keys are parsed only by [`Self::pinned`], because listings do not need them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnrolledClient {
-    /// Who it is.
+    /// The client's id.
     pub id: ClientId,
-    /// The fingerprint of its login key.
+    /// The fingerprint of the client's login key.
     pub key_id: KeyId,
     login_key: Vec<u8>,
     receipt_key: Option<[u8; 32]>,
-    /// The name that a person gave to a wearable.
+    /// The display name assigned to a wearable.
     pub name: Option<WearableName>,
-    /// The patient: itself, or the one who wears it.
+    /// The patient who uses this client or wears this device.
     pub patient: PatientId,
-    /// When it became active; for a pending one, when it was paired.
+    /// When the pairing became active or, if it is pending, when it was made.
     pub paired_at: UnixMillis,
-    /// When it was last connected.
+    /// When the client was last connected.
     pub last_seen: Option<UnixMillis>,
-    /// The suite of its last session.
+    /// The cipher suite of the client's last session.
     pub suite: Option<Suite>,
-    /// Whether it may log in.
+    /// Whether the pairing is pending, active or revoked.
     pub standing: Standing,
-    /// Which of the gateway's keys it has.
+    /// The gateway keys that the client has pinned.
     pub pins: Pins,
 }
 
-/// A computer that a patient has or had.
+/// A patient's current or former computer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Computer {
-    /// Verifies its receipts.
+    /// The public key that verifies this computer's receipts.
     pub receipts: VerifyingKey,
-    /// Since when it was the patient's.
+    /// When the computer was paired.
     pub paired: UnixMillis,
-    /// When it was last connected.
+    /// When the computer was last connected.
     pub last_seen: Option<UnixMillis>,
 }
 
 impl EnrolledClient {
-    /// Whether it is an old device or a hospital's, which has no login and can be told nothing.
+    /// Whether this is a legacy device or MQTT monitor, which has no login and receives no commands.
     #[must_use]
     pub const fn only_sends(&self) -> bool {
         self.login_key.is_empty()
     }
 
-    /// Its id and keys. That an ElGamal key lies in the subgroup was checked at the pairing, and every page of the store has a MAC: to
-    /// check it again would be a sixth of a login.
+    /// Parses the client's pinned keys. The ElGamal subgroup check is skipped, because it would take a sixth of the
+    /// login time: it ran at pairing, and every database page has a MAC.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if a key is none.
+    /// [`StoreError::Damaged`] if a stored key is invalid.
     pub fn pinned(&self) -> Result<PinnedClient> {
         let login = match self.id.kind() {
             ClientKind::Patient => LoginVerifyingKey::ElGamal(
@@ -96,17 +97,17 @@ impl EnrolledClient {
         Ok(PinnedClient { id: self.id.clone(), login, receipts: self.receipt_key()? })
     }
 
-    /// The key that verifies its receipts; wearables have none.
+    /// Returns the key that verifies the client's receipts. Wearables have none.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if it is no key.
+    /// [`StoreError::Damaged`] if the stored key is invalid.
     pub fn receipt_key(&self) -> Result<Option<VerifyingKey>> {
         self.receipt_key.map(|key| VerifyingKey::from_bytes(&key)).transpose().map_err(damaged)
     }
 }
 
 impl ReadTx<'_> {
-    /// The binding of a client that may log in.
+    /// Returns a client's active pairing.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -116,7 +117,7 @@ impl ReadTx<'_> {
         self.first(sql, params![Text(self.doctor), Text(id.kind()), Text(id)], enrolled_client)
     }
 
-    /// The binding of a client that waits for its first login. The active one, if any, stands until then.
+    /// Returns a client's pairing that awaits its first login. Any active pairing stays valid until then.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -126,7 +127,7 @@ impl ReadTx<'_> {
         self.first(sql, params![Text(self.doctor), Text(id.kind()), Text(id)], enrolled_client)
     }
 
-    /// All computers that these patients ever had, the newest first.
+    /// Returns each patient's current and former computers, newest first.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -151,7 +152,7 @@ impl ReadTx<'_> {
         Ok(computers)
     }
 
-    /// All clients: patients first, by id; pending, active and revoked ones.
+    /// Returns all pending, active and revoked clients: patients first, ordered by id.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -163,8 +164,8 @@ impl ReadTx<'_> {
         self.all(sql, [Text(self.doctor)], enrolled_client)
     }
 
-    /// What people call devices, by UUID: history tells of revoked ones, too. One whose name another has taken gets the beginning of
-    /// its UUID beside it.
+    /// Returns device names by UUID, including revoked devices, which still appear in history. If a name was reused,
+    /// the older device gets its UUID prefix appended.
     ///
     /// # Errors
     /// If the store fails.
@@ -183,19 +184,19 @@ impl ReadTx<'_> {
         Ok(names)
     }
 
-    /// The patients whose computers may log in, by id.
+    /// Returns the ids of patients who have an active client.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn paired_patients(&self) -> Result<BTreeSet<PatientId>> {
-        // The second condition is the index's own.
+        // The redundant `state IN` condition is required for the partial index.
         let sql = "SELECT client FROM bindings INDEXED BY current_binding
                    WHERE doctor = ?1 AND kind = 'patient' AND state IN ('active', 'revoked') AND state = 'active'";
         let patients = self.all(sql, [Text(self.doctor)], |row| text(row, "client"))?;
         Ok(patients.into_iter().collect())
     }
 
-    /// Refuses if a patient has an active client.
+    /// Fails if the patient already has an active client.
     pub(crate) fn refuse_if_paired(&self, patient: &PatientId) -> Result<()> {
         match self.client(&ClientId::Patient(patient.clone()))? {
             Some(EnrolledClient { paired_at, last_seen, .. }) => {
@@ -207,11 +208,12 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Pins a client that proved to know the code of the open offer `selector`, until its first login. An earlier
-    /// pending binding of the same client gives way.
+    /// Stores a pending pairing for a client that proved the code of offer `selector`, replacing its earlier pending
+    /// pairing.
     ///
     /// # Errors
-    /// [`StoreError::NoOpenOffer`] if none is open, or it is for another kind of client or patient; [`StoreError::CodeInUse`].
+    /// [`StoreError::NoOpenOffer`] if the offer is closed, or is for another kind of client or patient;
+    /// [`StoreError::CodeInUse`].
     pub fn enrol_pending(
         &self,
         client: &PinnedClient,
@@ -226,7 +228,8 @@ impl WriteTx<'_> {
             params![Text(self.doctor), Text(client.id.kind()), offer_row, Text(&client.id)],
             |row| Ok((client_id(row)?, time(row, "paired_at")?)),
         )?;
-        // A wearable that comes again is known by its id; of a patient's computers each has the patient's.
+        // A retrying wearable is recognised by its id. A patient's computers share one id, so a timeout is used for
+        // them.
         let is_rival = |(id, since): &(ClientId, UnixMillis)| match id {
             ClientId::Patient(_) => since.abs_diff(now) < FIRST_LOGIN,
             ClientId::Wearable(_) => *id != client.id,
@@ -255,7 +258,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Drops a client's pending binding; how many there were.
+    /// Deletes a client's pending pairing, and returns the number of rows deleted.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -265,8 +268,8 @@ impl WriteTx<'_> {
         self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id)])
     }
 
-    /// Makes the pending binding of this client and key the active one: the older one is replaced, its tokens are
-    /// deleted, the offer is used up.
+    /// Activates a client's pending pairing. This replaces the previous pairing, deletes its session tokens and
+    /// consumes the offer.
     ///
     /// # Errors
     /// [`StoreError::NotPending`] if it is not pending, or its offer was used, cancelled or has expired;
@@ -295,18 +298,18 @@ impl WriteTx<'_> {
         self.use_up_offer(offer, now)
     }
 
-    /// A client's binding makes room for its next.
+    /// Marks a client's current pairing as replaced, so that a new one can become active.
     pub(crate) fn replace_binding(&self, id: &ClientId, now: UnixMillis) -> Result<usize> {
         let sql = "UPDATE bindings SET state = 'replaced', ended_at = coalesce(ended_at, ?4)
                    WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state IN ('active', 'revoked')";
         self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)])
     }
 
-    /// Takes back a client's right to log in, with its tokens and certificates, any pending binding, and, for a patient, the open offers:
-    /// a code that is still in somebody's hand must not bring it back.
+    /// Revokes a client with its tokens, certificates and pending pairing. For a patient, also cancels open offers, so
+    /// that an outstanding code cannot restore access.
     ///
     /// # Errors
-    /// [`StoreError::UnknownClient`] if it has none.
+    /// [`StoreError::UnknownClient`] if the client is neither active nor pending.
     pub fn revoke(&self, id: &ClientId, now: UnixMillis) -> Result<()> {
         let pending = self.drop_pending(id)?;
         self.revoke_certificates(id, None)?;
@@ -320,7 +323,7 @@ impl WriteTx<'_> {
         if pending + active == 0 { Err(StoreError::UnknownClient) } else { Ok(()) }
     }
 
-    /// Notes that a client is connected now; `suite` at the beginning of a session.
+    /// Updates a client's last-seen time. Pass `suite` when a session starts.
     ///
     /// # Errors
     /// [`StoreError::UnknownClient`] if it is not active.

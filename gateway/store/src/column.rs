@@ -1,4 +1,4 @@
-//! How the protocol's values lie in a column: ids as text, times as integers. It knows no table.
+//! Converts protocol values to and from SQL columns: ids as text, times as integers.
 
 use std::{error::Error, fmt::Display, str::FromStr};
 
@@ -15,7 +15,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{Result, StoreError};
 
-/// A value that is stored as it displays and parsed when it is read.
+/// A value stored as text, written with `Display` and read with `FromStr`.
 pub(crate) struct Text<T>(pub(crate) T);
 
 impl<T: Display> ToSql for Text<T> {
@@ -30,7 +30,7 @@ impl<T: FromStr<Err: Error + Send + Sync + 'static>> FromSql for Text<T> {
     }
 }
 
-/// A time. Times beyond the year 292 million, which only a hostile peer sends, are stored as that year.
+/// A time stored in Unix milliseconds. Times beyond the year 292 million, which only a hostile peer sends, are clamped.
 pub(crate) struct Millis(pub(crate) UnixMillis);
 
 impl ToSql for Millis {
@@ -46,17 +46,17 @@ impl FromSql for Millis {
     }
 }
 
-/// The nearest integer that SQLite has.
+/// Converts a `u64` to SQLite's signed integer, saturating at the maximum.
 pub(crate) fn integer(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// A number of ours that is never negative.
+/// Reads an integer column that is never negative.
 pub(crate) fn unsigned(row: &Row<'_>, column: &str) -> rusqlite::Result<u64> {
     Ok(row.get::<_, i64>(column)?.unsigned_abs())
 }
 
-/// An id or another value that is parsed out of a text column.
+/// Parses an id or another value from a text column.
 pub(crate) fn text<T: FromStr<Err: Error + Send + Sync + 'static>>(
     row: &Row<'_>,
     column: &str,
@@ -64,12 +64,12 @@ pub(crate) fn text<T: FromStr<Err: Error + Send + Sync + 'static>>(
     Ok(row.get::<_, Text<T>>(column)?.0)
 }
 
-/// A time column.
+/// Reads a timestamp column.
 pub(crate) fn time(row: &Row<'_>, column: &str) -> rusqlite::Result<UnixMillis> {
     Ok(row.get::<_, Millis>(column)?.0)
 }
 
-/// A time column that may be empty.
+/// Reads a nullable timestamp column.
 pub(crate) fn optional_time(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<UnixMillis>> {
     Ok(row.get::<_, Option<Millis>>(column)?.map(|millis| millis.0))
 }
@@ -89,7 +89,7 @@ pub(crate) fn to_json(value: &impl Serialize) -> Result<String> {
     serde_json::to_string(value).map_err(damaged)
 }
 
-/// A client's kind.
+/// Reads the client kind from the `kind` column.
 pub(crate) fn kind(row: &Row<'_>) -> rusqlite::Result<ClientKind> {
     match row.get_ref("kind")?.as_str()? {
         "patient" => Ok(ClientKind::Patient),
@@ -97,12 +97,12 @@ pub(crate) fn kind(row: &Row<'_>) -> rusqlite::Result<ClientKind> {
     }
 }
 
-/// The suite of a number.
+/// Converts a stored number to a cipher suite.
 pub(crate) fn suite(number: u8) -> rusqlite::Result<Suite> {
     Ok(Suite::from_number(number).ok_or(FromSqlError::InvalidType)?)
 }
 
-/// A client's id, of the columns `kind` and `client`.
+/// Reads a client id from the `kind` and `client` columns.
 pub(crate) fn client_id(row: &Row<'_>) -> rusqlite::Result<ClientId> {
     Ok(match kind(row)? {
         ClientKind::Patient => ClientId::Patient(text(row, "client")?),
@@ -110,7 +110,7 @@ pub(crate) fn client_id(row: &Row<'_>) -> rusqlite::Result<ClientId> {
     })
 }
 
-/// The error for a stored value that its own type does not take back.
+/// Builds the error for a stored value that is invalid or cannot be decoded.
 pub(crate) fn damaged(what: impl Display) -> StoreError {
     StoreError::Damaged(what.to_string())
 }

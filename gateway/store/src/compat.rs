@@ -1,4 +1,4 @@
-//! The first release's audit interface, forwarded to the journal.
+//! The first release's deprecated audit API, implemented on top of the journal.
 
 #![expect(deprecated, reason = "this module implements the deprecated items")]
 
@@ -12,10 +12,10 @@ use protocol::time::UnixMillis;
 
 use crate::{ReadTx, Result, StoreError, WriteTx};
 
-/// Rows read at a time.
+/// Number of journal rows read per query.
 const PAGE: u32 = 256;
 
-/// What kind of thing happened.
+/// The kind of an audit event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[deprecated(note = "use `Happening`")]
 pub enum AuditEvent {
@@ -35,13 +35,13 @@ pub enum AuditEvent {
     Revoked,
     /// An alert was raised or called off.
     Alerted,
-    /// A person used the control socket, the console, or a verb that changes the data folder.
+    /// An operator used the control socket, the console, or a command that changes the data directory.
     Controlled,
-    /// The storage failed or works again.
+    /// Storage failed or recovered.
     Storage,
-    /// Samples came that were not stored, or were stored for an earlier wearer.
+    /// Received samples were discarded, or were stored for the device's previous wearer.
     Samples,
-    /// A wearable told how an update ended.
+    /// A wearable reported the result of a firmware update.
     Updated,
 }
 
@@ -64,20 +64,20 @@ impl fmt::Display for AuditEvent {
     }
 }
 
-/// A row of the audit.
+/// A row of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[deprecated(note = "use `journal::Entry`")]
 #[non_exhaustive]
 pub struct AuditEntry {
-    /// Its number, from 1.
+    /// The row number, starting at 1.
     pub n: u64,
-    /// When.
+    /// When the event occurred.
     pub time: UnixMillis,
-    /// What, as [`AuditEvent`] displays, or the journal's name of the event.
+    /// The event name: an [`AuditEvent`] as displayed, or the journal's name for it.
     pub event: String,
-    /// Who or what it is about; may be empty.
+    /// The patient, client or object that the event concerns. May be empty.
     pub subject: String,
-    /// From where: an address, a process; may be empty.
+    /// The network address or process that caused the event. May be empty.
     pub source: String,
     /// The details; for a typed event other than a refusal, its JSON.
     pub detail: String,
@@ -100,7 +100,7 @@ fn untyped(Entry { n, time, happening }: Entry) -> AuditEntry {
 }
 
 impl ReadTx<'_> {
-    /// The last `limit` rows, newest first.
+    /// Returns the last `limit` audit rows, newest first.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].

@@ -1,8 +1,10 @@
-//! A second database, on another disk, that is kept equal to the gateway's row by row. Each time only those rows are compared that can have
-//! changed since; once a night all are. The gateway's side is read in short snapshots into memory and never waits for the other disk;
-//! the copy changes in one transaction, so a disk that is pulled out holds the last whole state.
+//! Maintains the backup database as a row-by-row copy on another disk. Each run compares only rows that may have
+//! changed, and a nightly run compares all. The gateway's database is read into memory in short snapshots, so it never
+//! waits for the backup disk. The backup changes in one transaction, so an unplugged disk holds the last consistent
+//! state.
 //!
-//! Left out are session tokens, the second machine, how hours went (which follows from the samples), and samples in the tables of earlier versions (`samples`, `batches`), which the gateway moves into files.
+//! The backup excludes session tokens, the replica's pairing, hourly trends (derived from samples), and the legacy
+//! tables `samples` and `batches`, which the gateway migrates into files.
 
 mod tables;
 
@@ -30,64 +32,65 @@ use crate::{
     transaction::collect,
 };
 
-/// Steps of SQLite between two looks at whether to go on.
+/// SQLite VM steps between cancellation checks.
 const STEPS: i32 = 10_000;
-/// Rows of a growing table that are brought at once.
+/// Rows of an append-only table copied per batch.
 const ROWS: i64 = 1_000;
-/// Patients, alerts or files whose rows are brought at once.
+/// Number of patients, alerts or files whose rows are copied per batch.
 const GROUPS: usize = 50;
 
-/// Rows that are compared: those of a table for which a condition holds.
+/// A batch of rows to compare with the backup, selected by an SQL condition.
 struct Part {
     table: &'static Table,
     condition: String,
     value: Value,
 }
 
-/// How far the copy is in a table.
+/// The backup's position in one table.
 struct Place {
     since: i64,
-    /// Of the copy: the groups whose rows may have changed.
+    /// The backup's row groups that may have changed.
     groups: BTreeSet<Group>,
 }
 
-/// A group as JSON, after its length: numbers in their order, since what took the place of another has the higher one.
+/// A row group's key as JSON, preceded by its length so that numbers sort numerically. Order matters, because a
+/// replacement has a higher number than the group it replaces.
 type Group = (usize, String);
 
-/// How the backup is set up and stands, as the gateway keeps it.
+/// The stored backup settings and status.
 #[derive(Debug, PartialEq, Eq)]
 pub struct BackupRecord {
-    /// Opens the copy's database.
+    /// The encryption key of the backup database.
     pub copy_key: Key,
-    /// When that was made; 0: at the first start.
+    /// When the backup key was created, or 0 if that was at the first start.
     pub key_made: UnixMillis,
-    /// What it is made of, until a person has that.
+    /// The recovery key from which `copy_key` is derived. Stored only until the administrator has a copy.
     pub recovery: Option<Secret<purpose::RecoveryKey, 16>>,
-    /// Where the copy is.
+    /// The backup location, if one is configured.
     pub folder: Option<String>,
-    /// What was so then is in the copy.
+    /// Time of the last successful backup.
     pub copied: Option<UnixMillis>,
-    /// If samples of earlier versions are not in it yet: those that were received until then.
+    /// If set, samples received up to this time are missing from the backup because they await migration.
     pub lacks_until: Option<UnixMillis>,
-    /// When all of the copy was last read.
+    /// When the whole backup was last verified.
     pub checked: Option<UnixMillis>,
-    /// What was wrong then.
+    /// The damage found by the last verification, if any.
     pub found: Option<String>,
 }
 
-/// What a copy has come to.
+/// The result of a backup run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Brought {
-    /// Rows that were written or deleted.
+    /// Number of rows written or deleted.
     pub rows: usize,
-    /// As in [`BackupRecord`].
+    /// If set, samples received up to this time are missing from the backup because they await migration.
     pub lacks_until: Option<UnixMillis>,
-    /// Bytes of the files of samples.
+    /// Total size of the sample files in bytes.
     pub bytes: u64,
 }
 
 impl ReadTx<'_> {
-    /// The backup; `None` before the first start of a version that has it.
+    /// Returns the backup settings and status, or `None` before they are initialised at start-up.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -106,18 +109,18 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Which life of the gateway this is.
+    /// Returns the gateway's incarnation, which increases with each restore or failover.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn life(&self) -> Result<u64> {
         let life = self.number("SELECT life FROM identity", [])?;
-        life.ok_or_else(|| damaged("there is no identity"))
+        life.ok_or_else(|| damaged("the gateway's identity is missing"))
     }
 }
 
 impl WriteTx<'_> {
-    /// Keeps how the backup is set up and stands.
+    /// Stores the backup settings and status.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -138,7 +141,7 @@ impl WriteTx<'_> {
     }
 }
 
-/// The database of a backup, open beside the gateway's own. Everything blocks on the disks.
+/// Connections to a backup database and the gateway's own. All methods block on disk I/O.
 #[derive(Debug)]
 pub struct Copy {
     gateway: Connection,
@@ -147,10 +150,10 @@ pub struct Copy {
 }
 
 impl Store {
-    /// Opens the database of a backup, or fills an empty file with its tables. What it does is given up when `stop` is set.
+    /// Opens a backup database, creating the schema if the file is empty. Setting `stop` cancels its operations.
     ///
     /// # Errors
-    /// [`StoreError::WrongKey`]; [`StoreError::Damaged`] if it is of another version; those of either disk.
+    /// [`StoreError::WrongKey`]; [`StoreError::Newer`] if a later version wrote it; an I/O error on either disk.
     pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<Copy> {
         let (gateway, db) = (cipher::reader(&self.place.0, &self.place.1)?, cipher::copy(path, key)?);
         let copy = Copy { gateway, db, stop: Arc::clone(stop) };
@@ -163,16 +166,17 @@ impl Store {
 }
 
 impl Copy {
-    /// Whether all that is in the copy's journal is in the gateway's. If not, an older state of the gateway was put back, or two run on one.
+    /// Whether the backup's journal is a prefix of the gateway's. If not, the gateway was rolled back, or two gateways
+    /// share the backup.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn is_of_the_past(&self) -> Result<bool> {
         let newest = "SELECT n, hash FROM journal WHERE n = (SELECT max(n) FROM journal)";
         let last =
             self.db.query_row(newest, [], |row| Ok((row.get::<_, i64>(0)?, row.get::<_, [u8; 32]>(1)?)));
         let Some((n, hash)) = last.optional()? else { return Ok(true) };
-        // Of a row that has left the gateway's disk its leaf is left, unless the copy is older than the tree.
+        // If the gateway has archived the row, compare its Merkle leaf, unless the backup predates the tree.
         let leaf = "SELECT hashes FROM tree WHERE n = ?1";
         let leaf: Option<Vec<u8>> = self.db.query_row(leaf, [n], |row| row.get(0)).optional()?;
         let same = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL
@@ -180,12 +184,12 @@ impl Copy {
         Ok(self.gateway.prepare(same)?.exists(params![n, hash, leaf])?)
     }
 
-    /// Files of samples, with their sizes, that are not beside the copy yet.
+    /// Returns the numbers and sizes of the sample files not yet backed up.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn missing_files(&self) -> Result<Vec<(u64, u64)>> {
-        // What the life before was about to add, this one has not: its files have the same numbers.
+        // Ignore files from a previous incarnation's unfinished backup run: this incarnation reuses their numbers.
         let life: i64 = self.gateway.query_row("SELECT life FROM identity", [], |row| row.get(0))?;
         let there = "SELECT file FROM copied_files
                      WHERE file IN (SELECT file FROM files) OR coalesce((SELECT life FROM identity), ?1) = ?1";
@@ -195,38 +199,38 @@ impl Copy {
         Ok(files.into_iter().filter(|(file, _)| !there.contains(file)).collect())
     }
 
-    /// A file is beside the copy now, and on its disk.
+    /// Records that a sample file has been durably copied to the backup.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn has_file(&self, file: u64, hash: &[u8; 32]) -> Result<()> {
         let sql = "INSERT OR REPLACE INTO copied_files VALUES (?1, ?2)";
         self.db.prepare_cached(sql)?.execute(params![file.cast_signed(), hash])?;
         Ok(())
     }
 
-    /// The files beside the copy that the gateway has no more.
+    /// Returns the backed-up sample files that the gateway has deleted.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn needless_files(&self) -> Result<Vec<u64>> {
         let sql = "SELECT file FROM copied_files WHERE file NOT IN (SELECT file FROM files)";
         collect(&self.db, sql, [], |row| unsigned(row, "file"))
     }
 
-    /// A file is beside the copy no more.
+    /// Records that a sample file has been deleted from the backup.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn has_no_file(&self, file: u64) -> Result<()> {
         self.db.prepare_cached("DELETE FROM copied_files WHERE file = ?1")?.execute([file.cast_signed()])?;
         Ok(())
     }
 
-    /// The hashes of up to `limit` files after this one, in order.
+    /// Returns the hashes of up to `limit` backed-up files numbered above `file`, in order.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn hashes_after(&self, file: u64, limit: u32) -> Result<Vec<(u64, [u8; 32])>> {
         let sql = "SELECT file, hash FROM copied_files WHERE file > ?1 ORDER BY file LIMIT ?2";
         collect(&self.db, sql, params![file.cast_signed(), limit], |row| {
@@ -234,20 +238,20 @@ impl Copy {
         })
     }
 
-    /// Reads the whole database of the copy; what is wrong with it.
+    /// Runs an integrity check on the backup database, and returns the first problem found.
     ///
     /// # Errors
-    /// That it could not be read.
+    /// If the backup cannot be read.
     pub fn damage(&self) -> Result<Option<String>> {
         let found: String = self.db.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0))?;
         Ok(Some(found).filter(|found| found != "ok"))
     }
 
-    /// Brings the copy up to date, all of it or nothing; `whole`: compares every row. `None`, and nothing is done, if the gateway has a file that
-    /// is not beside the copy yet.
+    /// Updates the backup database atomically. With `whole`, compares every row. Returns `None` without changes if the
+    /// caller must retry, for example after copying a new sample file.
     ///
     /// # Errors
-    /// [`StoreError`] of either disk.
+    /// If either database fails.
     pub fn bring(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>> {
         self.db.execute_batch("BEGIN IMMEDIATE")?;
         let brought = self.bring_rows(whole, now);
@@ -263,7 +267,7 @@ impl Copy {
         erasure::in_copy(&self.gateway, &self.db)?;
         let mut rows = 0;
         let begin = TABLES.iter().map(|table| since(&self.gateway, table)).collect::<Result<Vec<_>, _>>()?;
-        // What is much, a part at a time.
+        // First pass: copy the bulk of the changes in small batches.
         let has_lost = self.has_lost_files(self.files()?)?;
         for table in TABLES.iter() {
             let is_fixed = matches!(table.changes, Changes::In { is_fixed: true, .. });
@@ -273,7 +277,7 @@ impl Copy {
                 rows += self.put(&part, self.rows(&part)?)?;
             }
         }
-        // What has changed meanwhile, all of one moment. Some of it may be there by half.
+        // Second pass: copy, from one snapshot, what changed during the first pass and may be only partly copied.
         self.db.execute("UPDATE backup SET copied = ?1", [Millis(now)])?;
         let files = self.files()?;
         let places = TABLES.iter().zip(begin).map(|(table, begin)| self.place(table, begin));
@@ -299,7 +303,8 @@ impl Copy {
         Ok(Some(Brought { rows, lacks_until, bytes }))
     }
 
-    /// What the gateway has that the copy may not have, all of one moment. `None` if files or a patient have gone since that was last looked at.
+    /// Reads the rows that the backup may lack, within one snapshot. Returns `None` if files were deleted or a patient
+    /// was erased during this run.
     fn read(&self, files: (i64, i64), places: &[Place]) -> Result<Option<Moment>> {
         if self.has_lost_files(files)? || !erasure::not_in_copy(&self.gateway, &self.db)?.is_empty() {
             return Ok(None);
@@ -315,25 +320,25 @@ impl Copy {
                 firsts.push((table.name, column, self.gateway.query_row(&first, [], |row| row.get(0))?));
             }
         }
-        // They are moved into files from the newest on.
+        // Legacy samples are migrated newest first, so the newest one left bounds what the backup lacks.
         let newest = "SELECT received FROM samples ORDER BY cursor DESC LIMIT 1";
         let lacks_until = self.gateway.query_row(newest, [], |row| time(row, "received")).optional()?;
         Ok(Some(Moment { parts, firsts, lacks_until }))
     }
 
-    /// The copy's last file, and how many there are.
+    /// Returns the backup's highest sample file number and its file count.
     fn files(&self) -> Result<(i64, i64)> {
         let files = "SELECT coalesce(max(file), 0), count(*) FROM files";
         Ok(self.db.query_row(files, [], |row| Ok((row.get(0)?, row.get(1)?)))?)
     }
 
-    /// Whether the gateway has fewer files up to the last that the copy has.
+    /// Whether the gateway has deleted any sample file that the backup lists.
     fn has_lost_files(&self, (last, count): (i64, i64)) -> Result<bool> {
         let here = "SELECT count(*) FROM files WHERE file <= ?1";
         Ok(self.gateway.query_row(here, [last], |row| row.get::<_, i64>(0))? != count)
     }
 
-    /// How far the copy is in a table, or rather up to `at_most`.
+    /// Returns the backup's position in a table, capped at `at_most`.
     fn place(&self, table: &Table, at_most: i64) -> Result<Place> {
         let since = since(&self.db, table)?.min(at_most);
         let groups = match &table.changes {
@@ -343,13 +348,13 @@ impl Copy {
         Ok(Place { since, groups })
     }
 
-    /// The parts of a table that may have changed; `whole`: also what cannot have.
+    /// Returns the row batches of a table that may have changed. With `whole`, includes immutable rows.
     fn parts(&self, table: &'static Table, place: &Place, whole: bool) -> Result<Vec<Part>> {
         let part = |condition: &str, value| Part { table, condition: condition.into(), value };
         match &table.changes {
             Changes::Anywhere => Ok(vec![part("?1 IS NULL", Value::Null)]),
             Changes::AtTheEnd(column) => {
-                // Numbers may jump: a restored gateway's go on far above those before.
+                // Skip gaps in the numbering, which jumps far ahead after a restore.
                 let next = format!("SELECT min({column}) FROM {} WHERE {column} > ?1", table.name);
                 let next =
                     |after: i64| self.gateway.query_row(&next, [after], |row| row.get::<_, Option<i64>>(0));
@@ -376,7 +381,7 @@ impl Copy {
         }
     }
 
-    /// The gateway's rows of a part.
+    /// Reads one batch of rows from the gateway's database.
     fn rows(&self, part: &Part) -> Result<Vec<Vec<Value>>> {
         if self.stop.load(Ordering::Relaxed) {
             return Err(StoreError::Closed);
@@ -388,7 +393,7 @@ impl Copy {
         Ok(rows.query_map([&part.value], row)?.collect::<Result<_, _>>()?)
     }
 
-    /// Makes the copy's rows of a part the gateway's. Only those that differ are touched.
+    /// Makes one batch of the backup's rows match the gateway's, writing only the differences.
     fn put(&self, part: &Part, rows: Vec<Vec<Value>>) -> Result<usize> {
         let Part { table: Table { name, key, .. }, condition, value } = part;
         self.db.execute_batch(&format!("CREATE TEMP TABLE here AS SELECT * FROM {name} WHERE 0"))?;
@@ -405,7 +410,8 @@ impl Copy {
         let new = format!(
             "INSERT INTO {name} SELECT * FROM (SELECT * FROM here EXCEPT SELECT * FROM {name} WHERE {condition}) ORDER BY 1"
         );
-        // The table of earlier versions takes no more rows, and the journal none after some that have left the disk, but for these.
+        // Suspend the triggers that forbid inserts into the legacy `audit` table and gaps in the journal. Archiving
+        // leaves such gaps.
         let trigger = match *name {
             "audit" => Some("audit_is_closed"),
             "journal" => Some("journal_appends"),
@@ -423,15 +429,15 @@ impl Copy {
     }
 }
 
-/// What the gateway had at one moment.
+/// The changes read from one snapshot of the gateway's database.
 struct Moment {
     parts: Vec<(Part, Vec<Vec<Value>>)>,
-    /// The first row of each table that is deleted from the front: its name, column and value.
+    /// For each table that is pruned from the front: its name, key column and lowest remaining key.
     firsts: Vec<(&'static str, &'static str, i64)>,
     lacks_until: Option<UnixMillis>,
 }
 
-/// Where what may have changed begins.
+/// Returns the key or version from which a table's rows may have changed.
 fn since(db: &Connection, table: &Table) -> Result<i64> {
     let sql = match &table.changes {
         Changes::Anywhere => return Ok(0),

@@ -1,4 +1,5 @@
-//! How hours went, small enough to be drawn: a year is read in milliseconds. What the points mean is the ward's.
+//! Stores precomputed hourly trend points, so that a year's chart loads in milliseconds. The ward defines their
+//! encoding.
 
 use std::{collections::BTreeSet, ops::Range};
 
@@ -12,7 +13,8 @@ use crate::{
     piece::Piece,
 };
 
-/// An hour that has yet to be made out: whose, which since 1970, and up to which file its samples are known.
+/// An hour whose trend is not yet computed: the patient, the hour since the Unix epoch, and the latest sample file
+/// covering it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Undrawn {
     pub patient: PatientId,
@@ -21,7 +23,7 @@ pub struct Undrawn {
 }
 
 impl ReadTx<'_> {
-    /// The points of a patient's hours.
+    /// Returns a patient's stored trend points for a range of hours.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -32,7 +34,7 @@ impl ReadTx<'_> {
         self.all(sql, asked, |row| Ok((unsigned(row, "hour")?, row.get("points")?)))
     }
 
-    /// Those of a patient's hours that have yet to be made out, the newest first; at most some.
+    /// Returns up to `limit` of a patient's hours whose trend is not yet computed, newest first.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -43,7 +45,7 @@ impl ReadTx<'_> {
         self.those_undrawn(sql, asked)
     }
 
-    /// All patients' of the last hour before this one that has some.
+    /// Finds the latest hour before `hour` with uncomputed trends, and returns its entries for all patients.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -59,10 +61,11 @@ impl ReadTx<'_> {
         found.into_iter().map(run).collect()
     }
 
-    /// Hours of a patient since this one of which samples are in no file yet.
+    /// Returns the hours for which a patient's devices have samples that are not yet in sample files.
     ///
     /// # Errors
-    /// [`crate::StoreError::BeingMoved`] if some may be among those of an earlier version; [`crate::StoreError::Damaged`].
+    /// [`crate::StoreError::BeingMoved`] if samples from hour `since` onwards await migration;
+    /// [`crate::StoreError::Damaged`].
     pub fn hours_in_no_file(&self, patient: &PatientId, since: u64) -> Result<BTreeSet<u64>> {
         self.require_migrated(UnixMillis(since.saturating_mul(HOUR)))?;
         let mut hours = BTreeSet::new();
@@ -81,10 +84,10 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps how an hour went, unless samples of it came meanwhile: then it has its turn again.
+    /// Stores an hour's trend points. If more samples arrived in the meantime, the hour stays pending instead.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn draw(&self, Undrawn { patient, hour, run }: &Undrawn, points: &[u8]) -> Result<()> {
         if self.last_run(patient, *hour)? != *run {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Drills: each with the signed file that proves how it went.
+//! Stores test broadcasts (drills), each with its signed receipts file.
 
 use gateway_model::view::reach::LastDrill;
 use protocol::{id::AlertId, time::UnixMillis};
@@ -9,28 +9,29 @@ use crate::{
     column::{Millis, Text, damaged, integer, text, time, unsigned},
 };
 
-/// Most ids that begin alike and are told apart for whoever typed the beginning.
+/// Maximum number of matches returned for an id prefix.
 const ALIKE: usize = 9;
-/// Files are mostly digits, which take half of their room.
+/// The zstd level. Receipts files are mostly hexadecimal digits, which compress to half their size.
 const LEVEL: i32 = 3;
 
-/// A drill as it is kept.
+/// A stored test broadcast.
 #[derive(Debug, Clone)]
 pub struct DrillRecord {
-    /// Its id.
+    /// The test broadcast's id.
     pub drill: AlertId,
-    /// When it was held.
+    /// When the test broadcast was sent.
     pub held: UnixMillis,
-    /// Whom an emergency would have concerned.
+    /// Number of patients that a real emergency would have been sent to.
     pub recipients: usize,
-    /// Those with whom one would have arrived.
+    /// Number of patients that the test broadcast reached.
     pub reached: usize,
-    /// The signed file.
+    /// The signed receipts file.
     pub file: String,
 }
 
 impl ReadTx<'_> {
-    /// Alerts and drills whose ids begin so, and which are drills; at most some.
+    /// Returns up to nine alerts and test broadcasts whose ids begin with `start`. The flag is true for a test
+    /// broadcast.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -45,7 +46,7 @@ impl ReadTx<'_> {
         Ok(alerts.into_iter().chain(drills).take(ALIKE).collect())
     }
 
-    /// The signed file of a drill.
+    /// Returns the signed receipts file of a test broadcast.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -56,7 +57,7 @@ impl ReadTx<'_> {
         file.map(String::from_utf8).transpose().map_err(damaged)
     }
 
-    /// The last drill.
+    /// Returns the result of the latest test broadcast.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -73,10 +74,10 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps a drill.
+    /// Stores a test broadcast.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_drill(&self, record: &DrillRecord) -> Result<()> {
         let DrillRecord { drill, held, recipients, reached, file } = record;
         let file = zstd::bulk::compress(file.as_bytes(), LEVEL).map_err(damaged)?;

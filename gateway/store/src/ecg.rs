@@ -1,4 +1,4 @@
-//! Adds live recordings and a device's strips to the stored ECG of the alarms that they belong to.
+//! Attaches live ECG recordings and device-recorded strips to the alarms they belong to.
 
 use std::time::Duration;
 
@@ -11,21 +11,21 @@ use crate::{
     wearers::{was_lost, was_unworn, worn_by},
 };
 
-/// An alarm with this many samples takes no further episode: about six strips with their sequels.
+/// No more ECG is added to an alarm with this many samples: about six strips and their continuations.
 const MOST_SAMPLES: usize = 30_000;
-/// A strip belongs to an alarm that it misses by less than this.
+/// Time tolerance for matching an ECG strip to an alarm.
 const NEAR: Duration = Duration::from_secs(10);
-/// A strip is compared with this many of its patient's latest alarms.
+/// An ECG strip is matched against this many of the patient's latest alarms.
 const CANDIDATES: u32 = 200;
-/// The strips of a backlog arrive within this time of its alarms.
+/// When a device uploads its backlog, the ECG strips arrive within this time of the resulting alarms.
 const BACKLOG: Duration = Duration::from_secs(600);
 
 /// Where an ECG comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// It was recorded for this alarm.
+    /// A live recording for the alarm with this number.
     Live(u64),
-    /// This device had stored it.
+    /// A strip recorded and stored by this device.
     Strip(DeviceId),
 }
 
@@ -39,7 +39,8 @@ impl WriteTx<'_> {
         }
     }
 
-    /// A strip goes to the patient who wore the device at its end, without any part from before that patient.
+    /// Attaches an ECG strip to the alarms of the patient who wore the device when it ended, omitting any part from
+    /// before they did.
     fn add_strip(&self, device: DeviceId, strip: &[Waveform], now: UnixMillis) -> Result<()> {
         let wearers = self.wearers(device)?;
         let wearer = |taken: Option<UnixMillis>| {
@@ -65,7 +66,8 @@ impl WriteTx<'_> {
                 && alarm.device == Some(device)
                 && now.since(until) < BACKLOG;
             if [began, alarm.raised()].into_iter().any(|time| overlaps(time, time)) {
-                // Other episodes may have arrived first, and must leave room for the onset and an escalation.
+                // Double the limit for an alarm's onset or escalation, because other episodes may have used up the
+                // normal one.
                 self.extend_ecg(alarm.number, &own, 2 * MOST_SAMPLES)?;
             } else if alarm.condition.is_cardiac()
                 && alarm.is_called()

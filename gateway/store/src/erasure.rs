@@ -1,5 +1,5 @@
-//! Erases a patient in one transaction: the key of their samples, and their rows. The backup does the same to its own database.
-//! What deleting leaves behind in the files is `wipe`'s.
+//! Erases a patient by deleting their sample key and rows in one transaction. The backup applies the same erasure, and
+//! `wipe` removes residual data from the database files.
 
 use gateway_model::view::Amounts;
 use protocol::{
@@ -16,7 +16,8 @@ use crate::{
     transaction::collect,
 };
 
-/// Each table with rows of a patient `?1`, and which. In an order in which each condition still finds what it asks for.
+/// Each table with patient data, and the condition selecting the rows of patient `?1`. Order matters, because some
+/// conditions read other tables.
 const ROWS: [(&str, &str); 18] = [
     ("sample_keys", "patient = ?1"),
     ("blocks", "patient = ?1"),
@@ -29,40 +30,42 @@ const ROWS: [(&str, &str); 18] = [
     ("chunks", "attachment IN (SELECT n FROM attachments WHERE patient = ?1)"),
     ("attachments", "patient = ?1"),
     ("messages", "patient = ?1"),
-    // That they were not the whole ward's stays, for their rows in the journal.
+    // Retain the restricted-access marker, which still protects the patient's journal rows.
     ("grants", "patient = ?1 AND holder != ''"),
     ("duty", "patient = ?1"),
     ("tokens", "client = ?1"),
     ("certificates", "client = ?1"),
-    // Since when they wore a device stays: else what it still keeps of them would be taken for its next wearer's. So does the
-    // public key that proves their receipts.
+    // Retain past pairings, so that samples still on a device are not attributed to its next wearer, and so that
+    // receipts stay verifiable.
     ("bindings", "patient = ?1 AND state = 'pending'"),
     ("offers", "patient = ?1 AND offer NOT IN (SELECT offer FROM bindings WHERE patient = ?1)"),
     ("patients", "patient = ?1"),
 ];
 
-/// A patient who was erased.
+/// The record of a patient's erasure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Erasure {
-    /// They are counted.
+    /// The erasure's sequence number.
     pub n: u64,
     pub patient: PatientId,
     pub time: UnixMillis,
     alarm: i64,
-    /// Whether the database's files have no leftovers of what was deleted.
+    /// Whether residual data has been wiped from the database files.
     pub is_wiped: bool,
-    /// Whether the backup may still have the record.
+    /// Whether the backup may still contain the patient's record.
     pub is_in_backup: bool,
 }
 
 impl ReadTx<'_> {
+    /// Returns the record of a patient's erasure, if any.
+    ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn erasure(&self, patient: &PatientId) -> Result<Option<Erasure>> {
         self.first("SELECT * FROM erased WHERE patient = ?1", [Text(patient)], erasure)
     }
 
-    /// Those that are not wiped yet, or still in the backup.
+    /// Returns the erasures that are not yet wiped or not yet applied to the backup.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -76,6 +79,8 @@ impl ReadTx<'_> {
         self.erasure(patient)?.map_or(Ok(()), |erasure| Err(StoreError::Erased(erasure.patient)))
     }
 
+    /// Counts a patient's samples, observations, alarms, messages and attachments.
+    ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn amounts(&self, patient: &PatientId) -> Result<Amounts> {
@@ -98,7 +103,7 @@ impl ReadTx<'_> {
         Ok(amounts?.unwrap_or_default())
     }
 
-    /// Refuses while the tables of an earlier version have rows: whose they are, the files that they go into keep apart.
+    /// Fails while legacy samples await migration, because only sample files separate them by patient for erasure.
     ///
     /// # Errors
     /// [`StoreError::BeingMoved`].
@@ -122,17 +127,17 @@ impl ReadTx<'_> {
     }
 }
 
-/// What came lately of a patient: how many samples, and what is left without them.
+/// A patient's row in the `recent` table: its sample count, and the placeholder left after erasure.
 struct Recent {
     samples: u64,
     emptied: Piece<'static>,
 }
 
 impl WriteTx<'_> {
-    /// Erases a patient. Whoever calls it keeps samples from being moved meanwhile: `Store::write_alone`.
+    /// Erases a patient. Call it through `Store::write_alone`, so that no samples are moved into files concurrently.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn erase(&self, patient: &PatientId, time: UnixMillis) -> Result<()> {
         let sql = "INSERT INTO erased VALUES (NULL, ?1, ?2,
                        max(coalesce((SELECT max(alarm) FROM alarms), 0), coalesce((SELECT max(alarm) FROM erased), 0)),
@@ -146,7 +151,7 @@ impl WriteTx<'_> {
         let mut gone: Vec<(DeviceId, u64)> =
             self.all(sql, [Text(patient)], |row| Ok((text(row, "device")?, unsigned(row, "samples")?)))?;
         let packed = self.packed()?;
-        // The rows stay: each leads to its device's one before.
+        // Empty the rows instead of deleting them, because each links to the device's previous row.
         for Recent { samples, emptied } in self.recent_pieces(patient)? {
             let sql = "UPDATE recent SET piece = ?2 WHERE cursor = ?1";
             self.execute(sql, params![integer(emptied.head.cursor), emptied.encode()?])?;
@@ -164,7 +169,8 @@ impl WriteTx<'_> {
             self.execute(&format!("DELETE FROM {table} WHERE {rows}"), [Text(patient)])?;
         }
         for id in theirs_alone {
-            // Other alerts keep their receipts: a proof that left a recipient out could hide that an emergency did not arrive.
+            // Shared alerts retain their receipts: a proof that omitted a recipient could hide a failed emergency
+            // delivery.
             if !matches!(self.alert(id), Ok(Some(alert)) if alert.audience() == Audience::Ward) {
                 for table in ["receipts", "recipients", "alerts"] {
                     let sql = format!("DELETE FROM {table} WHERE doctor = ?1 AND alert = ?2");
@@ -175,23 +181,23 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// The backup has nothing any more of those up to this number.
+    /// Records that the backup has applied all erasures up to number `last`.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn backup_has_erased(&self, last: u64) -> Result<()> {
         self.run("UPDATE erased SET in_backup = 0 WHERE in_backup AND n <= ?1", [integer(last)])
     }
 }
 
-/// Whom the gateway has erased, and a copy has not.
+/// Returns the erasures not yet applied to a backup.
 pub(crate) fn not_in_copy(gateway: &Connection, copy: &Connection) -> Result<Vec<Erasure>> {
     let last: i64 = copy.query_row("SELECT coalesce(max(n), 0) FROM erased", [], |row| row.get(0))?;
     collect(gateway, "SELECT * FROM erased WHERE n > ?1 ORDER BY n", [last], erasure)
 }
 
-/// Erases them in the copy, which is in a transaction. That comes before rows are compared: the gateway may have given the numbers of
-/// deleted rows to new ones.
+/// Applies pending erasures within the backup's open transaction. This must precede row comparison, because the gateway
+/// may have reused the deleted rows' ids.
 pub(crate) fn in_copy(gateway: &Connection, copy: &Connection) -> Result<()> {
     let erasures = not_in_copy(gateway, copy)?;
     if erasures.is_empty() {
@@ -225,28 +231,28 @@ mod tests {
     use super::*;
     use crate::cipher;
 
-    /// Tables that are not in `ROWS`. Whoever adds one says here why nothing of a patient is left in it, or what is.
+    /// Tables that `ROWS` does not erase. For a new table, state here what patient data remains in it and why.
     const OTHERS: [(&str, &str); 7] = [
-        ("erased by other means, as far as it is theirs alone", "recent alerts recipients receipts"),
-        ("an erasure waits until it has no row of the patient", "samples holds"),
+        ("erased separately, unless shared with other patients", "recent alerts recipients receipts"),
+        ("erasure waits until the table has no rows for the patient", "samples holds"),
         (
             "signed or chained: they keep the id, and docs/record.md says so",
             "journal audit tree drills disputes",
         ),
-        ("keeps the id, which is never given again", "erased"),
-        ("of devices: numbers and hashes", "batches senders high_water gaps settings firmware manifests"),
+        ("retains the id so that it is never reused", "erased"),
+        ("device data: numbers and hashes", "batches senders high_water gaps settings firmware manifests"),
         (
-            "of devices: keys and addresses",
+            "device data: keys and addresses",
             "legacy_devices legacy_connections hospital_keys hospital_devices hospital_marks",
         ),
         (
-            "of the gateway",
+            "gateway data",
             "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners sqlite_sequence",
         ),
     ];
 
     #[test]
-    fn no_table_is_forgotten_when_a_patient_is_erased() {
+    fn erasure_accounts_for_every_table() {
         let folder = tempfile::tempdir().unwrap();
         let db = cipher::writer(&folder.path().join("ward.db"), &Secret::new([1; 32])).unwrap();
         let mut names = db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").unwrap();

@@ -1,4 +1,4 @@
-//! What can go wrong in the store, by blame, and the one place that reads SQLite's error codes.
+//! Store errors, grouped by cause, and their mapping from SQLite error codes.
 
 use gateway_model::{event::rfc3339, storage::StoreHealth};
 use protocol::{
@@ -12,119 +12,120 @@ use thiserror::Error;
 
 pub(crate) type Result<T, E = StoreError> = std::result::Result<T, E>;
 
-/// Why the store did not do something. Nothing of the job that failed is stored.
+/// The reason a store operation failed. A failed job's changes are rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum StoreError {
-    // The place where the data lies.
+    // Errors caused by the disk or the stored data.
     /// The key does not open the database, or its first page is damaged.
-    #[error("the key does not open the database; check that the key file belongs to this data folder")]
+    #[error("the key does not open the database; check that the key file belongs to this data directory")]
     WrongKey,
     /// The database belongs to another doctor.
-    #[error("the database belongs to doctor {0}; start the gateway with --id {0} or another data folder")]
+    #[error("the database belongs to doctor {0}; start the gateway with --id {0} or another data directory")]
     OtherDoctor(DoctorId),
     /// The database was written by a newer version of this program.
     #[error("the database was written by a newer version; install that version or restore a backup")]
     Newer,
-    /// The disk is full. Writes work again by themselves when there is space.
-    #[error("the disk is full; free some space in the data folder")]
+    /// The disk is full. Writes resume automatically once there is space.
+    #[error("the disk is full; free some space in the data directory")]
     Full,
-    /// What is left on the disk is kept for what matters more than this.
-    #[error("the disk is full but for what alerts and logins need; free some space in the data folder")]
+    /// The remaining disk space is reserved for more important writes, such as alerts and logins.
+    #[error("the disk is full except for space reserved for alerts and logins; free some space in the data directory")]
     Reserved,
-    /// What lies on the disk is no sound database.
-    #[error("the database is damaged ({0}); stop the gateway and put a backup back")]
+    /// The database or a sample file is corrupt.
+    #[error("the database is damaged ({0}); stop the gateway and restore a backup")]
     Corrupt(String),
-    /// The disk or the file system fails.
-    #[error("storage fails: {0}")]
+    /// The disk or file system reported an error.
+    #[error("storage is unavailable: {0}")]
     Unavailable(String),
-    /// The database holds what this program does not write, or did not do what this program asked.
-    #[error("the database does not hold what it should: {0}")]
+    /// The database contains unexpected data, or a statement failed unexpectedly.
+    #[error("the database contains unexpected data: {0}")]
     Damaged(String),
-    /// A row of the journal is not what its chain says.
+    /// A journal row does not match the hash chain.
     #[error("the journal was changed at row {0}")]
     JournalBroken(u64),
-    /// The same, from the deprecated `ReadTx::verify_audit`.
+    /// A journal row does not match the hash chain. Returned by the deprecated `ReadTx::verify_audit`.
     #[error("the journal was changed at row {0}")]
     AuditBroken(u64),
 
-    /// A reader says that it has dealt with a row that there is not.
+    /// The caller referred to a row that does not exist yet.
     #[error("there is no row {cursor} yet; the last is {last}")]
     NoSuchRow {
-        /// The number that it named.
+        /// The requested row number.
         cursor: u64,
-        /// The highest that there is.
+        /// The highest existing row number.
         last: u64,
     },
 
-    /// What was asked for may be among samples that are still in the form of an earlier version.
-    #[error("the record of the earlier version is still being taken over, the newest first; it has come back to {}. Ask again later", rfc3339(*back_to))]
+    /// The request may cover samples that are still being migrated from an earlier release's format.
+    #[error("samples from the previous version are still being migrated, newest first; those after {} are available. Try again later", rfc3339(*back_to))]
     BeingMoved {
-        /// All that came after this is there.
+        /// Samples received after this time have been migrated.
         back_to: UnixMillis,
     },
 
-    // This program.
+    // Internal errors.
     /// The store was closed.
     #[error("the store is closed")]
     Closed,
-    /// The job panicked; the store goes on.
+    /// The job panicked. The store remains usable.
     #[error("a store job panicked")]
     Panicked,
 
-    // The clinic.
-    /// The id is that of a patient who was erased.
-    #[error("{0} was erased: nothing of the record is left, and the id is never given to anybody again")]
+    // Errors caused by a staff request.
+    /// The id belongs to an erased patient.
+    #[error("{0} was erased: the record no longer exists, and the id cannot be reused")]
     Erased(PatientId),
-    /// The patient has another computer, and the offer does not replace it.
+    /// The patient already has a paired computer, and the pairing offer does not allow replacing it.
     #[error("the patient is paired already; to replace the computer, use --replace")]
     AlreadyPaired {
-        /// When that computer was paired.
+        /// When the existing computer was paired.
         since: UnixMillis,
-        /// When it was last connected.
+        /// When the existing computer was last connected.
         last_seen: Option<UnixMillis>,
     },
-    /// An open offer has this selector; draw another code.
-    #[error("an open offer has this selector")]
+    /// An open pairing offer already uses this selector (a code's public part). Generate another code.
+    #[error("an open pairing offer already uses this code prefix")]
     SelectorTaken,
-    /// No client of this id is enrolled.
+    /// No client with this id is enrolled.
     #[error("no client of this id is enrolled")]
     UnknownClient,
-    /// No alert of this id is known, or the patient is not among its recipients.
+    /// The alert does not exist, or the patient is not one of its recipients.
     #[error("no such alert for this patient")]
     UnknownAlert,
 
-    /// An image for this hardware has this version already.
+    /// A different firmware image with this version is already published for this hardware.
     #[error(
         "an image of this version is published for this hardware; withdraw it first, or give the new one a higher version"
     )]
     SameVersion,
 
-    // The peer.
-    /// No offer is open under this selector, or none is for this patient and kind.
-    #[error("no open offer for this client")]
+    // Errors caused by a connecting client.
+    /// No open pairing offer matches the code, patient and kind of client.
+    #[error("there is no open pairing offer for this client")]
     NoOpenOffer,
-    /// Another client was granted this code, or another computer this patient, and is about to log in.
+    /// Another client has just paired with this code or as this patient, and is about to log in.
     #[error("another client is being paired with this code")]
     CodeInUse,
     /// The enrolment to be confirmed is not pending, or its offer has closed.
     #[error("no pending enrolment of this client and key")]
     NotPending,
-    /// The token was used, has expired, or its client may not log in with it any more.
-    #[error("the session token is worth nothing any more")]
+    /// The session token was already used, has expired, or belongs to a pairing that is no longer active.
+    #[error("the session token is no longer valid")]
     TokenSpent,
-    /// The receipt speaks of another content than the alert's.
-    #[error("the receipt is about another content")]
+    /// The receipt's content hash does not match the alert.
+    #[error("the receipt does not match the alert's content")]
     OtherContent,
-    /// A sample number beyond 2^48 - 1, which no device reaches; or a device that began its numbers again 32 768 times.
+    /// A sample number exceeds 2^48 - 1, which no real device reaches, or a device restarted its numbering 32 768
+    /// times.
     #[error("sample number out of range")]
     SequenceRange,
 }
 
 impl StoreError {
-    /// The state of the storage that this error reveals; `None` if it says nothing about it.
+    /// The storage health that this error implies, if any.
     pub(crate) const fn reveals(&self) -> Option<StoreHealth> {
         match self {
-            // The others of its group are stored.
+            // Other jobs in the same transaction can still be committed.
             Self::Reserved => None,
             Self::Full => Some(StoreHealth::Full),
             Self::Unavailable(_) | Self::Corrupt(_) => Some(StoreHealth::Failing),
@@ -132,7 +133,7 @@ impl StoreError {
         }
     }
 
-    /// Whether the disk is to blame, so that the same may work later.
+    /// Whether this is a storage failure, so that a retry may succeed.
     #[must_use]
     pub const fn is_of_the_disk(&self) -> bool {
         matches!(self, Self::Reserved | Self::Full | Self::Unavailable(_) | Self::Corrupt(_))
@@ -179,14 +180,15 @@ pub(crate) fn unavailable(error: impl std::fmt::Display) -> StoreError {
     StoreError::Unavailable(error.to_string())
 }
 
-/// The fault that a peer is told. An unexpected error is logged, because the fault does not carry its cause.
+/// Converts a store error into the fault sent to a client. Unexpected errors are logged, because the fault omits the
+/// cause.
 impl From<StoreError> for Fault {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::AlreadyPaired { since, last_seen } => {
                 Self::DeniedPairedElsewhere { since, last_seen }
             }
-            // It was open when this client began.
+            // The pairing offer was open when this client started, so its code has been used since.
             StoreError::NoOpenOffer => Self::Mistake(Mistake::CodeUsed),
             StoreError::NotPending | StoreError::UnknownClient => Self::DeniedUnknown,
             StoreError::TokenSpent => Self::DeniedToken,
@@ -195,7 +197,7 @@ impl From<StoreError> for Fault {
                 Self::PeerLimit("sample numbers are below 2^48 and go on from one to the next")
             }
             _ => {
-                // Log filters know this line as the ward's.
+                // Log under the ward's target, which existing log filters expect.
                 tracing::error!(target: "gateway_ward", %error, "storage");
                 Self::LocalStorage
             }

@@ -1,5 +1,5 @@
-//! Samples as versions before the files of blocks stored them: a row with JSON for each, in the tables `samples` and `batches`. They are read
-//! here until all are in files.
+//! Reads and migrates samples in the format of earlier releases: one JSON row per sample, in the tables `samples` and
+//! `batches`.
 
 use protocol::{
     id::{BootId, DeviceId, PatientId, Seq},
@@ -18,24 +18,24 @@ use crate::{
     },
 };
 
-/// Rows that go in one transaction: some milliseconds.
+/// Migrated rows deleted per transaction, which takes a few milliseconds.
 const AT_ONCE: u32 = 500;
-/// Rows that go into one file.
+/// Number of legacy rows migrated into one sample file.
 const IN_A_FILE: u32 = 20_000;
 
 impl ReadTx<'_> {
-    /// Rows from this cursor on are in files already.
+    /// Returns the cursor from which legacy sample rows have already been migrated into files.
     fn former_end(&self) -> Result<u64> {
         Ok(self.number("SELECT first FROM files ORDER BY run LIMIT 1", [])?.unwrap_or(u64::MAX))
     }
 
-    /// Up to `limit` rows after a cursor, in order.
+    /// Returns up to `limit` unmigrated samples after `cursor`, in order.
     pub(crate) fn former_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>> {
         let sql = "SELECT * FROM samples NOT INDEXED WHERE doctor = ?1 AND cursor > ?2 AND cursor < ?3 ORDER BY cursor LIMIT ?4";
         self.all(sql, params![Text(self.doctor), integer(cursor), integer(self.former_end()?), limit], row)
     }
 
-    /// Up to `limit` rows of a patient before a cursor, the newest first.
+    /// Returns up to `limit` of a patient's unmigrated samples before `cursor`, newest first.
     pub(crate) fn former_before(
         &self,
         patient: &PatientId,
@@ -49,7 +49,8 @@ impl ReadTx<'_> {
         )
     }
 
-    /// The row of this number in a series of a device, or else the last one before it.
+    /// Finds a device's legacy sample with this sequence number, or the closest earlier one in the same numbering
+    /// series.
     pub(crate) fn former_neighbour(
         &self,
         device: DeviceId,
@@ -81,7 +82,7 @@ impl ReadTx<'_> {
         }
     }
 
-    /// How many samples are in no file yet.
+    /// Returns the number of legacy samples that await migration.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -93,7 +94,7 @@ impl ReadTx<'_> {
         Ok(newest + 1 - oldest.unwrap_or(newest))
     }
 
-    /// Writes the newest rows that are in no file yet into one.
+    /// Writes the newest unmigrated samples into one sample file.
     pub(crate) fn pack_former(&self) -> Result<Option<Packed>> {
         let sql = "SELECT samples.*, batches.previous, batches.hash, batches.chain_ok FROM samples NOT INDEXED LEFT JOIN batches USING (batch)
                    WHERE cursor < ?1 ORDER BY cursor DESC LIMIT ?2";
@@ -109,7 +110,7 @@ impl ReadTx<'_> {
         if rows.len() == IN_A_FILE as usize
             && let Some((cut, ..)) = rows.last().cloned()
         {
-            // The next file has all of this batch, unless it is as long as a file.
+            // Leave a batch split by the row limit for the next file, unless it fills a whole file.
             let rest = rows.iter().rposition(|(batch, ..)| batch.row != cut.row);
             rows.truncate(rest.map_or(rows.len(), |rest| rest + 1));
         }
@@ -136,7 +137,8 @@ impl ReadTx<'_> {
                 received: last.received,
                 switched_on: switched_on(last),
                 chain_ok: batch.chain_ok,
-                // Which place the others had in their batch was not kept.
+                // The legacy tables did not store positions within a batch, so they are known only for complete
+                // batches.
                 place: (0, if is_whole { u8::try_from(samples.len()).unwrap_or_default() } else { 0 }),
                 repeated: 0,
                 previous: batch.previous,
@@ -146,7 +148,7 @@ impl ReadTx<'_> {
         packer.write(self)
     }
 
-    /// How far a device had come that has sent nothing since.
+    /// Reconstructs the upload state of a device that has sent nothing since the upgrade, from the legacy tables.
     pub(crate) fn former_sender(&self, device: DeviceId) -> Result<Sender> {
         let came = self.first(
             "SELECT seq, batch FROM high_water WHERE doctor = ?1 AND device = ?2",
@@ -163,7 +165,7 @@ impl ReadTx<'_> {
             let newest = Some(newest).filter(|_| series == sender.series);
             sender.ends.insert(series, End { newest: newest.max(last.as_ref().map(|last| last.seq)), last });
         }
-        // The upgrade cut off the acknowledgements of some: they come again.
+        // Load the latest batch hashes: the device resends batches whose acknowledgements the upgrade interrupted.
         let mut next = batch;
         while let Some(batch) = next.filter(|_| sender.hashes.len() < BY_HEART) {
             let link = self.first("SELECT hash, earlier FROM batches WHERE batch = ?1", [batch], |row| {
@@ -178,14 +180,14 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Counts the samples of a file for their devices, and keeps how far these had come before their rows go.
+    /// Saves each device's sample count and upload state for a migrated file, before the legacy rows are deleted.
     pub(crate) fn take_over_senders(&self, packed: &Packed) -> Result<()> {
         packed
             .counts()
             .try_for_each(|(device, samples)| self.save_sender(device, &self.sender(device)?, samples))
     }
 
-    /// Takes out some rows that are in files; whether there were any.
+    /// Deletes one batch of migrated legacy rows, and returns whether there were any.
     pub(crate) fn drop_former(&self) -> Result<bool> {
         let samples = "DELETE FROM samples WHERE cursor >= ?1
                        AND cursor >= (SELECT min(cursor) FROM (SELECT cursor FROM samples ORDER BY cursor DESC LIMIT ?2))";
@@ -200,7 +202,7 @@ impl WriteTx<'_> {
     }
 }
 
-/// What is known of a batch.
+/// A batch's hash chain data from the legacy `batches` table.
 #[derive(Clone)]
 struct Batch {
     row: i64,
@@ -214,7 +216,7 @@ fn switched_on(StoredSample { dated, sample, .. }: &StoredSample) -> Option<Swit
     Some(SwitchedOn { boot: sample.boot, at: UnixMillis(at) })
 }
 
-/// A series and the device's own number.
+/// Splits the `seq` column into the numbering series and the device's sequence number.
 fn number(row: &Row<'_>) -> rusqlite::Result<(u64, Seq)> {
     let seq = unsigned(row, "seq")?;
     Ok((seq >> NUMBER_BITS, Seq(seq & NUMBER)))

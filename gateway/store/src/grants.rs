@@ -1,4 +1,4 @@
-//! Who was given which patient.
+//! Stores which staff members and API tokens have access to which patients.
 
 use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
@@ -8,18 +8,19 @@ use crate::{
     column::{Millis, Text, optional_time, text, time},
 };
 
-/// The holder whose grant says that a patient is not the whole ward's. It outlasts the last real one, so that no revocation lets all in.
+/// Placeholder grant holder that marks a patient as restricted to a care team. It outlasts the last real grant, so that
+/// revoking one never opens access to the whole ward.
 pub const NOBODY: &str = "";
 
-/// Somebody has access to a patient.
+/// A staff member's or API token's access to one patient.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
     pub patient: PatientId,
-    /// The [`key`](super::staff::key) of a member's name, or of a token's.
+    /// The lookup [`key`](super::staff::key) of the staff member or API token.
     pub holder: String,
     pub since: UnixMillis,
     pub by: String,
-    /// Of an access that was taken in an emergency.
+    /// When an emergency access expires. `None` for a permanent grant.
     pub until: Option<UnixMillis>,
 }
 
@@ -40,7 +41,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// False if they had it for good already.
+    /// Stores an access grant. Returns false if the holder already had permanent access.
     ///
     /// # Errors
     /// If the store fails.
@@ -50,7 +51,8 @@ impl WriteTx<'_> {
         Ok(self.execute(sql, params![Text(patient), holder, Millis(*since), by, until.map(Millis)])? > 0)
     }
 
-    /// Without a holder: all of the patient. False if there was none.
+    /// Deletes one holder's grant for a patient, or all the patient's grants if `holder` is `None`. Returns whether any
+    /// existed.
     ///
     /// # Errors
     /// If the store fails.

@@ -1,5 +1,5 @@
-//! Samples as readers get them, wherever they lie: the latest in the table `recent`, then in files, and those of earlier versions that are
-//! in no file yet. All have a cursor; each is in one of these places.
+//! Reads samples from all three locations: the `recent` table, sample files, and unmigrated legacy tables. Every sample
+//! has a cursor and is read from exactly one location.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -18,34 +18,35 @@ use crate::{
     vitals::StoredSample,
 };
 
-/// Files that are looked at for the first one that has something of a time.
+/// Maximum number of sample files examined to find the first one covering a time.
 const FIRST: u32 = 1_000;
 
-/// Samples of a patient that came one after another, still sealed: reading them takes long, and needs no database.
+/// A patient's consecutively received samples, not yet decrypted. Decoding them is slow but needs no database
+/// connection.
 #[derive(Debug)]
 pub struct Stretch {
-    /// The cursor up to which it goes; `None`: there are no more.
+    /// The last cursor covered, or `None` if no more samples follow.
     pub until: Option<u64>,
     blocks: Vec<Sealed>,
     recent: Vec<Vec<u8>>,
 }
 
-/// A sample as it came.
+/// A sample with its source and arrival time.
 #[derive(Debug, Clone, Copy)]
 pub struct Came<'a> {
-    /// The device that took it.
+    /// The device that measured the sample.
     pub device: DeviceId,
-    /// When the gateway received it.
+    /// When the gateway received the sample.
     pub received: UnixMillis,
-    /// When it was taken, as far as that is known.
+    /// When the sample was measured, if known.
     pub taken: Option<UnixMillis>,
-    /// What was measured, without units.
+    /// The measured values, without units.
     pub sample: &'a Sample,
 }
 
 impl Stretch {
-    /// Gives `each` the samples that were taken since a time, in the order in which they came, with those of their quantities that are
-    /// wanted.
+    /// Passes the samples measured from `since` onwards to `each`, in arrival order and with only the wanted
+    /// quantities.
     ///
     /// # Errors
     /// [`crate::StoreError::Corrupt`], [`crate::StoreError::Damaged`].
@@ -70,8 +71,8 @@ impl Stretch {
         Ok(())
     }
 
-    /// Gives `each` the samples after a cursor that may be of a time, whole and in order. When it says `false` it gets the rest of that
-    /// piece and no more; then the last cursor.
+    /// Passes the samples after cursor `after` that may fall within `span` to `each`, in order. If `each` returns
+    /// false, finishes the current batch and returns its last cursor.
     pub(crate) fn samples(
         &self,
         after: u64,
@@ -88,7 +89,7 @@ impl Stretch {
         Ok(None)
     }
 
-    /// Those that may have something of a time, in the order in which they came.
+    /// Returns the stored batches that may overlap `span`, in arrival order.
     fn pieces<'a>(&'a self, blocks: &'a [Pieces], span: &Range<UnixMillis>) -> Result<Vec<(Head, &'a [u8])>> {
         let encoded = blocks.iter().flat_map(Pieces::encoded).chain(self.recent.iter().map(Vec::as_slice));
         let pieces = encoded.map(|piece| Ok((Head::of(piece)?, piece)));
@@ -100,7 +101,7 @@ impl Stretch {
 }
 
 impl StoredSample {
-    /// When it was taken, as far as that is known.
+    /// The best known measurement time: the device's, else the gateway's estimate, else the arrival time.
     #[must_use]
     pub fn taken(&self) -> UnixMillis {
         self.sample.taken.wall.or(self.dated).unwrap_or(self.received)
@@ -117,10 +118,11 @@ impl ReadTx<'_> {
         Ok(counted.unwrap_or_default() + self.former_left()?)
     }
 
-    /// Up to `limit` batches of a device that are stored whole and came after a cursor, as they came: an auditor can follow their chain.
+    /// Returns up to `limit` of a device's complete batches after `cursor`, exactly as received, so that an auditor can
+    /// verify their hash chain.
     ///
     /// # Errors
-    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if a file is.
+    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] for a corrupt sample file.
     pub fn batches_of(&self, device: DeviceId, cursor: u64, limit: usize) -> Result<Vec<VitalsBatch>> {
         let (mut found, mut after) = (Vec::new(), cursor);
         while found.len() < limit {
@@ -145,19 +147,19 @@ impl ReadTx<'_> {
         Ok(found)
     }
 
-    /// Up to this cursor, samples are in files, or in the tables of earlier versions.
+    /// Returns the cursor up to which samples are in files or legacy tables instead of the `recent` table.
     pub(crate) fn packed(&self) -> Result<u64> {
         Ok(self.number("SELECT packed FROM in_files", [])?.unwrap_or_default())
     }
 
-    /// The highest cursor that was ever given.
+    /// Returns the highest sample cursor ever assigned.
     pub(crate) fn last_cursor(&self) -> Result<u64> {
         let sql = "SELECT max(packed, given, coalesce((SELECT max(cursor) FROM recent), 0),
                               coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'samples'), 0)) AS last FROM in_files";
         Ok(self.number(sql, [])?.unwrap_or_default())
     }
 
-    /// Gives `piece` what a device sent lately, the last first, until it says `false`.
+    /// Visits one device's rows in `recent`, backwards from `cursor`, until the callback returns false.
     pub(crate) fn recent_of(
         &self,
         mut cursor: u64,
@@ -178,7 +180,7 @@ impl ReadTx<'_> {
         Ok(())
     }
 
-    /// Visits every recent piece of the devices that a patient has worn, including those of other wearers.
+    /// Visits the recent sample batches of every device that a patient has worn, including other wearers' batches.
     pub(crate) fn recent_of_wearables(
         &self,
         patient: &PatientId,
@@ -190,7 +192,7 @@ impl ReadTx<'_> {
         Ok(())
     }
 
-    /// Visits the recent pieces after a cursor in order, until `visit` returns `false`.
+    /// Visits the recent sample batches after `cursor` in order, until `visit` returns `false`.
     pub(crate) fn recent_after(
         &self,
         cursor: u64,
@@ -201,19 +203,19 @@ impl ReadTx<'_> {
         })
     }
 
-    /// The run of the first file after a cursor.
+    /// Returns the `run` (last cursor) of the first sample file after a cursor.
     fn next_run(&self, after: u64) -> Result<Option<u64>> {
         let sql = "SELECT run FROM files WHERE run > ?1 ORDER BY run LIMIT 1";
         self.number(sql, [integer(after)])
     }
 
-    /// The run of the first file after a cursor that has samples of a patient.
+    /// Returns the `run` (last cursor) of the first file after a cursor that has samples of this patient.
     pub(crate) fn next_run_of(&self, patient: &PatientId, after: u64) -> Result<Option<u64>> {
         let sql = "SELECT run FROM blocks WHERE patient = ?1 AND run > ?2 ORDER BY run LIMIT 1";
         self.number(sql, params![Text(patient), integer(after)])
     }
 
-    /// Whether something is missing among what came lately: a piece to which another one leads, or a device's last one.
+    /// Whether the `recent` table has lost a row: one that another row links to, or a device's latest.
     pub(crate) fn lost_piece(&self) -> Result<bool> {
         let packed = self.packed()?;
         let (mut last, mut is_lost) = (BTreeMap::new(), false);
@@ -247,7 +249,7 @@ impl ReadTx<'_> {
     /// The last `n` samples of a patient that were stored before `cursor`, the newest first.
     ///
     /// # Errors
-    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if a file is.
+    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] for a corrupt sample file.
     pub fn vitals_before(&self, patient: &PatientId, cursor: u64, n: u32) -> Result<Vec<StoredSample>> {
         let n = n as usize;
         let mut found = Vec::new();
@@ -283,13 +285,13 @@ impl ReadTx<'_> {
         Ok(found)
     }
 
-    /// A patient's blocks in the file of a run.
+    /// Returns a patient's blocks in the sample file identified by `run`.
     fn blocks_of(&self, patient: &PatientId, run: u64) -> Result<Vec<Block>> {
         let sql = "SELECT * FROM places WHERE patient = ?1 AND run = ?2";
         self.all(sql, params![Text(patient), integer(run)], block)
     }
 
-    /// Their samples.
+    /// Decodes a patient's samples from the file identified by `run`.
     fn of_run(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>> {
         let mut found = Vec::new();
         for block in self.blocks_of(patient, run)? {
@@ -300,11 +302,12 @@ impl ReadTx<'_> {
         Ok(found)
     }
 
-    /// Up to `limit` samples of a patient that were taken since a time and come before `until`, a time and a cursor; the newest first.
+    /// Returns up to `limit` of a patient's samples, newest first, from `since` up to but excluding the (time, cursor)
+    /// pair `until`.
     ///
     /// # Errors
-    /// [`crate::StoreError::BeingMoved`] if some may be among those of an earlier version; [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if
-    /// a file is.
+    /// [`crate::StoreError::BeingMoved`] if samples in the range await migration;
+    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] for a corrupt sample file.
     pub fn vitals_between(
         &self,
         patient: &PatientId,
@@ -333,13 +336,13 @@ impl ReadTx<'_> {
         }
     }
 
-    /// A cursor after which all samples of a patient came that were taken since a time.
+    /// Returns a cursor that precedes all of a patient's samples measured from `since` onwards.
     ///
     /// # Errors
     /// As [`Self::vitals_between`].
     pub fn came_after(&self, patient: &PatientId, since: UnixMillis) -> Result<u64> {
         self.require_migrated(since)?;
-        // What was taken later may have come earlier, from another device.
+        // A sample measured later may have arrived earlier, from another device.
         let sql = "SELECT min(run) AS run FROM
                    (SELECT run FROM hours WHERE patient = ?1 AND hour >= ?2 ORDER BY hour LIMIT ?3)";
         let first = self.value::<Option<i64>>(sql, params![Text(patient), integer(since.0 / HOUR), FIRST])?;
@@ -349,7 +352,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// The next samples of a patient that came after a cursor: some hour's.
+    /// Returns about an hour of a patient's samples after a cursor, not yet decrypted.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -370,7 +373,7 @@ impl ReadTx<'_> {
     /// Up to `limit` samples of all patients that were stored after `cursor` (0: from the first), in order.
     ///
     /// # Errors
-    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] if a file is.
+    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] for a corrupt sample file.
     pub fn outbox_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>> {
         let mut found = self.former_after(cursor, limit)?;
         let (limit, mut after) = (limit as usize, found.last().map_or(cursor, |last| last.cursor));
@@ -402,7 +405,8 @@ impl ReadTx<'_> {
     }
 }
 
-/// The newest samples of a time. Once it is full, older pieces are not decoded: an hour of an old device is 140 pages.
+/// Collects the newest samples in a time range. Once it is full, older batches are not decoded, because an hour from a
+/// legacy device would fill 140 pages.
 struct Page<'a> {
     patient: &'a PatientId,
     since: UnixMillis,
@@ -412,7 +416,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// Takes those of a piece's samples that were taken `within` these milliseconds.
+    /// Adds the samples of a stored batch that were measured `within` this range of Unix milliseconds.
     fn take(&mut self, piece: &[u8], within: Range<u64>) -> Result<()> {
         let within = within.start.max(self.since.0)..within.end.min(self.until.0.0.saturating_add(1));
         if Head::of(piece)?.is_of(UnixMillis(within.start), UnixMillis(within.end)) {

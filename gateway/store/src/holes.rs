@@ -1,6 +1,6 @@
-//! Gives the disk back what the database does not use any more. SQLite keeps such pages for later, and shortens its file only by writing
-//! all of it anew, for which a disk that is nearly full has no room. So holes are made where they were: the file keeps its length, not
-//! its size. SQLite never reads a free page before it has written it.
+//! Returns unused database space to the file system by punching holes at free pages. SQLite itself shrinks a file only
+//! by rewriting it, which a nearly full disk has no room for. Holes are safe, because SQLite never reads a free page
+//! before writing it.
 
 use std::{fs::File, time::Duration};
 
@@ -10,29 +10,30 @@ use rustix::fs::{FallocateFlags, fallocate};
 use crate::{Result, cipher::BUSY_LIMIT, error::unavailable};
 
 const PAGE: u64 = 4_096;
-/// Pages that are worth the trouble: 16 MB.
+/// Minimum number of newly freed pages worth reclaiming (16 MB).
 const ENOUGH: u64 = 4_096;
-/// Where the first page names the first one of the list of free pages.
+/// Offset in the database header of the first freelist page's number.
 const LIST: usize = 32;
 
-/// The holes of a database.
+/// Tracks the free database pages that have been returned to the file system.
 #[derive(Debug, Default)]
 pub(crate) struct Holes {
-    /// Stays open as long as the database: closing it would take SQLite's locks off the file.
+    /// The database file. It stays open, because closing it would release SQLite's POSIX locks.
     file: Option<File>,
-    /// Free pages that are holes already.
+    /// Number of free pages already returned to the file system.
     made: u64,
 }
 
 impl Holes {
-    /// Makes holes of the pages that became free, if they are many. The caller alone writes, and is between two transactions.
+    /// Punches holes at newly freed pages, if there are enough. Only the writer may call this, between transactions.
     pub(crate) fn make(&mut self, db: &Connection) -> Result<()> {
         let free = db.query_row("PRAGMA freelist_count", [], |row| row.get::<_, i64>(0))?.unsigned_abs();
         self.made = self.made.min(free);
         if free < self.made + ENOUGH {
             return Ok(());
         }
-        // A reader of an earlier state may still want them: then next time. The log must not bring them back either.
+        // Checkpoint first, so that the WAL cannot rewrite the pages. If a reader may still need them, try again next
+        // time.
         db.busy_timeout(Duration::ZERO)?;
         let is_read = db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0));
         db.busy_timeout(BUSY_LIMIT)?;
@@ -50,8 +51,8 @@ impl Holes {
             let Some(first) = together.first() else { continue };
             let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
             if let Err(error) = fallocate(&*file, flags, (first - 1) * PAGE, together.len() as u64 * PAGE) {
-                // Some file systems cannot; SQLite uses the pages again.
-                tracing::debug!(%error, "free pages of the database stay on the disk");
+                // Some file systems do not support holes. SQLite still reuses the free pages.
+                tracing::debug!(%error, "cannot return free database pages to the file system");
                 break;
             }
         }
@@ -60,7 +61,8 @@ impl Holes {
     }
 }
 
-/// At least so many of the pages that became free last. Some pages of the list hold the numbers of the others, and are left.
+/// Returns at least `count` of the most recently freed pages, if there are that many. Trunk pages are excluded, because
+/// they hold the freelist itself.
 pub(crate) fn newest_free(db: &Connection, count: u64) -> Result<Vec<u64>> {
     let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
     let mut read = |number: u32| page.query_row([number], |row| row.get::<_, Vec<u8>>(0));

@@ -1,4 +1,4 @@
-//! A hospital's devices: their keys, and the marks of their latest messages.
+//! Stores MQTT monitors, their keys and their replay protection windows.
 
 use std::collections::BTreeMap;
 
@@ -18,32 +18,33 @@ use crate::{
     column::{Millis, Text, optional_time, text, time},
 };
 
-/// Which of all keys that there ever were.
+/// Identifies a current or former MQTT monitor key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyNumber(i64);
 
-/// A device that has or had a key.
+/// A registered MQTT monitor, possibly revoked.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HospitalDevice {
-    /// As a wearable.
+    /// The device id under which the monitor is treated as a wearable.
     pub id: DeviceId,
-    /// `HOSPITAL_PATIENT`.
+    /// The monitor's name, in the form `HOSPITAL_PATIENT`.
     pub name: WearableName,
     pub key: (KeyNumber, Key),
-    /// The one before, and until when it is taken.
+    /// The previous key, which is accepted until `grace_until`.
     pub old: Option<(KeyNumber, Key)>,
     pub grace_until: Option<UnixMillis>,
     pub created: UnixMillis,
     pub rotated: Option<UnixMillis>,
     pub revoked: Option<UnixMillis>,
-    /// As its first message said: a name can be cut in two at any `_`.
+    /// The hospital named in the monitor's first message. `name` alone is ambiguous, because either part may contain
+    /// `_`.
     pub hospital: Option<String>,
-    /// Whether its patient came of a SIMULATED message, and nothing else came since.
+    /// Whether the monitor's patient was created by a SIMULATED message and has had no real data since.
     pub is_made_up: bool,
 }
 
 impl HospitalDevice {
-    /// For a file of keys.
+    /// Returns the monitor's entry for an exported key file.
     pub fn entry(&self) -> Entry {
         let Self { created, rotated, revoked, .. } = *self;
         Entry {
@@ -56,7 +57,7 @@ impl HospitalDevice {
     }
 }
 
-/// What a message changes in the window of its key.
+/// The changes that one message makes to its key's replay window.
 #[derive(Debug, Clone)]
 pub struct Marks {
     pub key: KeyNumber,
@@ -65,7 +66,7 @@ pub struct Marks {
 }
 
 impl ReadTx<'_> {
-    /// All.
+    /// Returns all MQTT monitors, including revoked ones.
     ///
     /// # Errors
     /// If the store fails.
@@ -79,7 +80,7 @@ impl ReadTx<'_> {
         self.first("SELECT * FROM hospital_devices_with_keys WHERE name = ?1", [Text(name)], device)
     }
 
-    /// The device that has or had a key.
+    /// Returns the name of the monitor that uses or used this key.
     ///
     /// # Errors
     /// If the store fails.
@@ -102,7 +103,7 @@ impl ReadTx<'_> {
         Ok(marks.into_iter().map(|(key, marks)| (key, Window::of(marks))).collect())
     }
 
-    /// Whether a device was ever given to somebody.
+    /// Whether a device was ever assigned to a patient.
     ///
     /// # Errors
     /// If the store fails.
@@ -112,7 +113,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// A key that was never there.
+    /// Stores a previously unused monitor key and initialises its replay window.
     ///
     /// # Errors
     /// If the store fails.

@@ -1,4 +1,5 @@
-//! Who this gateway is: its first keys and TLS certificate (later ones are in [`keys`](super::keys)). It does not make them.
+//! Stores the gateway's identity: its initial keys and TLS certificate. They are generated elsewhere, and rotated keys
+//! are in [`keys`](super::keys).
 
 use std::fmt;
 
@@ -18,11 +19,11 @@ use crate::{
 
 /// The gateway's own identity.
 pub struct StoredIdentity {
-    /// Ids and keys of the conversation.
+    /// The gateway's protocol ids and keys.
     pub keys: GatewayIdentity,
     /// The self-signed TLS certificate, DER.
     pub tls_certificate: Vec<u8>,
-    /// Its private key, PKCS #8 DER.
+    /// The TLS private key, PKCS #8 DER.
     pub tls_key: Zeroizing<Vec<u8>>,
 }
 
@@ -40,10 +41,10 @@ pub(crate) fn check_doctor(db: &Connection, doctor: &DoctorId) -> Result<()> {
 }
 
 impl ReadTx<'_> {
-    /// The gateway's identity; `None` before the first start is complete.
+    /// Returns the gateway's identity, or `None` before the first start is complete.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if a key is none.
+    /// [`StoreError::Damaged`] if a stored key is invalid.
     pub fn identity(&self) -> Result<Option<StoredIdentity>> {
         let sql = "SELECT * FROM identity WHERE doctor = ?1";
         let Some((gateway, patient, wearable, alerts, tls_spki, tls_certificate, tls_key)) =
@@ -72,7 +73,7 @@ impl ReadTx<'_> {
         Ok(Some(StoredIdentity { keys, tls_certificate, tls_key }))
     }
 
-    /// What browsers are shown; `None`: nothing yet.
+    /// Returns the web interface's TLS certificates, if they have been created.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -82,7 +83,7 @@ impl ReadTx<'_> {
         kept.map(|kept: Zeroizing<Vec<u8>>| postcard::from_bytes(&kept).map_err(damaged)).transpose()
     }
 
-    /// Whether browsers of the clinic's network are let in; `None`: nobody has said so.
+    /// Whether the web interface is open to the clinic's network, or `None` if this was never set.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -93,11 +94,10 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps the gateway's identity, once and for all: a second one is refused, since every client has pinned the
-    /// first.
+    /// Stores the gateway's identity. It cannot be replaced, because every client pins it.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if there is one.
+    /// [`StoreError::Damaged`] if an identity already exists.
     pub fn save_identity(&self, identity: &StoredIdentity) -> Result<()> {
         let StoredIdentity { keys, tls_certificate, tls_key } = identity;
         self.insert(
@@ -117,28 +117,28 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Keeps what browsers are shown: devices trust it from then on.
+    /// Stores the web interface's TLS certificates, so that browsers keep trusting them after a restart.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn save_certificates(&self, certificates: &Certificates) -> Result<()> {
         let kept = Zeroizing::new(postcard::to_allocvec(certificates).map_err(damaged)?);
         let sql = "UPDATE identity SET certificates = ?2 WHERE doctor = ?1";
         self.run(sql, params![Text(self.doctor), *kept])
     }
 
-    /// Forgets what browsers are shown: they are shown something new.
+    /// Deletes the web interface's TLS certificates, so that new ones are generated.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn forget_web_certificates(&self) -> Result<()> {
         self.run("UPDATE identity SET certificates = NULL WHERE doctor = ?1", [Text(self.doctor)])
     }
 
-    /// Lets browsers of the clinic's network in, or shuts them out.
+    /// Stores whether the web interface is open to the clinic's network.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn let_network_in(&self, on_network: bool) -> Result<()> {
         let sql = "UPDATE identity SET on_network = ?2 WHERE doctor = ?1";
         self.run(sql, params![Text(self.doctor), on_network])

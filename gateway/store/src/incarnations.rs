@@ -1,5 +1,5 @@
-//! Which life of the gateway this database lives, and whether another copy of it lives a later one. What a copy must not go on with
-//! ends where a life begins.
+//! Tracks the gateway's incarnation and whether a later one has superseded it. Each restore or failover starts an
+//! incarnation, which invalidates state that two copies must not share.
 
 use protocol::time::UnixMillis;
 use rusqlite::params;
@@ -9,20 +9,20 @@ use crate::{
     column::{Millis, Text, damaged, integer, time, unsigned},
 };
 
-/// Lives of a gateway, by when they began; 0: that of one which was never restored.
+/// Gateway incarnations, identified by start time. Zero is the original, before any restore or failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Incarnations {
-    /// The one that is lived here.
+    /// This gateway's incarnation.
     pub own: UnixMillis,
-    /// The latest that a client has shown; it may be an earlier one.
+    /// The latest incarnation reported by a peer. It may be older than this gateway's.
     pub latest: UnixMillis,
 }
 
 impl Incarnations {
-    /// Of a gateway that was never restored.
+    /// The state of a gateway that has never been restored or failed over.
     pub const FIRST: Self = Self { own: UnixMillis(0), latest: UnixMillis(0) };
 
-    /// Since when another copy is the gateway, if one is.
+    /// When another copy superseded this gateway, if one has.
     #[must_use]
     pub fn replaced_since(self) -> Option<UnixMillis> {
         Some(self.latest).filter(|latest| *latest > self.own)
@@ -30,7 +30,7 @@ impl Incarnations {
 }
 
 impl ReadTx<'_> {
-    /// The lives that are known here.
+    /// Returns this gateway's incarnation and the latest one it has seen.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -43,7 +43,7 @@ impl ReadTx<'_> {
         Ok(lives?.unwrap_or(Incarnations::FIRST))
     }
 
-    /// The files of samples that belong to a backup.
+    /// Lists the sample files recorded in a backup database.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -65,19 +65,19 @@ impl ReadTx<'_> {
     }
 }
 
-/// A file of samples that lies beside a backup.
+/// A sample file in a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopiedFile {
-    /// Its number and name.
+    /// The file's number, which is also its name.
     pub file: u64,
-    /// Its size.
+    /// The file's size in bytes.
     pub bytes: u64,
-    /// Its SHA-256.
+    /// The file's SHA-256 hash.
     pub hash: [u8; 32],
 }
 
 impl WriteTx<'_> {
-    /// A backup's database is a gateway's own from now on; these files of samples did not come with it.
+    /// Converts a backup database into a live one, removing references to the `lost` sample files.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -93,7 +93,7 @@ impl WriteTx<'_> {
         self.run("DELETE FROM copied_files", [])
     }
 
-    /// Keeps that a client has shown a life of this gateway.
+    /// Records an incarnation of this gateway reported by a peer.
     ///
     /// # Errors
     /// [`crate::StoreError::Unavailable`].
@@ -102,9 +102,10 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(self.doctor), Millis(began)])
     }
 
-    /// Begins a life that is later than all that are known: from now on clients follow this copy. Tokens and codes are worth nothing
-    /// any more, since another copy may have taken them; alerts and stored samples go on with numbers that it cannot have given.
-    /// Returns when the life began.
+    /// Starts an incarnation later than all known ones, so that clients follow this copy, and returns its start time.
+    ///
+    /// Session tokens and pairing codes are invalidated, because another copy may have consumed them. Alert and sample
+    /// numbers jump beyond any that it can have assigned.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`] if there is no gateway yet.
@@ -112,10 +113,11 @@ impl WriteTx<'_> {
         let sql =
             "UPDATE identity SET life = max(?2, life + 1, latest_life + 1) WHERE doctor = ?1 RETURNING life";
         let began = self.first(sql, params![Text(self.doctor), Millis(now)], |row| time(row, "life"))?;
-        let began = began.ok_or_else(|| damaged("a life without an identity"))?;
+        let began = began.ok_or_else(|| damaged("cannot start an incarnation because the gateway's identity is missing"))?;
         self.execute("DELETE FROM tokens", [])?;
         self.cancel_offers(now)?;
-        // Readers outside remember the last sample that they have: the next one has a higher number, of which no other copy was near.
+        // External consumers remember their last sample cursor, so continue far above any cursor that another copy has
+        // assigned.
         self.execute("UPDATE in_files SET given = max(given, ?1)", [Millis(began)])?;
         Ok(began)
     }

@@ -1,9 +1,9 @@
-//! What happened, for those who ask later and for readers that follow. Rows are only added, each with the transaction that did
-//! what it tells, and each carries the hash of the one before, so that a row that was changed or taken out shows. Each is a leaf of the
-//! `tree`, too, by which others can hold the gateway to it.
+//! The journal: an append-only audit log that integrations also follow. Each row is written in the transaction of the
+//! change it records. Rows are hash-chained to reveal changes and deletions, and each is a leaf of the Merkle `tree`,
+//! which third parties can verify.
 //!
-//! Up to some row this is the table `audit` of earlier versions, whose rows keep their formula. From there on a row's hash holds
-//! what it tells through a salted leaf: whoever erases the text later can leave the leaf, and the chain still holds.
+//! The oldest rows may be in the legacy `audit` table, with its original hash formula. Newer rows include their text in
+//! the chain through a salted hash, so the text could be erased without breaking the chain.
 
 use audit::VERSION;
 use crypto::sha256;
@@ -21,11 +21,11 @@ use crate::{
     column::{Millis, Text, integer, json, time, to_json, unsigned},
 };
 
-/// Rows that are followed at once; other lists come between.
+/// Journal rows verified per step, so that other queries can run in between.
 const VERIFIED_AT_ONCE: u32 = 5_000;
 
 impl ReadTx<'_> {
-    /// Up to `limit` rows after number `after` (0: from the first), in order.
+    /// Returns up to `limit` journal rows after number `after`, in order. Pass 0 to start at the beginning.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -38,7 +38,7 @@ impl ReadTx<'_> {
         Ok(entries)
     }
 
-    /// The last `limit` rows, the newest first.
+    /// Returns the last `limit` journal rows, newest first.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -51,10 +51,10 @@ impl ReadTx<'_> {
         Ok(entries)
     }
 
-    /// Follows the chain from the first row to the last.
+    /// Verifies the journal's whole hash chain.
     ///
     /// # Errors
-    /// [`StoreError::JournalBroken`] with the number of the first row that is not what was written.
+    /// [`StoreError::JournalBroken`] with the number of the first altered row.
     pub fn verify_journal(&self) -> Result<Chain> {
         let mut chain = Chain::default();
         while let Some(further) = self.verify_more(chain)? {
@@ -63,7 +63,7 @@ impl ReadTx<'_> {
         Ok(chain)
     }
 
-    /// Follows the chain a little further; `None` at its end.
+    /// Verifies the next part of the journal's hash chain. Returns `None` at the end.
     ///
     /// # Errors
     /// As [`Self::verify_journal`].
@@ -82,7 +82,7 @@ impl ReadTx<'_> {
         Ok((last.n > chain.n).then_some(last))
     }
 
-    /// Up to `limit` rows after number `after` as they lie on the disk, whatever was written into them.
+    /// Returns up to `limit` raw journal rows after number `after`, including malformed or altered ones.
     pub(crate) fn kept_after(&self, after: u64, limit: u32) -> Result<Vec<Kept>> {
         let last = "SELECT coalesce((SELECT n FROM audit WHERE n > ?1 ORDER BY n LIMIT 1),
                                     (SELECT n FROM journal WHERE n > ?1 ORDER BY n LIMIT 1)) - 1";
@@ -117,12 +117,12 @@ impl ReadTx<'_> {
         Ok(all)
     }
 
-    /// Row `n` as it is stored, if it exists.
+    /// Returns raw journal row `n`, if it exists.
     pub(crate) fn stored_row(&self, n: u64) -> Result<Option<Kept>> {
         Ok(self.kept_after(n.saturating_sub(1), 1)?.pop().filter(|kept| kept.n == n))
     }
 
-    /// How far a reader has said that it has come.
+    /// Returns the cursor that a consumer last acknowledged in a stream.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -135,7 +135,7 @@ impl ReadTx<'_> {
         self.number(sql, params![Text(self.doctor), reader, stream.name()])
     }
 
-    /// The highest number that a stream has given.
+    /// Returns the highest cursor assigned in the journal or sample stream.
     ///
     /// # Errors
     /// If the store fails.
@@ -149,7 +149,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// About how many samples were stored after a cursor. The numbers that the last restore skipped are not counted.
+    /// Estimates the number of samples stored after `cursor`, excluding the cursors skipped by the last restore.
     ///
     /// # Errors
     /// If the store fails.
@@ -162,7 +162,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Writes down what this transaction does.
+    /// Appends an event to the journal in the current transaction.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -174,7 +174,7 @@ impl WriteTx<'_> {
             found => found,
         };
         let ((last, before), planted) = (last.unwrap_or_default(), self.tree_size()?);
-        // The number of a row that somebody took off the end is not given again.
+        // Do not reuse the number of a row that was deleted from the end of the journal.
         let n = last.max(planted) + 1;
         let text = to_json(happening)?;
         let mut row = audit::Row { doctor: self.doctor.to_string(), time: now, salt: [0; 16], text };
@@ -188,7 +188,7 @@ impl WriteTx<'_> {
         if let JournalEvent::Restored { .. } = happening {
             self.execute("INSERT INTO restores VALUES (?1, ?2)", params![integer(n), Millis(now)])?;
         }
-        // Otherwise the tree is still taking in the past, and comes to this row by itself.
+        // If the Merkle tree is still backfilling older rows, it adds this row later.
         if planted + 1 == n { self.plant(n, Some(&row), happening.shown_to()) } else { Ok(()) }
     }
 
@@ -200,7 +200,8 @@ impl WriteTx<'_> {
         events.iter().try_for_each(|event| self.note(event, now))
     }
 
-    /// Writes down what could not be written at its time. A login whose commit took long may be there after all.
+    /// Appends an event whose original write failed or timed out. A login is skipped if its slow commit succeeded after
+    /// all.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -215,7 +216,7 @@ impl WriteTx<'_> {
         self.note(happening, at)
     }
 
-    /// Writes down how an update of a wearable ended, unless that was its last one's end, too.
+    /// Journals a wearable's firmware update result, unless it repeats the previous one.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -226,7 +227,7 @@ impl WriteTx<'_> {
         if last.is_some_and(|last| last.happening == *happening) { Ok(()) } else { self.note(happening, now) }
     }
 
-    /// How far a reader has come; a new one begins at the stream's end.
+    /// Registers a stream consumer and returns its cursor. A new consumer starts at the end of the stream.
     ///
     /// # Errors
     /// If the store fails.
@@ -237,10 +238,10 @@ impl WriteTx<'_> {
         Ok(cursor)
     }
 
-    /// A reader has dealt with all up to this number.
+    /// Records that a consumer has processed a stream up to `cursor`.
     ///
     /// # Errors
-    /// [`StoreError::NoSuchRow`] if there was none yet: the reader would miss all until then.
+    /// [`StoreError::NoSuchRow`] if `cursor` is beyond the end, which would make the consumer skip future rows.
     pub fn advance(&self, reader: &str, stream: Stream, cursor: u64) -> Result<()> {
         let last = self.end_of(stream)?;
         if cursor > last {
@@ -252,24 +253,25 @@ impl WriteTx<'_> {
     }
 }
 
-/// How far the chain was followed. Kept elsewhere, the last number and hash prove later that nothing was taken off the end.
+/// A verified position in the journal's hash chain. A copy stored elsewhere can later prove that the journal was not
+/// truncated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Chain {
-    /// The last row.
+    /// Number of the last verified row.
     pub n: u64,
-    /// Its hash.
+    /// Chain hash of the last verified row.
     pub hash: [u8; 32],
 }
 
-/// A row as it lies on the disk.
+/// A raw journal row, with the results of its integrity checks.
 pub(crate) struct Kept {
     pub(crate) n: u64,
-    /// One of the table `audit` has the JSON of [`JournalEvent::Audited`] as its text.
+    /// The row's content. For the legacy `audit` table, the text is the JSON of [`JournalEvent::Audited`].
     pub(crate) row: audit::Row,
     pub(crate) hash: [u8; 32],
-    /// Whether its text does not fit the hash beside it.
+    /// Whether the row's content does not match its stored hash.
     pub(crate) is_altered: bool,
-    /// Whether its hash does not go on from that of the row before.
+    /// Whether the row's hash does not chain from the previous row's.
     pub(crate) is_unlinked: bool,
 }
 
@@ -278,7 +280,7 @@ fn as_it_lies(row: &Row<'_>, salt: [u8; 16], text: String) -> audit::Row {
     audit::Row { doctor: row.get("doctor").unwrap_or_default(), time, salt, text }
 }
 
-/// Zeros for what is not of this length.
+/// Reads a fixed-size byte column, or returns zeros if its type or length is wrong.
 fn bytes<const N: usize>(row: &Row<'_>, column: impl RowIndex) -> [u8; N] {
     row.get(column).unwrap_or([0; N])
 }

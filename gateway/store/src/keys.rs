@@ -1,4 +1,5 @@
-//! Every key that the gateway has had to prove itself, by number, and which of them each client has pinned. It makes and uses none.
+//! Stores the gateway's current and former identity keys, and which of them each client has pinned. Keys are generated
+//! and used elsewhere.
 
 use std::fmt;
 
@@ -16,12 +17,13 @@ use crate::{
     column::{Millis, Text, damaged, integer, optional_time, text, unsigned},
 };
 
-/// What is secret of a key, and its certificate if it has one.
+/// A key's secret bytes and optional certificate.
 #[derive(Clone, Default)]
 pub struct KeyMaterial {
-    /// A seed; of the login keys both seeds, the patients' first; for TLS PKCS #8. Empty for keys that are kept where they are used.
+    /// The private key: one seed, two for login keys (the patient key's first), or PKCS #8 for TLS. Empty for keys
+    /// stored elsewhere.
     pub secret: Zeroizing<Vec<u8>>,
-    /// DER.
+    /// The key's certificate, DER.
     pub certificate: Option<Vec<u8>>,
 }
 
@@ -31,24 +33,24 @@ impl fmt::Debug for KeyMaterial {
     }
 }
 
-/// A key as it is kept.
+/// A stored gateway key.
 #[derive(Debug, Clone)]
 pub struct OwnKey {
-    /// 0 for the first of its name; later ones have higher numbers.
+    /// The key's number: 0 for the initial key of each kind, and higher for later ones.
     pub n: u64,
-    /// What it is for.
+    /// The key's purpose.
     pub name: KeyName,
-    /// `None`: at the first start.
+    /// When the key was created, or `None` for an initial key.
     pub made: Option<UnixMillis>,
-    /// Itself.
+    /// The key's secret and certificate.
     pub material: KeyMaterial,
 }
 
 impl OwnKey {
-    /// The Ed25519 key of its seed.
+    /// Builds the Ed25519 signing key from the stored seed.
     ///
     /// # Errors
-    /// [`crate::StoreError::Damaged`] if it is none.
+    /// [`crate::StoreError::Damaged`] if the secret is not a seed.
     pub fn signing_key(&self) -> Result<SigningKey> {
         let seed = self.material.secret.as_slice().try_into().map_err(damaged)?;
         Ok(SigningKey::from_secret(&Secret::new(seed)))
@@ -58,16 +60,16 @@ impl OwnKey {
 /// The numbers of the gateway's keys that a client has pinned.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Pins {
-    /// The login key, and with it the alert key.
+    /// Number of the pinned login key, which also determines the alert key.
     pub login: u64,
-    /// Nothing to a wearable.
+    /// Number of the pinned TLS key. Unused for wearables.
     pub tls: u64,
-    /// Whether its program takes new ones, and asks for its certificate by name.
+    /// Whether the client supports key rotation, and requests its pinned TLS certificate by name.
     pub takes_keys: bool,
 }
 
 impl ReadTx<'_> {
-    /// All keys but the first login keys, the oldest first.
+    /// Returns all gateway keys except the initial login keys, oldest first.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -87,7 +89,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Every alert key that there ever was, the newest first.
+    /// Returns all current and former alert signing keys, newest first.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -99,19 +101,19 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps a key beside those before it.
+    /// Stores a new gateway key, retaining its predecessors.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn add_key(&self, name: KeyName, key: &KeyMaterial, now: UnixMillis) -> Result<()> {
         let sql = "INSERT INTO own_keys VALUES (NULL, ?1, ?2, ?3, ?4)";
         self.run(sql, params![Text(name), Millis(now), *key.secret, key.certificate])
     }
 
-    /// Keeps what the client with this login key has pinned.
+    /// Stores which gateway keys the client with this login key has pinned.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn pin(&self, client: &ClientId, key: KeyId, pins: Pins) -> Result<()> {
         let Pins { login, tls, takes_keys } = pins;
         self.run(

@@ -1,4 +1,4 @@
-//! Old devices: their keys, whose they are, and from where their samples came.
+//! Stores legacy devices, their keys and the connections their samples arrived on.
 
 use std::net::SocketAddr;
 
@@ -11,33 +11,33 @@ use crate::{
     column::{Text, integer, text, unsigned},
 };
 
-/// An old device that this gateway knows or knew.
+/// A registered legacy device, possibly removed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LegacyDevice {
-    /// As a wearable.
+    /// The id under which the legacy device is treated as a wearable.
     pub id: DeviceId,
-    /// In its file of keys.
+    /// The device's name in its key file.
     pub name: WearableName,
-    /// `None`: it was removed.
+    /// The device's key, or `None` if the device was removed.
     pub key: Option<Key>,
 }
 
-/// A connection of an old device, as far as it was one patient's.
+/// A legacy device's connection, or the part of it that belongs to one patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LegacyConnection {
     pub device: DeviceId,
-    /// What all its samples have.
+    /// The boot id assigned to all samples from this connection.
     pub boot: BootId,
-    /// The number of its first sample.
+    /// Sequence number of the connection's first sample.
     pub first: Seq,
-    /// The device's end.
+    /// The device's socket address.
     pub source: SocketAddr,
-    /// The gateway's end.
+    /// The gateway's socket address.
     pub server: SocketAddr,
 }
 
 impl ReadTx<'_> {
-    /// All, by name.
+    /// Returns all legacy devices, ordered by name.
     ///
     /// # Errors
     /// If the store fails.
@@ -48,7 +48,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// The connection on which a sample came, and its device's name; `None`: it is no old device's.
+    /// Returns the device name and connection for a sample, or `None` if it is not from a legacy device.
     ///
     /// # Errors
     /// If the store fails.
@@ -67,7 +67,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// The number after the last that is stored of a device.
+    /// Returns the sequence number following a device's last stored sample.
     ///
     /// # Errors
     /// If the store fails.

@@ -1,42 +1,42 @@
-//! The gateway's memory: one encrypted SQLite database and the rules that keep it whole.
+//! The gateway's persistent storage: one encrypted SQLite database and its sample files.
 //!
-//! A caller gives [`Store::write`] a job; one writer thread runs the jobs that wait, each in its own savepoint, in
-//! one transaction, syncs once, and only then answers them all (**group commit**: persist, then answer). A job speaks
-//! to a [`WriteTx`], whose methods are the domain; no SQL leaves this folder. [`Store::read`] and [`Store::list`] run beside
-//! it, each on a connection of its own, and are given a [`ReadTx`], which cannot write.
+//! [`Store::write`] queues a job for the single writer thread. That thread runs the queued jobs in one transaction,
+//! each in its own savepoint, syncs once, and only then returns their results (**group commit**). A job calls domain
+//! methods on a [`WriteTx`], so all SQL stays in this crate. [`Store::read`] and [`Store::list`] run concurrently on
+//! their own connections, with a read-only [`ReadTx`].
 //!
-//! | for | file |
+//! | topic | module |
 //! |---|---|
-//! | the threads, group commit, health | `worker`, `pace` |
-//! | what vitals leave free on the disk | `reserve` |
-//! | damage, after an end that did not close the database | `check` |
-//! | key, durability, migrations | `cipher`, `migrations/` |
-//! | the database's key, and the recovery words | [`keyfile`], [`recovery`] |
-//! | what a full disk left unwritten | [`unrecorded`] |
-//! | what the database does not use any more | `holes` |
-//! | who the gateway is, and whether another copy is it now | [`identity`], [`incarnations`] |
-//! | who may log in, and how they came | [`clients`], [`offers`], [`tokens`], [`certificates`] |
-//! | old devices: their keys and connections | [`legacy`] |
-//! | a hospital's devices: their keys, and marks against replays | [`hospital`] |
-//! | who works here, on duty for whom, and tokens for other programs | [`staff`] |
-//! | samples: taking them in, and whose they are | [`vitals`], `wearers` |
-//! | samples: reading them, wherever they lie | [`history`] |
-//! | samples: how an hour went, to be drawn | [`drawn`] |
-//! | samples: for how long | [`retention`] |
-//! | samples: into files, and out of the tables of earlier versions | [`upkeep`], `piece`, `blocks`, `former` |
-//! | what wearables are told: settings, firmware | `wearables` |
-//! | alerts and receipts; drills | [`alerts`], [`drills`] |
-//! | alarms, and who took them | [`alarms`] |
-//! | what people observed | [`observations`] |
-//! | conversations with patients, their files, and who was given which patient | [`messages`], [`attachments`], [`grants`] |
-//! | all of one patient: for an export, and erasing it | [`record`], [`erasure`], `wipe` |
-//! | where staff are told of alarms, and their rotas | `channels` |
-//! | the backup: a second database that is kept equal | [`copy`] |
-//! | a second machine: its pages, who waits for it, and its secret | `mirror`, `partners` |
-//! | what happened, and how far readers outside have come | [`journal`] |
-//! | the proofs of that; searching it, and what leaves the disk | `tree`, [`audit`] |
+//! | threads, group commit, health | `worker`, `pace` |
+//! | reserved disk space | `reserve` |
+//! | integrity check after an unclean shutdown | `check` |
+//! | encryption, durability, migrations | `cipher`, `migrations/` |
+//! | database key and recovery key | [`keyfile`], [`recovery`] |
+//! | writes pending because the disk is full | [`unrecorded`] |
+//! | reclaiming free pages | `holes` |
+//! | gateway identity and incarnations | [`identity`], [`incarnations`] |
+//! | pairing and client credentials | [`clients`], [`offers`], [`tokens`], [`certificates`] |
+//! | legacy devices | [`legacy`] |
+//! | MQTT monitors and replay protection | [`hospital`] |
+//! | staff, duties and API tokens | [`staff`] |
+//! | samples: ingestion and attribution to patients | [`vitals`], `wearers` |
+//! | samples: queries | [`history`] |
+//! | samples: hourly trends | [`drawn`] |
+//! | samples: retention | [`retention`] |
+//! | samples: packing into files, and migration | [`upkeep`], `piece`, `blocks`, `former` |
+//! | wearable settings and firmware | `wearables` |
+//! | alerts, receipts and test broadcasts | [`alerts`], [`drills`] |
+//! | alarms | [`alarms`] |
+//! | manual observations | [`observations`] |
+//! | patient messages, attachments and care teams | [`messages`], [`attachments`], [`grants`] |
+//! | record export and erasure | [`record`], [`erasure`], `wipe` |
+//! | notification channels and rotas | `channels` |
+//! | backup database | [`copy`] |
+//! | page replication and the replica's pairing | `mirror`, `partners` |
+//! | journal and consumer cursors | [`journal`] |
+//! | journal proofs, search and archiving | `tree`, [`audit`] |
 //!
-//! It does not know sockets, sessions, clocks or what a value means for a patient. Next: [`WriteTx`].
+//! The store handles no sockets, sessions, clocks or clinical rules. Start reading at [`WriteTx`].
 
 pub mod alarms;
 pub mod alerts;
@@ -121,12 +121,12 @@ pub use self::{
     transaction::{ReadTx, WriteTx},
 };
 
-/// Jobs that may wait for each connection; a caller who comes later waits for a place.
+/// Job queue capacity per database connection. Callers wait while the queue is full.
 const QUEUE: usize = 1024;
-/// How many of them may be samples: for what is urgent there is always a place.
+/// Maximum number of queued sample writes, which leaves room for urgent jobs.
 const SAMPLES: usize = QUEUE / 2;
 
-/// What a write is for.
+/// How a write is scheduled and confirmed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Sort {
     Usual,
@@ -135,11 +135,11 @@ enum Sort {
     Here,
 }
 
-/// While it exists, a simulation's time stands still.
+/// Guard that pauses simulated time until it is dropped.
 pub type Stillness = Box<dyn Send>;
 
-/// A handle to the open database; clones share it. The last one that is dropped does what [`Store::close`] does, and
-/// blocks meanwhile.
+/// A shared handle to the open database. Dropping the last clone closes it like [`Store::close`], and blocks until
+/// done.
 #[derive(Debug, Clone)]
 pub struct Store {
     writes: mpsc::Sender<Option<Write>>,
@@ -152,24 +152,23 @@ pub struct Store {
     pace: Arc<Pace>,
     mirror: Arc<Mirror>,
     still: Option<fn() -> Stillness>,
-    /// Places for jobs that have time.
+    /// Limits the number of deferrable jobs in the write queue.
     places: Arc<Semaphore>,
     keep: Keep,
-    /// Held by whoever moves samples.
+    /// Lock that serialises packing, pruning and erasure of samples.
     alone: Arc<tokio::sync::Mutex<()>>,
     place: Arc<(PathBuf, Key)>,
-    // After the queues: a thread ends when they do.
+    // Declared after the queues, because the threads exit only once those are dropped.
     running: Arc<Running>,
 }
 
 impl Store {
-    /// Opens the database of `doctor` at `path`, or creates it, and starts its threads. Blocks on the disk.
-    /// The caller holds the lock of the data folder.
+    /// Opens or creates the database of `doctor` at `path`, and starts its threads. Blocks on disk I/O. The caller must
+    /// hold the data directory's lock.
     ///
     /// # Errors
-    /// [`StoreError::WrongKey`], [`StoreError::OtherDoctor`], [`StoreError::Newer`] if this database is not the one
-    /// that was meant; [`StoreError::Full`], [`StoreError::Unavailable`] or [`StoreError::Damaged`] if it cannot be
-    /// used now.
+    /// [`StoreError::WrongKey`], [`StoreError::OtherDoctor`] or [`StoreError::Newer`] if the database does not match;
+    /// [`StoreError::Full`], [`StoreError::Unavailable`] or [`StoreError::Damaged`] if it cannot be used now.
     pub fn open(path: &Path, key: &Key, doctor: &DoctorId) -> Result<Self> {
         let check = Check::due(path);
         let writer = cipher::writer(path, key)?;
@@ -234,25 +233,25 @@ impl Store {
         })
     }
 
-    /// A handle for a simulation: its jobs take none of its time, however busy this machine is.
+    /// Returns a handle whose jobs take no simulated time, regardless of machine load.
     #[must_use]
     pub fn in_no_time(self, still: fn() -> Stillness) -> Self {
         Self { still: Some(still), ..self }
     }
 
-    /// A handle that keeps samples for so long.
+    /// Returns a handle with the given sample retention periods.
     #[must_use]
     pub fn keeping(self, keep: Keep) -> Self {
         Self { keep, ..self }
     }
 
-    /// Runs `job` in the next transaction and returns what it gave, **after** that transaction is on the disk, and
-    /// on that of a second machine that is in step. A job that fails leaves nothing behind and does not touch those beside it. A caller who stops waiting does not
-    /// stop the job.
+    /// Runs `job` in the next transaction, and returns its result **after** the commit is durable locally and on an
+    /// in-sync replica. A failed job is rolled back without affecting others. Dropping the future does not cancel a
+    /// queued job.
     ///
     /// # Errors
-    /// Those of the job; [`StoreError::Full`] or [`StoreError::Unavailable`] if its transaction could not be
-    /// committed; [`StoreError::Panicked`]; [`StoreError::Closed`].
+    /// The job's error; [`StoreError::Full`] or [`StoreError::Unavailable`] if its transaction could not be committed;
+    /// [`StoreError::Panicked`]; [`StoreError::Closed`].
     pub async fn write<T, F>(&self, job: F) -> Result<T>
     where
         F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
@@ -261,7 +260,8 @@ impl Store {
         self.submit(job, Sort::Usual, Duration::ZERO).await
     }
 
-    /// As [`Self::write`], for an emergency: it does not wait for a second machine, which gets it as soon as anything else.
+    /// Like [`Self::write`], but does not wait for the replica's confirmation. Used for emergency broadcasts; the write
+    /// is still replicated.
     ///
     /// # Errors
     /// If the store fails.
@@ -273,9 +273,8 @@ impl Store {
         self.submit(job, Sort::Here, Duration::ZERO).await
     }
 
-    /// As [`Self::write`], but up to `patience` may pass before the job begins, so that others join its transaction: what a commit
-    /// writes besides their rows is written once for all. It begins at once with a job that has no patience, or when there is room for
-    /// no more.
+    /// Like [`Self::write`], but the job may be delayed by up to `patience` to share the commit overhead with others.
+    /// It starts earlier if an urgent job arrives or the group is full.
     ///
     /// # Errors
     /// As [`Self::write`].
@@ -288,8 +287,8 @@ impl Store {
         self.submit(job, Sort::Samples, patience).await
     }
 
-    /// As [`Self::write`], but a job whose caller went away before it began is not begun: behind a slow disk, a login that was
-    /// given up must not take effect.
+    /// Like [`Self::write`], but skips the job if the caller stops waiting before it starts. A login abandoned because
+    /// of a slow disk must not take effect.
     ///
     /// # Errors
     /// As [`Self::write`].
@@ -307,7 +306,7 @@ impl Store {
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());
-        // A gateway that knows that it is replaced still keeps its own journal.
+        // A gateway that knows it is superseded may still write its own journal.
         let may_be_refused = sort == Sort::Samples || self.mirror.step() != Step::Refused;
         let (sender, answer) = oneshot::channel();
         let job = Box::new(move |ledger: Result<&WriteTx<'_>>| {
@@ -316,13 +315,13 @@ impl Store {
             }
             let beside = ledger.as_ref().ok().copied();
             let result = ledger.and_then(|ledger| ledger.in_savepoint(job));
-            // Each place in the source that writes has a type of its own.
+            // Each closure has a unique type, so its `TypeId` identifies the call site.
             let kind = beside.map(|ledger| (TypeId::of::<F>(), ledger.device()));
             let fault = result.as_ref().err().filter(|error| error.reveals().is_some()).cloned();
-            // A caller who went away is not owed an answer.
+            // Ignore a send failure: the caller has stopped waiting.
             Done { kind, fault, answer: Box::new(|committed| drop(sender.send(committed.and(result)))) }
         });
-        // A simulation's time does not pass while it waits.
+        // Never delay a job in a simulation, where time is paused while the job waits.
         let is_urgent = patience.is_zero() || self.still.is_some();
         let due = if is_urgent { Duration::ZERO } else { self.pace.now() + patience };
         self.enqueue(Some(Write { due, job })).await?;
@@ -332,15 +331,15 @@ impl Store {
             && !both.await
             && may_be_refused
         {
-            // It is on this disk, where nobody will look for it.
+            // The write is committed only on this superseded primary, so report it as failed.
             return Err(StoreError::Unavailable(
-                "the second machine has taken over, and does not have this; do it there".into(),
+                "the replica has taken over and does not have this change; repeat it there".into(),
             ));
         }
         Ok(done)
     }
 
-    /// The writer rests while all that wait have time and there is room for more: only who changes that wakes it.
+    /// Queues a write. The writer thread is woken early only for an urgent job or a full group.
     async fn enqueue(&self, write: Option<Write>) -> Result<()> {
         let is_urgent = write.as_ref().is_none_or(|write| write.due.is_zero());
         self.writes.send(write).await.map_err(|_| StoreError::Closed)?;
@@ -350,10 +349,11 @@ impl Store {
         Ok(())
     }
 
-    /// Looks something up for a login or an alert, in one snapshot of what is committed. It must be short: others wait.
+    /// Runs a latency-sensitive read, such as for a login or alert, in one snapshot. Keep it short, because it blocks
+    /// other reads.
     ///
     /// # Errors
-    /// Those of the job; [`StoreError::Panicked`]; [`StoreError::Closed`].
+    /// The job's error; [`StoreError::Panicked`]; [`StoreError::Closed`].
     pub async fn read<T, F>(&self, job: F) -> Result<T>
     where
         F: FnOnce(&ReadTx<'_>) -> Result<T> + Send + 'static,
@@ -362,11 +362,10 @@ impl Store {
         self.read_on(&self.reads, job).await
     }
 
-    /// Reads a list for a person or a script, in one snapshot of what is committed. However long it takes, only other lists
-    /// wait.
+    /// Runs a potentially slow read, such as a listing, in one snapshot. It blocks only other calls to this method.
     ///
     /// # Errors
-    /// Those of the job; [`StoreError::Panicked`]; [`StoreError::Closed`].
+    /// The job's error; [`StoreError::Panicked`]; [`StoreError::Closed`].
     pub async fn list<T, F>(&self, job: F) -> Result<T>
     where
         F: FnOnce(&ReadTx<'_>) -> Result<T> + Send + 'static,
@@ -388,32 +387,33 @@ impl Store {
         answer.await.map_err(|_| StoreError::Closed)?
     }
 
-    /// Whether the last write reached the disk. It changes with the writes: callers go on trying, and the first
-    /// that works says [`StoreHealth::Ok`]. It ends when the store is closed.
+    /// Watches storage health, which reflects the last write. It returns to [`StoreHealth::Ok`] when a retry succeeds.
+    /// The channel closes with the store.
     #[must_use]
     pub fn health(&self) -> watch::Receiver<StoreHealth> {
         self.health.clone()
     }
 
-    /// Changes whenever something was written.
+    /// Returns a watch channel that is notified after every commit.
     #[must_use]
     pub fn commits(&self) -> watch::Receiver<()> {
         self.commits.clone()
     }
 
-    /// What is known of the database's content. It is checked in the background if its last user did not close it.
+    /// Watches the database's integrity status. A check runs in the background after an unclean shutdown.
     #[must_use]
     pub fn integrity(&self) -> watch::Receiver<Integrity> {
         self.integrity.clone()
     }
 
-    /// What the longest commit of the last minute took, or has taken so far: how slow the disk is.
+    /// Returns the longest commit duration in the last minute, including a commit in progress, as a measure of disk
+    /// latency.
     #[must_use]
     pub fn longest_commit(&self) -> Duration {
         self.pace.longest()
     }
 
-    /// Waits until one of the threads has ended: after [`Self::close`], or because it panicked.
+    /// Waits until any store thread exits, after [`Self::close`] or a panic.
     pub async fn ended(&self) {
         tokio::select! {
             () = self.writes.closed() => {}
@@ -423,15 +423,15 @@ impl Store {
         }
     }
 
-    /// Takes no more jobs, does those that wait, moves the log into the database, and closes it. Later calls through
-    /// other handles are answered [`StoreError::Closed`].
+    /// Finishes the queued jobs, checkpoints the WAL and closes the database. Later calls through other handles fail
+    /// with [`StoreError::Closed`].
     pub async fn close(mut self) {
-        // A queue that is gone was closed before.
+        // Ignore send failures, which mean that the store is already closed.
         self.reads.send(None).await.ok();
         self.lists.send(None).await.ok();
         self.upkeep.send(None).await.ok();
         self.enqueue(None).await.ok();
-        // The writer thread drops the health's sender last of all.
+        // Wait for the health channel to close, which is the writer thread's last action.
         while self.health.changed().await.is_ok() {}
     }
 }

@@ -1,4 +1,4 @@
-//! Conversations with patients: signed entries in the order in which they came, and what became of each.
+//! Stores conversations with patients: signed entries in arrival order, with their delivery and read status.
 
 use protocol::{
     consult::{Attachment, Body, Cursor, Entry},
@@ -12,17 +12,17 @@ use crate::{
     column::{Millis, Text, integer, optional_time, text, time, unsigned},
 };
 
-/// In the place of a computer's key: it went as a notice, to a program that has no conversations.
+/// Placeholder client key for a message delivered as a notice, to a patient client that does not support conversations.
 pub const NOTICE: &[u8] = &[];
 
-/// An entry, and what became of it.
+/// A conversation entry with its delivery and read status.
 #[derive(Debug, Clone)]
 pub struct Message {
     pub cursor: Cursor,
-    /// When it came here.
+    /// When the gateway stored the message.
     pub time: UnixMillis,
     pub entry: Entry,
-    /// The only one that gets it, or [`NOTICE`].
+    /// The key of the only patient client allowed to receive the message, or [`NOTICE`].
     pub computer: Option<Vec<u8>>,
     pub delivered: Option<UnixMillis>,
     pub read: Option<UnixMillis>,
@@ -31,18 +31,18 @@ pub struct Message {
     pub withdrawn: Option<UnixMillis>,
 }
 
-/// What somebody has of a conversation, for [`WriteTx::mark`].
+/// How far a patient client has received and read a conversation, for [`WriteTx::mark`].
 #[derive(Debug, Clone, Copy)]
 pub struct Marks<'a> {
     pub computer: &'a [u8],
-    /// Only entries from this number on.
+    /// The first message number that the update applies to.
     pub first: u64,
     pub delivered: u64,
     pub read: u64,
 }
 
 impl ReadTx<'_> {
-    /// Where a conversation ends.
+    /// Returns the cursor of the last entry in a patient's conversation.
     ///
     /// # Errors
     /// If the store fails.
@@ -65,7 +65,7 @@ impl ReadTx<'_> {
         self.first(sql, params![Text(patient), id.as_bytes()], message)
     }
 
-    /// The last ones before a number, the newest first.
+    /// Returns up to `most` of a patient's messages numbered below `before`, newest first.
     ///
     /// # Errors
     /// If the store fails.
@@ -74,7 +74,8 @@ impl ReadTx<'_> {
         self.all(sql, params![Text(patient), integer(before), most], message)
     }
 
-    /// The next ones for a computer. It gets nothing that another one has had: whoever can pair a computer must not read the past by that.
+    /// Returns the next messages for a patient client. Messages delivered to another client are excluded, so that
+    /// pairing a new one does not expose the history.
     ///
     /// # Errors
     /// If the store fails.
@@ -90,7 +91,7 @@ impl ReadTx<'_> {
         self.all(sql, params![Text(patient), integer(after), computer, most], message)
     }
 
-    /// The oldest since then that is on no computer of the patient.
+    /// Returns the oldest message from `since` onwards that has not reached any of the patient's clients.
     ///
     /// # Errors
     /// If the store fails.
@@ -100,7 +101,7 @@ impl ReadTx<'_> {
         self.first(sql, params![Text(patient), Millis(since)], message)
     }
 
-    /// Numbers and ids of one side's entries that the other has not read, in order.
+    /// Returns the numbers and ids of unread messages from the patient or from staff, in order.
     ///
     /// # Errors
     /// If the store fails.
@@ -112,7 +113,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// The number of the patient's first that nobody at the clinic has read.
+    /// Returns the number of the patient's first message that staff have not read.
     ///
     /// # Errors
     /// If the store fails.
@@ -122,7 +123,7 @@ impl ReadTx<'_> {
         self.number(sql, [Text(patient)])
     }
 
-    /// Since when patients wait for an answer: one, or all.
+    /// Returns the time of the oldest unanswered question, for one patient or for each.
     ///
     /// # Errors
     /// If the store fails.
@@ -133,13 +134,13 @@ impl ReadTx<'_> {
         self.all(sql, between, |row| Ok((text(row, "patient")?, time(row, "time")?)))
     }
 
-    /// When the clinic wrote its last message, if the patient has not read that. Earlier ones are not looked for: what a replaced computer
-    /// never showed would stand for good.
+    /// Returns the time of the latest staff message if the patient has not read it. Earlier ones are ignored, because
+    /// those sent to a replaced computer would stay unread forever.
     ///
     /// # Errors
     /// If the store fails.
     pub fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>> {
-        /// Entries at the end of the conversation.
+        /// Number of entries searched at the end of the conversation.
         const LOOKED_AT: u32 = 20;
         let sql = "SELECT number FROM messages INDEXED BY unread_messages
                    WHERE patient = ?1 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL LIMIT 1";
@@ -154,7 +155,7 @@ impl ReadTx<'_> {
         Ok(last.filter(|last| last.read.is_none()).map(|last| last.entry.content().time))
     }
 
-    /// How many entries a patient has sent since then, counted up to `most`, and how many bytes of files with these.
+    /// Counts a patient's messages after `since`, up to `most`, and sums their attachment sizes.
     ///
     /// # Errors
     /// If the store fails.
@@ -182,7 +183,8 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Adds an entry that is not there, with all that follows from it; `computer`: the one that it comes from. Gives its number.
+    /// Appends a new conversation entry, applies its attachment or withdrawal, and returns its number. `computer` is
+    /// the sending patient client, if any.
     ///
     /// # Errors
     /// If the store fails.
@@ -234,7 +236,8 @@ impl WriteTx<'_> {
         unfinished.map_or(Ok(()), |upload| self.give_up_file(&upload))
     }
 
-    /// What was read, up to `seen`, is answered by this message; 0: it needs no answer. Gives how many.
+    /// Marks the patient's read questions up to `seen` as answered by message `number`, or as needing no answer if that
+    /// is 0. Returns how many changed.
     ///
     /// # Errors
     /// If the store fails.
@@ -244,7 +247,7 @@ impl WriteTx<'_> {
         self.execute(sql, params![Text(patient), integer(number), integer(seen)])
     }
 
-    /// Keeps what a patient's computer has, and what the patient has read. Gives whether either is news.
+    /// Stores a patient client's delivery and read positions. Returns whether each of the two changed anything.
     ///
     /// # Errors
     /// If the store fails.
@@ -265,7 +268,7 @@ impl WriteTx<'_> {
         Ok([has_changed(has, delivered)?, has_changed(saw, read)?])
     }
 
-    /// Somebody at the clinic has read the patient's entries of these numbers; false if others had before.
+    /// Marks a range of the patient's messages as read by a staff member. Returns false if all were already read.
     ///
     /// # Errors
     /// If the store fails.

@@ -1,4 +1,4 @@
-//! What people observed of patients, with who and when. Rows are only added.
+//! Stores manual observations of patients, with their author and time. The table is append-only.
 
 use alarms::{Alarm, Condition, ENTERED_WITHIN};
 use gateway_model::{news2::Total, observation::Observation};
@@ -11,28 +11,29 @@ use crate::{
     record::observed,
 };
 
-/// Among so many, each sign that people observe has been.
+/// Number of recent observations loaded per patient, which should cover every manually observed sign.
 pub const LAST: u32 = 100;
 
-/// What somebody observed of a patient at a moment.
+/// A set of manual observations of a patient at one time.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Observed {
-    /// Of whom.
+    /// The observed patient.
     pub patient: PatientId,
-    /// When.
+    /// When the observations were recorded.
     pub at: UnixMillis,
-    /// Who did.
+    /// The staff member who recorded the observations.
     pub by: String,
-    /// What.
+    /// The observed values.
     pub observation: Observation,
-    /// The score that it gave, if nothing was missing.
+    /// The resulting NEWS2 score, if all parameters were available.
     pub score: Option<Total>,
-    /// Who said that it was entered by mistake.
+    /// The staff member who withdrew the observations as entered in error.
     pub withdrawn_by: Option<String>,
 }
 
 impl ReadTx<'_> {
-    /// The last of what was observed of a patient since then, in order, with their numbers. Whatever a later version wrote that cannot be read is left out.
+    /// Returns a patient's latest observations from `since` onwards, oldest first, with their numbers. Rows that this
+    /// version cannot parse are skipped.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -44,7 +45,8 @@ impl ReadTx<'_> {
         Ok(rows.into_iter().rev().flatten().collect())
     }
 
-    /// Whether an alarm got its urgency from an observation that was withdrawn, and did not outlast that.
+    /// Whether an alarm got its priority from an observation that was later withdrawn, and cleared no later than that
+    /// withdrawal.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -65,10 +67,10 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps what somebody observed.
+    /// Stores a set of manual observations.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_observed(&self, observed: &Observed) -> Result<()> {
         let Observed { patient, at, by, observation, score, .. } = observed;
         self.insert(
@@ -84,10 +86,10 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Keeps that an observation of this patient was a mistake.
+    /// Marks a patient's observation as entered in error.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn withdraw_observed(
         &self,
         patient: &PatientId,

@@ -1,5 +1,5 @@
-//! Open invitations to pair. A guess at an offer's code is spent here, and committed, before the gateway answers it;
-//! an offer serves one client once. It does not draw codes or run the PAKE.
+//! Stores single-use pairing offers. Each attempt at an offer's code is counted and committed before the gateway
+//! responds. Code generation and the PAKE happen elsewhere.
 
 use protocol::{
     credential::ClientKind,
@@ -20,26 +20,26 @@ use crate::{
 /// An offer to pair one client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offer {
-    /// What a person carries to the client. Its selector tells open offers apart.
+    /// The pairing code entered on the client. Its public selector identifies the offer.
     pub code: PairingCode,
-    /// The kind of client that it is for.
+    /// The kind of client that may use the offer.
     pub kind: ClientKind,
-    /// The patient, or the one who will wear the device.
+    /// The patient who will use the client or wear the device.
     pub patient: PatientId,
-    /// Whether it may take the place of the patient's active client.
+    /// Whether the new client may replace the patient's active client.
     pub replaces: bool,
-    /// When it was made.
+    /// When the offer was created.
     pub created: UnixMillis,
-    /// The first moment at which it is closed.
+    /// The first moment at which the offer is no longer valid.
     pub expires: UnixMillis,
-    /// Guesses that remain.
+    /// Number of attempts at the code remaining.
     pub tries_left: u8,
-    /// The network that a wearable is given with its grant.
+    /// Wi-Fi credentials to send to a wearable when it pairs.
     pub network: Option<NetworkCredentials>,
 }
 
 impl ReadTx<'_> {
-    /// The offers that can still be used, the oldest first.
+    /// Returns the pairing offers that can still be used, oldest first.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -50,14 +50,14 @@ impl ReadTx<'_> {
         self.all(sql, params![Text(self.doctor), Millis(now)], offer)
     }
 
-    /// The row and the patient of the open offer under which `client` may be enrolled.
+    /// Returns the row id and patient of the open pairing offer that `client` may use.
     pub(crate) fn open_offer_for(
         &self,
         client: &ClientId,
         selector: Selector,
         now: UnixMillis,
     ) -> Result<(i64, PatientId)> {
-        // Its last guess may have been the right one.
+        // Do not check `tries_left`, because the final attempt may have been the correct one.
         let open = self.first(
             "SELECT offer, patient FROM offers
              WHERE doctor = ?1 AND selector = ?2 AND kind = ?3 AND outcome IS NULL AND expires > ?4",
@@ -70,7 +70,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Opens an offer. Those that have expired are closed on the way.
+    /// Creates a pairing offer, and closes expired ones.
     ///
     /// # Errors
     /// [`StoreError::AlreadyPaired`] if the patient has an active client that the offer does not replace;
@@ -106,7 +106,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Closes the offers that have expired: their passwords and networks are forgotten, with the enrolments that hang on them.
+    /// Closes expired pairing offers, deleting their passwords, Wi-Fi credentials and pending enrolments.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -116,8 +116,8 @@ impl WriteTx<'_> {
         self.close_offers(sql, [Millis(now)])
     }
 
-    /// Takes one guess off the open offer `selector` and gives the offer, with the guesses that then remain. `None`
-    /// if none is open or no guess remains.
+    /// Consumes one attempt of the pairing offer `selector` and returns the updated offer, or `None` if it is closed or
+    /// has no attempts left.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -128,7 +128,7 @@ impl WriteTx<'_> {
         self.first(sql, params![Text(self.doctor), Text(selector), Millis(now)], offer)
     }
 
-    /// Gives a guess back that was none: the client knew the code.
+    /// Refunds a pairing attempt after the client proved that it knew the code.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -137,7 +137,7 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(self.doctor), Text(selector)])
     }
 
-    /// Closes all open offers for a patient's clients.
+    /// Cancels all open pairing offers for a patient.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -147,14 +147,14 @@ impl WriteTx<'_> {
         self.close_offers(sql, params![Text(self.doctor), Text(patient), Millis(now)])
     }
 
-    /// Closes all open offers.
+    /// Cancels all open pairing offers.
     pub(crate) fn cancel_offers(&self, now: UnixMillis) -> Result<()> {
         let sql = "UPDATE offers SET outcome = 'cancelled', closed_at = ?1, password = NULL, ssid = NULL, passphrase = NULL
                    WHERE outcome IS NULL";
         self.close_offers(sql, [Millis(now)])
     }
 
-    /// Closes the open offer `selector`; for whom it was, `None` if there is none.
+    /// Cancels the open pairing offer `selector`, and returns its client kind and patient if it existed.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -173,7 +173,7 @@ impl WriteTx<'_> {
         Ok(cancelled)
     }
 
-    /// Closes the open offer with this very code, if there is one.
+    /// Cancels the open pairing offer with exactly this code, if there is one.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -185,7 +185,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Closes an offer under which a client was enrolled.
+    /// Marks a pairing offer as used after a client has enrolled with it.
     pub(crate) fn use_up_offer(&self, offer: i64, now: UnixMillis) -> Result<()> {
         let sql = "UPDATE offers SET outcome = 'used', closed_at = ?2, password = NULL, ssid = NULL, passphrase = NULL WHERE offer = ?1";
         self.close_offers(sql, params![offer, Millis(now)])

@@ -1,11 +1,11 @@
-//! What the bridge to a region's centre asks besides the two streams.
+//! Queries for the link to the central server, beyond reading the journal and sample streams.
 
 use rusqlite::params;
 
 use crate::{ReadTx, Result, WriteTx, column::Text};
 
 impl ReadTx<'_> {
-    /// The readers whose names begin so.
+    /// Lists the journal consumers whose names start with `begin`.
     ///
     /// # Errors
     /// If the store fails.
@@ -16,7 +16,7 @@ impl ReadTx<'_> {
         Ok(all)
     }
 
-    /// Up to this cursor, retention may have thinned or deleted samples.
+    /// Returns the cursor up to which retention may have downsampled or deleted samples.
     ///
     /// # Errors
     /// If the store fails.
@@ -30,7 +30,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Nobody waits for this reader any more.
+    /// Deletes a stream consumer's cursors, so that it no longer holds back archiving.
     ///
     /// # Errors
     /// If the store fails.

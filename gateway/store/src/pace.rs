@@ -1,4 +1,4 @@
-//! How slow the disk is, and how many wait for it.
+//! Measures commit latency and the length of the write queue.
 
 use std::{
     sync::{
@@ -11,7 +11,7 @@ use std::{
 use host::{Clock, lock};
 use protocol::time::Monotonic;
 
-/// How long a commit is remembered.
+/// The period over which the longest commit is tracked.
 const MEMORY: Duration = Duration::from_secs(60);
 
 /// Measures commits, and counts the jobs that wait for one.
@@ -31,17 +31,17 @@ impl Pace {
         self.clock.elapsed()
     }
 
-    /// One more job waits; gives how many did before.
+    /// Counts a newly queued job, and returns the previous queue length.
     pub(crate) fn wait(&self) -> usize {
         self.waiting.fetch_add(1, Ordering::AcqRel)
     }
 
-    /// One waits no longer.
+    /// Removes a job that is starting from the queue count.
     pub(crate) fn begin(&self) {
         self.waiting.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// Does a commit and remembers how long it took.
+    /// Runs a commit and records its duration.
     pub(crate) fn measure<T>(&self, commit: impl FnOnce() -> T) -> T {
         lock(&self.commits).begun = Some(self.clock.now().mono);
         let done = commit();
@@ -49,7 +49,7 @@ impl Pace {
         done
     }
 
-    /// What the longest commit of the last minute took, or has taken so far.
+    /// Returns the longest commit duration in the last minute, including a commit in progress.
     pub(crate) fn longest(&self) -> Duration {
         lock(&self.commits).longest(self.clock.now().mono)
     }
@@ -57,9 +57,9 @@ impl Pace {
 
 #[derive(Debug, Default)]
 struct Commits {
-    /// The one that is under way.
+    /// Start time of the commit in progress.
     begun: Option<Monotonic>,
-    /// When one ended and how long it took, oldest first, without those that a later one outlasted.
+    /// End times and durations of recent commits, oldest first. An entry is dropped once a later commit takes as long.
     past: Vec<(Monotonic, Duration)>,
 }
 
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_commit_is_known_for_a_minute_and_while_it_lasts() {
+    fn longest_commit_covers_last_minute_and_current_commit() {
         let at = |seconds: u64| Monotonic(seconds * 1_000);
         let mut commits = Commits::default();
         assert_eq!(commits.longest(at(0)), Duration::ZERO);
@@ -93,9 +93,9 @@ mod tests {
             (meanwhile.as_secs(), commits.longest(at(ended)).as_secs())
         };
         assert_eq!(commit(10, 15), (5, 5));
-        assert_eq!(commit(20, 22), (5, 5), "a shorter one hides no longer one");
+        assert_eq!(commit(20, 22), (5, 5), "a shorter commit does not hide a longer one");
         assert_eq!(commit(30, 31), (5, 5));
-        assert_eq!(commits.longest(at(80)).as_secs(), 2, "the first is forgotten");
+        assert_eq!(commits.longest(at(80)).as_secs(), 2, "the first commit has left the window");
         assert_eq!(commits.longest(at(100)), Duration::ZERO);
     }
 }

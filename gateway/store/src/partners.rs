@@ -1,12 +1,12 @@
-//! The other machines of this gateway: the second, which follows it, and the one whose place it took. The second finds its own secret
-//! here, too, since its database is a copy of this one.
+//! Stores the gateway's replication peers: its replica and the primary it superseded. The replica reads its own secret
+//! from the replicated copy of this table.
 
 use crypto::{Secret, purpose};
 use rusqlite::params;
 
 use crate::{ReadTx, Result, WriteTx};
 
-/// What another machine is to this one.
+/// A replication peer's role: the replica (`Second`) or the superseded primary (`Former`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Second,
@@ -24,7 +24,7 @@ impl Role {
 
 #[derive(Debug)]
 pub struct Partner {
-    /// Where the second is called; where the former one calls.
+    /// For a replica, the address to connect to. For a superseded primary, the local address on which to listen for it.
     pub address: String,
     pub secret: Secret<purpose::PartnerKey>,
 }

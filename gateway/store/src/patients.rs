@@ -1,4 +1,5 @@
-//! Who is a patient here, and who was. A patient is there before anything of theirs is paired, and stays known after the discharge.
+//! Stores current and former patients. A patient can exist before any device is paired, and is retained after
+//! discharge.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ use crate::{
 };
 
 impl ReadTx<'_> {
-    /// Those who are here, by id.
+    /// Returns the currently admitted patients, ordered by id.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -28,7 +29,8 @@ impl ReadTx<'_> {
         self.all(sql, [], person)
     }
 
-    /// The monitoring state of the present patients. One that cannot be parsed is left out, and rebuilt from new readings.
+    /// Returns each admitted patient's saved monitoring state. State that cannot be parsed is omitted, and is rebuilt
+    /// from new readings.
     ///
     /// # Errors
     /// If the store fails.
@@ -39,7 +41,7 @@ impl ReadTx<'_> {
         Ok(rows.into_iter().filter_map(|(patient, state)| Some((patient, state?))).collect())
     }
 
-    /// Their ids alone: an emergency waits for it.
+    /// Returns only the ids of admitted patients. This must be fast, because emergency broadcasts wait for it.
     ///
     /// # Errors
     /// If the store fails.
@@ -48,7 +50,8 @@ impl ReadTx<'_> {
         self.all(sql, [], |row| text(row, "patient"))
     }
 
-    /// Up to `limit` of all who are or were patients, by id, after this one (empty: from the first).
+    /// Returns up to `limit` current or former patients with ids after `id`, in order. An empty `id` starts at the
+    /// beginning.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -57,7 +60,7 @@ impl ReadTx<'_> {
         self.all(sql, params![id, limit], person)
     }
 
-    /// Who is or was a patient under this id.
+    /// Returns the current or former patient with this id.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -65,7 +68,7 @@ impl ReadTx<'_> {
         self.first("SELECT * FROM patients WHERE patient = ?1", [Text(patient)], person)
     }
 
-    /// Whether this is or was a patient here.
+    /// Whether this id belongs to a current or former patient.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -73,7 +76,7 @@ impl ReadTx<'_> {
         self.exists("SELECT 1 FROM patients WHERE patient = ?1", [Text(patient)])
     }
 
-    /// Patients whose ids are this one but for capitals, also those who were erased.
+    /// Returns the patient ids that equal this one ignoring case, including erased patients.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -83,7 +86,7 @@ impl ReadTx<'_> {
         self.all(sql, [Text(patient)], |row| text(row, "patient"))
     }
 
-    /// An id that nobody has or had: the first of P001, P002, .. where no longer one is taken.
+    /// Returns a never-used patient id from P001, P002 and so on, normally the one after the highest in use.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -95,7 +98,7 @@ impl ReadTx<'_> {
             let offered = "SELECT 1 FROM offers INDEXED BY open_offers WHERE outcome IS NULL AND patient = ?1 COLLATE NOCASE";
             Ok::<_, StoreError>(self.exists(sql, [id(n)])? || self.exists(offered, [id(n)])?)
         };
-        // Nobody counts those who were here in all the years.
+        // Use exponential and binary search to avoid scanning years of former patients.
         let (mut taken, mut free) = (0, 1);
         while is_taken(free)? {
             (taken, free) = (free, free.saturating_mul(2));
@@ -119,7 +122,7 @@ impl ReadTx<'_> {
         Ok((has_computer, wearables))
     }
 
-    /// What the clinic is called, and its telephone number.
+    /// Returns the clinic's name and telephone number.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -132,10 +135,10 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps what is known of somebody, in place of what was.
+    /// Inserts or updates a patient.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_person(&self, person: &Person) -> Result<()> {
         let Person { patient, details, admitted, standby, discharged, limits, low_oxygen } = person;
         self.run(
@@ -163,7 +166,8 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(patient), json])
     }
 
-    /// Makes somebody a patient, unless they are one. Whoever comes gets the alerts to all that still matter.
+    /// Admits a patient unless already admitted, and adds them as a recipient of the ward-wide alerts that are still
+    /// valid.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -182,7 +186,7 @@ impl WriteTx<'_> {
         Ok(person)
     }
 
-    /// Alerts to all that have neither expired nor been called off, nor call another one off.
+    /// Returns the ward-wide alerts that are not expired, not cancelled and not cancellations themselves.
     fn valid_for_all(&self, now: UnixMillis) -> Result<Vec<AlertId>> {
         let sql = "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2 AND cancels IS NULL
                      AND NOT EXISTS (SELECT 1 FROM alerts AS later
@@ -192,10 +196,10 @@ impl WriteTx<'_> {
         Ok(for_all.map(protocol::alert::Alert::id).collect())
     }
 
-    /// Keeps what the clinic is called.
+    /// Stores the clinic's name and telephone number.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn name_clinic(&self, name: Option<&str>, phone: Option<&str>) -> Result<()> {
         let sql = "UPDATE identity SET clinic = ?2, phone = ?3 WHERE doctor = ?1";
         self.run(sql, params![Text(self.doctor), name, phone])
@@ -203,12 +207,12 @@ impl WriteTx<'_> {
 }
 
 fn person(row: &Row<'_>) -> rusqlite::Result<Person> {
-    // A ward does not stand still over a name that cannot be read.
+    // Unreadable patient details must not stop the ward.
     let details = serde_json::from_str(row.get_ref("details")?.as_str()?).unwrap_or_else(|error| {
-        tracing::error!(%error, "what is known of a patient cannot be read");
+        tracing::error!(%error, "a patient's details cannot be read");
         Details::default()
     });
-    // Without them the usual ones hold.
+    // Fall back to the default alarm limits if the stored ones are unreadable.
     let limits = serde_json::from_str(row.get_ref("limits")?.as_str()?).unwrap_or_else(|error| {
         tracing::error!(%error, "a patient's limits cannot be read");
         Limits::default()
@@ -220,7 +224,7 @@ fn person(row: &Row<'_>) -> rusqlite::Result<Person> {
         admitted: time(row, "admitted")?,
         standby: optional_time(row, "standby")?,
         discharged: optional_time(row, "discharged")?,
-        // An order that cannot be read is none.
+        // Treat an unreadable order for a lower oxygen target as absent.
         low_oxygen: lenient_json(row, "low_oxygen")?,
     })
 }

@@ -1,4 +1,5 @@
-//! What is kept of a batch: the samples that are one patient's, with all that is needed to give the batch back as it came.
+//! The stored form of a sample batch, called a piece: one patient's samples from the batch, with enough metadata to
+//! reconstruct it as received.
 
 use std::borrow::Cow;
 
@@ -16,16 +17,16 @@ use crate::{
     vitals::{StoredSample, SwitchedOn},
 };
 
-/// What is read of a piece to see whether the rest is wanted.
+/// A stored batch's header, which is read first to decide whether to decode the samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Head {
-    /// The cursor of its last new sample; a piece without any has a number of its own.
+    /// Cursor of the last new sample. A piece with only duplicates gets a cursor of its own.
     pub(crate) cursor: u64,
-    /// The device's piece before this one; 0: none.
+    /// Cursor of the device's previous stored piece, or 0 if there is none.
     pub(crate) earlier: u64,
-    /// When its first sample was taken, in milliseconds since 1970.
+    /// The earliest sample's measurement time, in Unix milliseconds.
     first: u64,
-    /// How much later its last one was.
+    /// Milliseconds from the earliest to the latest sample.
     span: u64,
 }
 
@@ -36,36 +37,38 @@ impl Head {
         Self { cursor, earlier, first, span: last - first }
     }
 
+    /// Decodes only the header of a stored sample batch.
+    ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub(crate) fn of(piece: &[u8]) -> Result<Self> {
         postcard::take_from_bytes(piece).map(|(head, _)| head).map_err(damaged)
     }
 
-    /// Whether samples of it were taken since a time and before another.
+    /// Whether the samples' time range overlaps `since..until`.
     pub(crate) const fn is_of(&self, since: UnixMillis, until: UnixMillis) -> bool {
         self.first < until.0 && self.first + self.span >= since.0
     }
 }
 
-/// Neighbours in a batch that belong to one patient and one series. Its form on the disk is this one for good: what has another one
-/// lies in another column or kind of file.
+/// Consecutive samples of a batch that share a patient and numbering series. The encoding must never change: a new
+/// format needs a new column or file type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Piece<'a> {
     pub(crate) head: Head,
     pub(crate) device: DeviceId,
     pub(crate) patient: PatientId,
-    /// The series that its numbers belong to.
+    /// The numbering series of the samples. A new series starts when a device reuses sequence numbers.
     pub(crate) series: u64,
     pub(crate) received: UnixMillis,
     pub(crate) switched_on: Option<SwitchedOn>,
-    /// Whether the batch followed one that was stored.
+    /// Whether the batch's hash chain continued from a stored batch.
     pub(crate) chain_ok: bool,
-    /// Its first sample's place in the batch, and how many the batch had.
+    /// The first sample's index in the original batch, and that batch's length.
     pub(crate) place: (u8, u8),
-    /// A bit for each sample that had come before, the first one's lowest. It is not counted again.
+    /// Bit mask of duplicate samples, which are not counted again. Bit 0 is the first sample.
     pub(crate) repeated: u64,
-    /// The batch's link to the one before; `None` in a block, where that is the piece before.
+    /// Hash of the previous batch. Omitted in a sample file if that batch is the preceding piece.
     pub(crate) previous: Option<[u8; 32]>,
     pub(crate) samples: Cow<'a, [Sample]>,
 }
@@ -83,25 +86,25 @@ impl Piece<'_> {
         postcard::from_bytes(bytes).map_err(damaged)
     }
 
-    /// Whose an encoded one is, without reading its samples.
+    /// Reads the patient id from an encoded piece without decoding its samples.
     pub(crate) fn whose(bytes: &[u8]) -> Result<PatientId> {
         let ((_, _, patient), _) =
             postcard::take_from_bytes::<(Head, DeviceId, _)>(bytes).map_err(damaged)?;
         Ok(patient)
     }
 
-    /// What stays of it when its patient is erased: its place among its device's pieces.
+    /// Removes an erased patient's samples, leaving a placeholder that preserves the device's chain of pieces.
     pub(crate) fn emptied(self) -> Self {
         let head = Head { first: 0, span: 0, ..self.head };
         Self { head, switched_on: None, repeated: 0, previous: None, samples: Vec::new().into(), ..self }
     }
 
-    /// How many of its samples arrived for the first time.
+    /// Counts the samples that are not duplicates.
     pub(crate) fn new_count(&self) -> u64 {
         (0..self.samples.len()).filter(|at| self.repeated >> at & 1 == 0).count() as u64
     }
 
-    /// Those samples as readers get them, in order.
+    /// Returns the samples that are not duplicates, in order and with their cursors.
     pub(crate) fn into_stored(self) -> impl Iterator<Item = StoredSample> {
         let mut cursor = self.head.cursor - self.new_count();
         let Piece { device, patient, received, switched_on, repeated, samples, .. } = self;
@@ -113,7 +116,7 @@ impl Piece<'_> {
         })
     }
 
-    /// The batch as it came, if this is all of it.
+    /// Reconstructs the batch as received, if this piece holds all of it.
     pub(crate) fn batch(&self) -> Option<VitalsBatch> {
         let is_whole = self.place.0 == 0 && usize::from(self.place.1) == self.samples.len();
         self.previous
@@ -122,7 +125,7 @@ impl Piece<'_> {
     }
 }
 
-/// A `Piece` where nobody needs its texts: they are bytes that are read over.
+/// A faster view of a `Piece` that skips its strings instead of decoding them.
 #[derive(Deserialize)]
 pub(crate) struct Bare<'a> {
     _head: Head,
@@ -158,7 +161,7 @@ struct BareQuantity<'a> {
 }
 
 #[derive(Deserialize)]
-#[expect(dead_code, reason = "a text is read over")]
+#[expect(dead_code, reason = "the string is only skipped during decoding")]
 enum BareCode<'a> {
     Mdc(u32),
     Loinc(&'a [u8]),
@@ -171,7 +174,7 @@ impl<'a> Bare<'a> {
         postcard::from_bytes(bytes).map_err(damaged)
     }
 
-    /// The samples that came with it for the first time, with the wanted quantities. None has a unit, and none a LOINC code.
+    /// Returns the non-duplicate samples with only the wanted quantities. Units and LOINC-coded quantities are omitted.
     pub(crate) fn new_samples(self, is_wanted: impl Fn(&Code) -> bool) -> impl Iterator<Item = Sample> {
         let repeated = self.repeated;
         let new = self.samples.into_iter().enumerate().filter(move |(at, _)| repeated >> at & 1 == 0);
@@ -189,7 +192,7 @@ impl<'a> Bare<'a> {
     }
 }
 
-/// When a sample was taken, as far as that is known.
+/// The best known measurement time: the device's, else the gateway's estimate, else the arrival time.
 pub(crate) fn taken(sample: &Sample, switched_on: Option<SwitchedOn>, received: UnixMillis) -> UnixMillis {
     let dated = switched_on.and_then(|switched_on| switched_on.date(sample));
     sample.taken.wall.or(dated).unwrap_or(received)
@@ -202,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_piece_without_its_texts_says_the_same() {
+    fn decoding_without_strings_matches_full_decoding() {
         let sample = |seq| Sample {
             seq: Seq(seq),
             boot: BootId(3),

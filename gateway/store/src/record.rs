@@ -1,4 +1,4 @@
-//! All that there is of one patient, the oldest first and a page at a time, for an export.
+//! Reads all of one patient's data for an export, oldest first and page by page.
 
 use std::ops::Range;
 
@@ -21,17 +21,17 @@ use crate::{
     vitals::StoredSample,
 };
 
-/// Rows of a page.
+/// Number of rows per page.
 const PAGE: u32 = 500;
-/// Each may have a few minutes of ECG.
+/// Number of alarms per page. It is small because each may have minutes of ECG.
 const ALARMS: u32 = 50;
-/// Of a time with more hours than these, all files of the patient are looked at.
+/// If a period has data in this many hours or more, all of the patient's sample files are scanned.
 const HOURS: u32 = 10_000;
 
-/// From when, and before when.
+/// A time range with an inclusive start and an exclusive end.
 pub type Span = Range<UnixMillis>;
 
-/// A computer or a wearable that is or was a patient's.
+/// A computer or wearable, and the period for which it was assigned to a patient.
 #[derive(Debug, Clone)]
 pub struct Had {
     pub client: ClientId,
@@ -40,16 +40,17 @@ pub struct Had {
     pub until: Option<UnixMillis>,
 }
 
-/// An alert to a patient, and when it was known to be on their computer, and to be read.
+/// An alert sent to a patient, with the times of its delivery and read receipts.
 pub type Sent = (Alert, Option<UnixMillis>, Option<UnixMillis>);
 
-/// A way through those samples of a patient and a time that were there when it began, in the order in which they came. They may go into
-/// files meanwhile.
+/// Iterates in arrival order over a patient's samples in a time range, as of the start of the scan. It stays valid
+/// while samples are moved into files.
 #[derive(Debug, Clone)]
 pub struct Walk {
     patient: PatientId,
     span: Span,
-    /// Cursors: how far it is, where it ends, and files on its way that have nothing of its time.
+    /// The scan's current cursor. `last` is its end, and `needless` covers files that have no samples in the time
+    /// range.
     after: u64,
     last: u64,
     needless: Range<u64>,
@@ -61,7 +62,7 @@ impl Walk {
         self.after >= self.last
     }
 
-    /// What comes next, still sealed.
+    /// Loads the next group of samples, not yet decrypted.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -69,7 +70,7 @@ impl Walk {
         view.stretch(&self.patient, self.after)
     }
 
-    /// Gives `each` the samples of that stretch until it has had about so many. What cannot be read is passed over.
+    /// Passes roughly `most` samples from `stretch` to `each`. The scan advances past unreadable data.
     ///
     /// # Errors
     /// [`crate::StoreError::Corrupt`], [`crate::StoreError::Damaged`].
@@ -93,8 +94,10 @@ impl Walk {
 }
 
 impl ReadTx<'_> {
+    /// Starts a scan of a patient's samples in a time range.
+    ///
     /// # Errors
-    /// [`crate::StoreError::BeingMoved`] if some may be among the samples of an earlier version; [`crate::StoreError::Damaged`].
+    /// [`crate::StoreError::BeingMoved`] if samples in the range await migration; [`crate::StoreError::Damaged`].
     pub fn walk(&self, patient: &PatientId, span: Span) -> Result<Walk> {
         self.require_migrated(span.start)?;
         let sql = "SELECT first, run FROM hours JOIN files USING (run) WHERE patient = ?1 AND hour BETWEEN ?2 AND ?3 LIMIT ?4";
@@ -122,7 +125,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// What the journal alone knows, after a row.
+    /// Returns a page of the patient's events that only the journal records, after row `after`.
     ///
     /// # Errors
     /// If the store fails.
@@ -132,7 +135,7 @@ impl ReadTx<'_> {
         self.all(sql, params![Text(patient), integer(after), PAGE], entry)
     }
 
-    /// Observations, each with its number, after one of a time and a number.
+    /// Returns a page of a patient's observations with their numbers, after the (time, number) pair `after`.
     ///
     /// # Errors
     /// If the store fails.
@@ -148,7 +151,8 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Alarms that were on in a time, after a number; `None`: it cannot be read.
+    /// Returns a page of a patient's alarms active during `span`, numbered above `after`. An unreadable alarm is
+    /// `None`.
     ///
     /// # Errors
     /// If the store fails.
@@ -164,7 +168,8 @@ impl ReadTx<'_> {
         self.all(sql, asked, |row| Ok((unsigned(row, "alarm")?, episode(row)?)))
     }
 
-    /// Those to a patient among the next alerts after an id and before a time, and the last of all these. Ids begin with their time.
+    /// Scans a page of alerts between id `after` and time `until`; ids sort by time. Returns those sent to the patient,
+    /// and the last id scanned.
     ///
     /// # Errors
     /// If the store fails.
@@ -181,7 +186,7 @@ impl ReadTx<'_> {
         Ok((self.sent_to(patient, &ids)?, ids.last().copied()))
     }
 
-    /// Those of these alerts that were for a patient.
+    /// Returns the alerts among `ids` that were sent to the patient, with their receipt times.
     ///
     /// # Errors
     /// If the store fails.
@@ -203,7 +208,7 @@ impl ReadTx<'_> {
     }
 }
 
-/// A row of `observations`, with its number.
+/// Decodes an observation row and its number.
 pub(crate) fn observed(patient: &PatientId, row: &Row<'_>) -> rusqlite::Result<(u64, Observed)> {
     let observed = Observed {
         patient: patient.clone(),

@@ -1,5 +1,5 @@
-//! The recovery key: twelve words on paper that open the backup when nothing else is left. The gateway keeps only what is made of
-//! them.
+//! The recovery key: twelve words, held on paper, that decrypt the backup if the gateway is lost. The gateway retains
+//! only a key derived from them.
 
 use std::str::FromStr;
 
@@ -9,60 +9,60 @@ use rand_core::CryptoRng;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// Of a recovery key: 128 bits and a checksum of 4.
+/// Number of words in a recovery key, encoding 128 bits and a 4-bit checksum.
 pub const WORDS: usize = 12;
-/// Words of a saved page that are looked through.
+/// Maximum number of words searched for the recovery key in a saved page.
 const MOST: usize = 1_000;
-/// So many letters tell all words of the list apart.
+/// Prefix length that uniquely identifies every word in the BIP 39 list.
 const TELLING: usize = 4;
 
-/// What a person keeps on paper.
+/// The secret that the administrator writes down to be able to restore a backup.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RecoveryKey(Secret<purpose::RecoveryKey, 16>);
 
-/// Why a text is no recovery key.
+/// The reason an input is not a valid recovery key.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NoRecoveryKey {
     /// There are too many words, or too few.
-    #[error("a recovery key has {WORDS} words, and these are {0}")]
+    #[error("a recovery key has {WORDS} words, but the input has {0}")]
     Count(usize),
-    /// No recovery key has this word.
-    #[error("word {number}, \"{word}\", is in no recovery key{}", .meant.map_or_else(String::new, |meant| format!("; is it \"{meant}\"?")))]
+    /// A word is not in the recovery key word list.
+    #[error("word {number}, \"{word}\", is not a recovery key word{}", .meant.map_or_else(String::new, |meant| format!("; is it \"{meant}\"?")))]
     Unknown {
-        /// Its place, from 1.
+        /// The word's position, starting at 1.
         number: usize,
-        /// As it was typed.
+        /// The word as typed.
         word: String,
-        /// The word that begins like it.
+        /// A suggested valid word with the same prefix.
         meant: Option<&'static str>,
     },
-    /// All are words of recovery keys, but not of one.
+    /// All words are valid, but the checksum does not match.
     #[error(
-        "these words do not belong together: one is not what was written down, or two have changed places"
+        "these words do not form a valid recovery key: a word is wrong, or the order has changed"
     )]
     Checksum,
 }
 
 impl RecoveryKey {
-    /// Draws one.
+    /// Generates a random recovery key.
     #[must_use]
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         Self(Secret::generate(rng))
     }
 
-    /// As the store keeps it until it was shown.
+    /// Builds a recovery key from its stored secret.
     #[must_use]
     pub const fn from_secret(secret: Secret<purpose::RecoveryKey, 16>) -> Self {
         Self(secret)
     }
 
-    /// What the store keeps until it was shown.
+    /// The raw secret, which is stored until the administrator has a copy of the key.
     #[must_use]
     pub const fn secret(&self) -> &Secret<purpose::RecoveryKey, 16> {
         &self.0
     }
 
-    /// Its words, with a blank between them.
+    /// Returns the key's words, separated by spaces.
     #[must_use]
     #[expect(clippy::expect_used, clippy::missing_panics_doc, reason = "the length is fixed at compile time")]
     pub fn words(&self) -> Zeroizing<String> {
@@ -76,13 +76,14 @@ impl RecoveryKey {
         text
     }
 
-    /// The key of the backup's database.
+    /// Derives the encryption key of the backup database.
     #[must_use]
     pub fn copy_key(&self) -> Secret<purpose::DatabaseKey> {
         Prk::extract(b"vitalward recovery key", &[self.0.expose()]).expand("backup database", &[])
     }
 
-    /// Reads a file that somebody has saved it in, in whichever encoding: the words need ASCII alone, and have it in all of them.
+    /// Parses a recovery key from a saved file in any encoding. The words are ASCII, so dropping zero bytes is enough
+    /// for UTF-16.
     ///
     /// # Errors
     /// As [`Self::from_str`].
@@ -115,8 +116,8 @@ impl RecoveryKey {
 impl FromStr for RecoveryKey {
     type Err = NoRecoveryKey;
 
-    /// As people type what they have written down: in capitals or not, with numbers, lines and marks between the words, and of each
-    /// word at least its first four letters; or the whole page that `gateway recovery-key` printed.
+    /// Parses a recovery key, ignoring case, numbering and punctuation. Words may be shortened to four letters. The
+    /// full output of `gateway recovery-key` is also accepted.
     fn from_str(text: &str) -> Result<Self, NoRecoveryKey> {
         let typed = text.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty());
         let typed: Vec<&str> = typed.collect();
@@ -125,7 +126,7 @@ impl FromStr for RecoveryKey {
     }
 }
 
-/// The word of the list that this is, or that alone begins so.
+/// Looks up a BIP 39 word by exact match or unique prefix.
 fn find(typed: &str) -> Option<&'static str> {
     let list = Language::English.word_list();
     let mut alike = Language::English.words_by_prefix_iter(typed);
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_are_those_of_the_standard_and_come_back() {
+    fn words_match_bip39_and_round_trip() {
         // From the test vectors of BIP 39.
         assert_eq!(*key().words(), TYPED);
         for byte in 0..=255 {
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn people_type_words_as_they_wrote_them_down() {
+    fn parsing_accepts_case_numbering_and_abbreviations() {
         let numbered = TYPED.split(' ').enumerate();
         let short = TYPED.split(' ').map(|word| word.get(..4).unwrap_or(word));
         for text in [
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_printed_page_and_files_of_any_encoding_are_read() {
+    fn key_is_read_from_printed_page_json_and_utf16() {
         let page = format!(
             "RECOVERY KEY of this gateway\n 1. {}\n█▀▄\nWrite these words down",
             TYPED.replace(' ', "\n 2. ")
@@ -184,20 +185,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn parse_errors_identify_the_problem() {
         let refused = |text: &str| text.parse::<RecoveryKey>().unwrap_err().to_string();
         let wrong = refused(&TYPED.replace("sausage", "sausgae"));
-        assert!(wrong.starts_with("word 6, \"sausgae\", is in no recovery key"), "{wrong}");
+        assert!(wrong.starts_with("word 6, \"sausgae\", is not a recovery key word"), "{wrong}");
         assert!(refused(&TYPED.replace("useful", "usefull")).ends_with("; is it \"useful\"?"));
-        assert_eq!(refused("legal winner"), "a recovery key has 12 words, and these are 2");
-        assert_eq!(refused(""), "a recovery key has 12 words, and these are 0");
-        assert!(refused(&TYPED.replace("yellow", "zoo")).contains("do not belong together"));
-        // Three letters may be a word, and do not stand for a longer one.
+        assert_eq!(refused("legal winner"), "a recovery key has 12 words, but the input has 2");
+        assert_eq!(refused(""), "a recovery key has 12 words, but the input has 0");
+        assert!(refused(&TYPED.replace("yellow", "zoo")).contains("do not form a valid recovery key"));
+        // Three letters are accepted only as a complete word, not as an abbreviation.
         assert!(refused(&TYPED.replace("thank", "tha")).contains("\"tha\""));
     }
 
     #[test]
-    fn it_does_not_show_in_debug() {
+    fn debug_output_hides_the_key() {
         assert_eq!(format!("{:?}", key()), "RecoveryKey(Secret<RecoveryKey>(..))");
     }
 }

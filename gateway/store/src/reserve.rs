@@ -1,18 +1,20 @@
-//! What vitals leave free on the disk, so that alerts, receipts, logins, revocations and the next start still find room.
+//! Reserves disk space that samples may not use, so that alerts, receipts, logins, revocations and the next start still
+//! succeed.
 
 use std::path::Path;
 
-/// Logins and alerts of months.
+/// Reserved disk space in bytes, enough for months of logins and alerts.
 const RESERVE: u64 = 64 << 20;
-/// On a small file system the reserve is this part of it.
+/// On a small file system, the reserve is its size divided by this number.
 const SMALL: u64 = 16;
 
-/// Bytes that vitals may still take where `database` lies. A file system that cannot say so has room until it refuses.
+/// Returns the bytes still available for samples on the database's disk. If that is unknown (`None`), writes continue
+/// until they fail.
 pub(crate) fn room(database: &Path) -> Option<u64> {
     room_beyond(database, 1)
 }
 
-/// Whether files of messages would come near to what vitals need: they leave eight reserves.
+/// Whether disk space is too low for attachments, which must leave eight times the reserve free for samples.
 pub(crate) fn is_short_for_files(database: &Path) -> bool {
     room_beyond(database, 8) == Some(0)
 }
@@ -23,7 +25,7 @@ fn room_beyond(database: &Path, reserves: u64) -> Option<u64> {
     (all > 0).then(|| free.saturating_sub(reserves * RESERVE.min(all / SMALL)))
 }
 
-/// Whether only the reserve is left.
+/// Whether only the reserved disk space is left.
 pub(crate) fn is_short(database: &Path) -> bool {
     room(database) == Some(0)
 }

@@ -1,5 +1,5 @@
-//! For how long samples are kept: all of them for a year, then one a minute of each device, and after eight years none. What happened, alerts
-//! and receipts stay for good. Of a patient on hold nothing is thinned or deleted.
+//! Sample retention. By default, all samples are retained for a year, then one per minute and device, and none after
+//! eight years. The journal, alerts and receipts never expire. Patients under a retention hold are exempt.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,16 +19,16 @@ use crate::{
 
 const YEAR: Duration = Duration::from_secs(366 * 86_400);
 const MINUTE: u64 = 60_000;
-/// Files have come to these stages.
+/// Retention stages of a sample file: downsampled, or reduced to the patients under a retention hold.
 const THINNED: u8 = 1;
 const ON_HOLD: u8 = 2;
 
-/// For how long samples are kept.
+/// Sample retention periods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Keep {
-    /// Every sample.
+    /// How long samples are retained at full resolution.
     pub all: Duration,
-    /// Any.
+    /// How long downsampled data is retained before deletion.
     pub some: Duration,
 }
 
@@ -38,27 +38,27 @@ impl Default for Keep {
     }
 }
 
-/// A file is no older than the latest of so many after it, about three weeks'. Before its clock is set, a new gateway may believe that it
-/// is 1970.
+/// A sample file's age is taken from the latest timestamp among this many files from it onwards (about three weeks).
+/// This protects files dated 1970 before the clock was set.
 const WITNESSES: u32 = 500;
 
-/// What takes the place of a file.
+/// The prepared replacement for a sample file that is due for pruning.
 pub(crate) struct Pruned {
     run: u64,
     stage: u8,
-    /// Who was on hold when it was made.
+    /// The retention holds in force when the replacement was prepared.
     holds: BTreeMap<PatientId, UnixMillis>,
     left: Result<Left>,
 }
 
-/// What is left of a file, and how many samples of each device are not.
+/// The file that remains after pruning, and the number of samples removed per device.
 struct Left {
     packed: Option<Packed>,
     gone: BTreeMap<DeviceId, u64>,
 }
 
 impl ReadTx<'_> {
-    /// Whose samples are on hold, and since when.
+    /// Returns the patients under a retention hold, with each hold's start time.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -67,7 +67,7 @@ impl ReadTx<'_> {
         Ok(self.all(sql, [], |row| Ok((text(row, "patient")?, time(row, "since")?)))?.into_iter().collect())
     }
 
-    /// Writes what is to be left of the next file whose time has come.
+    /// Writes the replacement for the next sample file that is due for downsampling or deletion.
     pub(crate) fn prune(&self, now: UnixMillis, keep: Keep) -> Result<Option<Pruned>> {
         let is_past = |received: UnixMillis, time: Duration| {
             u128::from(now.0.saturating_sub(received.0)) >= time.as_millis()
@@ -87,7 +87,7 @@ impl ReadTx<'_> {
         let holds = self.holds()?;
         let left = self.left_of(run, stage, &holds);
         match left {
-            // What cannot be read stays as it is, and keeps no other file from its turn.
+            // Leave a corrupt file unchanged, without letting it block the pruning of other files.
             Ok(_) | Err(StoreError::Corrupt(_)) => Ok(Some(Pruned { run, stage, holds, left })),
             Err(error) => Err(error),
         }
@@ -118,7 +118,7 @@ impl ReadTx<'_> {
     }
 }
 
-/// The first sample of each minute, each as a piece of its own.
+/// Downsamples to the first sample of each minute, each stored as its own piece.
 fn thin(piece: Piece<'static>, last_minute: &mut Option<u64>) -> Vec<Piece<'static>> {
     let alone =
         Piece { place: (0, 0), repeated: 0, previous: None, samples: Vec::new().into(), ..piece.clone() };
@@ -134,16 +134,16 @@ fn thin(piece: Piece<'static>, last_minute: &mut Option<u64>) -> Vec<Piece<'stat
 }
 
 impl WriteTx<'_> {
-    /// Puts in place what is left of a file; gives how many samples went.
+    /// Replaces a sample file with its pruned version, and returns the number of samples removed.
     pub(crate) fn prune(&self, pruned: &Pruned) -> Result<u64> {
-        // Whoever is on hold since then loses nothing: the file has its turn again.
+        // If the retention holds changed in the meantime, discard this result and prune the file again later.
         if self.holds()? != pruned.holds {
             return Ok(0);
         }
         let Left { packed, gone } = match &pruned.left {
             Ok(left) => left,
             Err(error) => {
-                tracing::error!(%error, "samples that are to be thinned or deleted cannot be read, and stay");
+                tracing::error!(%error, "samples due for pruning cannot be read and were left in place");
                 let sql = "UPDATE files SET stage = ?2 WHERE run = ?1";
                 self.execute(sql, params![integer(pruned.run), pruned.stage])?;
                 return Ok(0);
@@ -160,10 +160,10 @@ impl WriteTx<'_> {
         Ok(gone.values().sum())
     }
 
-    /// Keeps all samples of a patient from now on, or lets their time come again.
+    /// Places or releases a retention hold, which exempts a patient's samples from pruning.
     ///
     /// # Errors
-    /// [`StoreError::UnknownClient`] if no patient of this id was ever here.
+    /// [`StoreError::UnknownClient`] if the patient is unknown.
     pub fn hold(&self, patient: &PatientId, holds: bool, now: UnixMillis) -> Result<()> {
         self.refuse_if_erased(patient)?;
         if !self.is_patient(patient)? && self.wearables_of(patient)?.is_empty() {
@@ -173,7 +173,7 @@ impl WriteTx<'_> {
             self.execute("INSERT OR IGNORE INTO holds VALUES (?1, ?2)", params![Text(patient), Millis(now)])?;
         } else {
             self.execute("DELETE FROM holds WHERE patient = ?1", [Text(patient)])?;
-            // What was passed over for the patient's sake is looked at again.
+            // Reset the patient's files, so that samples preserved by the hold are considered for pruning again.
             let mut run = 0;
             while let Some(next) = self.next_run_of(patient, run)? {
                 run = next;

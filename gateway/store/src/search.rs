@@ -1,4 +1,4 @@
-//! What there is of one patient up to a time, the newest first and so many rows at once, for searches in pages.
+//! Queries for paged searches of a patient's data, newest first.
 
 use protocol::{
     id::{AlertId, PatientId},
@@ -13,11 +13,11 @@ use crate::{
     record::observed,
 };
 
-/// A time and a number, up to which rows are wanted.
+/// The inclusive upper bound of a page: a time and a row number.
 type UpTo = (UnixMillis, u64);
 
 impl ReadTx<'_> {
-    /// Observations, each with its number.
+    /// Returns a page of a patient's observations with their numbers, newest first.
     ///
     /// # Errors
     /// If the store fails.
@@ -35,7 +35,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// When alarms began that have an ECG, and their numbers.
+    /// Returns the start times and numbers of a patient's alarms that have an ECG, newest first.
     ///
     /// # Errors
     /// If the store fails.
@@ -54,7 +54,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// The ids of alerts to anybody. They begin with their time.
+    /// Returns the ids of all patients' alerts in a time range, newest first. Alert ids sort by creation time.
     ///
     /// # Errors
     /// If the store fails.

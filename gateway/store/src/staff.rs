@@ -1,4 +1,4 @@
-//! Who works here, who is on duty for whom, and the tokens of other programs. There are few of each.
+//! Stores staff members, their duties and API tokens. These tables stay small.
 
 use gateway_model::{actor::Role, pin::Hash};
 use protocol::{id::PatientId, time::UnixMillis};
@@ -9,59 +9,59 @@ use crate::{
     column::{Millis, Text, integer, optional_time, text, time, unsigned},
 };
 
-/// Somebody who works here, or did.
+/// A current or former staff member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// What people call them.
+    /// The staff member's display name.
     pub name: String,
-    /// What they are.
+    /// The staff member's role.
     pub role: Role,
-    /// What is kept of their PIN; who has left has none.
+    /// The PIN's hash. Removed staff members have none.
     pub pin: Option<Hash>,
-    /// When they came.
+    /// When the staff member was added.
     pub added: UnixMillis,
-    /// When they left.
+    /// When the staff member was removed.
     pub removed: Option<UnixMillis>,
 }
 
-/// The same for all names that differ by capitals alone.
+/// Returns the case-insensitive lookup key for a name.
 #[must_use]
 pub fn key(name: &str) -> String {
     name.to_lowercase()
 }
 
-/// Somebody answers for a patient, or for all.
+/// A staff member's duty for one patient or the whole ward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Duty {
-    /// The [`key`] of who does.
+    /// The lookup [`key`] of the staff member on duty.
     pub member: String,
-    /// For whom; absent: for the whole ward.
+    /// The patient covered, or `None` for the whole ward.
     pub patient: Option<PatientId>,
-    /// Since when.
+    /// When the duty began.
     pub since: UnixMillis,
 }
 
-/// A token with which another program asks.
+/// An API token for an external program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Access {
-    /// Its number; 0: it gets one.
+    /// The token's number, or 0 before it is stored.
     pub number: u64,
     /// The hash of the token.
     pub hash: [u8; 32],
-    /// What it may do.
+    /// The role that determines the token's permissions.
     pub role: Role,
-    /// What it is for.
+    /// A description of the token's purpose.
     pub label: Option<String>,
-    /// When it was made.
+    /// When the token was created.
     pub made: UnixMillis,
-    /// By whom.
+    /// The user who created the token.
     pub made_by: String,
-    /// The first moment at which it is worth nothing.
+    /// The first moment at which the token is no longer valid.
     pub expires: UnixMillis,
 }
 
 impl ReadTx<'_> {
-    /// Those who work here, by name.
+    /// Returns the current staff members, ordered by name.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -69,7 +69,7 @@ impl ReadTx<'_> {
         self.all("SELECT * FROM staff WHERE removed IS NULL ORDER BY member", [], member)
     }
 
-    /// Who has or had this name.
+    /// Returns the current or former staff member with this name.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -77,7 +77,7 @@ impl ReadTx<'_> {
         self.first("SELECT * FROM staff WHERE member = ?1", [key(name)], member)
     }
 
-    /// Who is on duty, in the order in which they came.
+    /// Returns the current duties, in the order in which staff went on duty.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -92,7 +92,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// All tokens that were not taken back, the oldest first.
+    /// Returns all API tokens that are not revoked, oldest first.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
@@ -112,10 +112,10 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps what is known of a member of the staff, in place of what was.
+    /// Inserts or updates a staff member.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_member(&self, member: &Member) -> Result<()> {
         let Member { name, role, pin, added, removed } = member;
         self.run(
@@ -131,10 +131,10 @@ impl WriteTx<'_> {
         )
     }
 
-    /// Somebody answers for a patient from now on, or for all; false if they did already.
+    /// Puts a staff member on duty for a patient or the whole ward. Returns false if they already were.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn begin_duty(&self, duty: &Duty) -> Result<bool> {
         let begun = self.execute(
             "INSERT OR IGNORE INTO duty VALUES (?1, ?2, ?3, (SELECT coalesce(max(turn), 0) + 1 FROM duty))",
@@ -143,27 +143,27 @@ impl WriteTx<'_> {
         Ok(begun > 0)
     }
 
-    /// Somebody does not answer for a patient any more; without one, for nobody. False if they did not before.
+    /// Ends a staff member's duty for one patient, or all their duties if `of` is `None`. Returns whether any ended.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn end_duty(&self, name: &str, of: Option<&PatientId>) -> Result<bool> {
         let sql = "DELETE FROM duty WHERE member = ?1 AND ?2 IN ('', patient)";
         Ok(self.execute(sql, params![key(name), patient(of)])? > 0)
     }
 
-    /// Nobody answers for a patient alone any more, who leaves.
+    /// Ends all duties specific to a patient who is being discharged.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn end_duties_for(&self, patient: &PatientId) -> Result<()> {
         self.run("DELETE FROM duty WHERE patient = ?1", [Text(patient)])
     }
 
-    /// Keeps a token and gives it a number.
+    /// Stores an API token and assigns its number.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn keep_access(&self, access: Access) -> Result<Access> {
         let Access { number: _, hash, role, label, made, made_by, expires } = &access;
         let number = self.insert(
@@ -173,16 +173,16 @@ impl WriteTx<'_> {
         Ok(Access { number: number.unsigned_abs(), ..access })
     }
 
-    /// Takes a token back.
+    /// Revokes an API token.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub fn end_access(&self, number: u64) -> Result<()> {
         self.run("UPDATE access SET expires = 0 WHERE access = ?1", [integer(number)])
     }
 }
 
-/// The column of a duty.
+/// The value of the `duty.patient` column, which is empty for the whole ward.
 fn patient(patient: Option<&PatientId>) -> &str {
     patient.map_or("", PatientId::as_str)
 }
@@ -201,7 +201,7 @@ fn role(row: &Row<'_>) -> rusqlite::Result<Role> {
     Role::of_token(row.get_ref("role")?.as_str()?).map_err(|error| FromSqlError::Other(error.into()).into())
 }
 
-/// What is said of who asks with a token.
+/// The name that identifies the caller using an API token.
 pub fn token_name(access: &Access) -> String {
     let label = access.label.as_ref().map_or_else(String::new, |label| format!(" ({label})"));
     format!("token {}{label}", access.number)

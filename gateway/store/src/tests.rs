@@ -1,4 +1,4 @@
-//! What only the store itself can bring about: a database that may not grow.
+//! Tests that need the store's internals, for example to simulate a full database.
 
 use std::{path::Path, time::Duration};
 
@@ -25,7 +25,7 @@ fn open(folder: &Path) -> Store {
     Store::open(&folder.join("gateway.db"), &Secret::new([7; 32]), &"D001".parse().unwrap()).unwrap()
 }
 
-/// Room for `more` pages than there are.
+/// Limits the database to its current size plus `more` pages.
 async fn allow(store: &Store, more: u32) {
     let job = move |ledger: &WriteTx<'_>| {
         let pages = ledger.first("PRAGMA page_count", [], |row| row.get::<_, u32>(0))?.unwrap();
@@ -41,7 +41,7 @@ async fn note(store: &Store, source: &str) -> Result<(), StoreError> {
 }
 
 #[tokio::test]
-async fn a_full_database_refuses_loses_nothing_and_goes_on_when_there_is_space() {
+async fn full_database_rejects_writes_and_recovers_without_loss() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
     let health = store.health();
@@ -74,7 +74,7 @@ async fn a_full_database_refuses_loses_nothing_and_goes_on_when_there_is_space()
 }
 
 #[tokio::test]
-async fn a_thread_of_the_store_that_panics_is_noticed() {
+async fn store_thread_panic_is_detected() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
     store.reads.send(Some(Box::new(|_| panic!("outside of any job")))).await.unwrap();
@@ -88,7 +88,7 @@ async fn a_thread_of_the_store_that_panics_is_noticed() {
 }
 
 #[tokio::test]
-async fn a_hold_that_comes_while_a_file_is_thinned_keeps_all_of_it() {
+async fn hold_placed_during_pruning_preserves_all_samples() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
     let sample = |n| Sample {

@@ -1,5 +1,5 @@
-//! Session tokens, which let a client resume without a full login. The store knows only their hashes. Used means
-//! deleted, so a token works once, also across restarts. It does not check the proof of a resumption.
+//! Stores hashes of session tokens, which let a client resume without a full login. A token is deleted on use, so it
+//! works only once, even across restarts. The resumption proof is verified elsewhere.
 
 use crypto::{Secret, purpose};
 use protocol::{
@@ -15,25 +15,25 @@ use crate::{
     column::{Millis, Text, client_id, suite, text, time},
 };
 
-/// What a token stands for.
+/// The session state that a token resumes.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TokenRecord {
-    /// Whose it is.
+    /// The client the token was issued to.
     pub client: ClientId,
-    /// The suite of its login.
+    /// The cipher suite of the original login.
     pub suite: Suite,
-    /// The key of its login.
+    /// The id of the client key used for the original login.
     pub key_id: KeyId,
-    /// Proves the earlier session.
+    /// The pre-shared key with which the client proves that it held the earlier session.
     pub psk: Secret<purpose::ResumeKey>,
-    /// The first moment at which it is worth nothing.
+    /// The first moment at which the token is no longer valid.
     pub expires: UnixMillis,
-    /// What the client announced at its login.
+    /// The capabilities that the client announced at login.
     pub abilities: Abilities,
 }
 
 impl ReadTx<'_> {
-    /// What the token of this hash stands for; `None` if it is unknown, used or expired.
+    /// Looks up a session token by hash. Returns `None` if it is unknown, used or expired.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -54,7 +54,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps a token; those that have expired are deleted on the way.
+    /// Stores a session token, and deletes expired ones.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if the hash is taken.
@@ -76,7 +76,7 @@ impl WriteTx<'_> {
         )
     }
 
-    /// Uses the token up, once.
+    /// Consumes a session token, so that it cannot be used again.
     ///
     /// # Errors
     /// [`StoreError::TokenSpent`] if it was used or has expired, or its client is not active with the key of its login.

@@ -1,5 +1,5 @@
-//! What a job holds while it runs: a [`ReadTx`] of the tables, or a [`WriteTx`], which may also write. The methods are
-//! beside their tables (`clients`, `vitals`, `alerts`, ...); here is only what they share.
+//! The transaction handles passed to store jobs: [`ReadTx`] and [`WriteTx`]. This module has the shared helpers; domain
+//! methods are in `clients`, `vitals`, `alerts` and so on.
 
 use std::{
     cell::{Cell, OnceCell},
@@ -13,22 +13,23 @@ use rusqlite::{Connection, OptionalExtension, Params, Row, types::FromSql};
 
 use crate::{Result, StoreError, reserve};
 
-/// The tables of one doctor, for reading.
+/// Read access to one doctor's database.
 #[derive(Debug)]
 pub struct ReadTx<'a> {
     db: &'a Connection,
     pub(crate) doctor: &'a DoctorId,
 }
 
-/// The tables of one doctor, inside a transaction that is about to be committed.
+/// Read and write access to one doctor's database, within an open transaction.
 #[derive(Debug)]
 pub struct WriteTx<'a> {
     view: ReadTx<'a>,
-    /// Whose samples the last job stored.
+    /// The device whose samples the last job stored.
     device: Cell<Option<DeviceId>>,
-    /// Whether a job deleted much, so that it is worth a look what the disk can have back.
+    /// Whether a job deleted enough data to try reclaiming disk space.
     frees_pages: Cell<bool>,
-    /// Whether only the reserve of the disk was left when a job first asked: little reaches the disk before the commit.
+    /// Whether only reserved disk space is left. It is cached per transaction, because little is written before the
+    /// commit.
     is_short: OnceCell<bool>,
 }
 
@@ -75,7 +76,7 @@ impl<'a> ReadTx<'a> {
         Ok(self.db.prepare_cached(sql)?.query_map(params, row)?.collect::<Result<_, _>>()?)
     }
 
-    /// Gives `row` the rows of a query until it says `false`.
+    /// Passes each row of a query to `row` until that returns `false`.
     pub(crate) fn each(
         &self,
         sql: &str,
@@ -92,7 +93,7 @@ impl<'a> ReadTx<'a> {
         Ok(())
     }
 
-    /// Where the database lies.
+    /// The database file's path.
     pub(crate) fn path(&self) -> &Path {
         self.db.path().unwrap_or_default().as_ref()
     }
@@ -116,7 +117,8 @@ impl<'a> WriteTx<'a> {
         }
     }
 
-    /// The device whose samples the last job stored, if it did so: they lie apart from those of others, and may be damaged alone.
+    /// The device whose samples the last job stored, if any. Corruption is tracked per device, because it may affect
+    /// only one.
     pub(crate) const fn device(&self) -> Option<DeviceId> {
         self.device.get()
     }
@@ -133,7 +135,7 @@ impl<'a> WriteTx<'a> {
         self.device.set(Some(device));
     }
 
-    /// Runs `job`; what it did is undone if it fails or panics.
+    /// Runs `job` in a savepoint, which is rolled back if the job fails or panics.
     pub(crate) fn in_savepoint<T>(&self, job: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         self.device.set(None);
         self.execute("SAVEPOINT job", [])?;
@@ -142,21 +144,22 @@ impl<'a> WriteTx<'a> {
         result
     }
 
-    /// Apart from the job, so that it is compiled once and not for each.
+    /// Releases or rolls back a job's savepoint. It is separate from the generic caller so that it is compiled only
+    /// once.
     fn end_savepoint(&self, failure: Option<&StoreError>) -> Result<()> {
         let is_ended = (failure.is_none() || self.execute("ROLLBACK TO job", []).is_ok())
             && self.execute("RELEASE job", []).is_ok();
         if self.db.is_autocommit() || !is_ended {
-            // After some failures SQLite itself undoes the whole transaction, whatever the job made of them; after a page that
-            // SQLCipher cannot open, this connection can only give it up.
+            // The whole transaction is lost: SQLite rolls back automatically after some errors, and SQLCipher cannot
+            // continue after a page fails to decrypt.
             self.db.execute_batch("ROLLBACK").ok();
             let cause = failure.filter(|error| error.reveals().is_some()).cloned();
-            return Err(cause.unwrap_or_else(|| StoreError::Unavailable("transaction undone".into())));
+            return Err(cause.unwrap_or_else(|| StoreError::Unavailable("the transaction was rolled back".into())));
         }
         Ok(())
     }
 
-    /// Refuses where only the reserve of the disk is left.
+    /// Fails if only the reserved disk space is left.
     ///
     /// # Errors
     /// [`StoreError::Reserved`].
@@ -168,7 +171,7 @@ impl<'a> WriteTx<'a> {
         }
     }
 
-    /// Executes a statement; gives the number of rows that it changed.
+    /// Executes a statement and returns the number of rows changed.
     ///
     /// # Errors
     /// If the store fails.
@@ -181,7 +184,7 @@ impl<'a> WriteTx<'a> {
         self.execute(sql, params).map(drop)
     }
 
-    /// Executes an insertion; gives the id of the new row.
+    /// Executes an insert and returns the new row's id.
     ///
     /// # Errors
     /// If the store fails.
@@ -207,7 +210,7 @@ pub(crate) fn collect<T, C: FromIterator<T>>(
     Ok(db.prepare(sql)?.query_map(params, row)?.collect::<Result<_, _>>()?)
 }
 
-/// A panic in a job is the job's, not the store's: every other caller still needs it.
+/// Converts a job's panic into an error, so that the store stays available to other callers.
 fn caught<T>(job: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(job)).unwrap_or(Err(StoreError::Panicked))
 }

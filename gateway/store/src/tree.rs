@@ -1,5 +1,5 @@
-//! The Merkle tree over the journal: how it grows, and what is proved from it. Nothing that is wrong in it keeps a row from being
-//! written: what is missing counts as zeros, and `gateway audit verify` names it.
+//! Builds the journal's Merkle tree and its proofs. Damage to the tree never blocks a journal write: missing hashes
+//! count as zeros, and `gateway audit verify` reports them.
 
 use audit::{
     Head, Row,
@@ -19,9 +19,10 @@ use crate::{
     column::{Text, integer, unsigned},
 };
 
-/// Rows of the past that are taken into the tree in one transaction.
+/// Existing journal rows added to the Merkle tree per transaction.
 const AT_ONCE: u32 = 500;
-/// Most numbers in a row that the tree takes in as missing: a row that was given a wild number must not fill the disk.
+/// Largest gap in row numbers that the tree fills with empty leaves, so that a tampered row number cannot fill the
+/// disk.
 const LONGEST_GAP: u64 = 10_000;
 
 impl Subtrees for ReadTx<'_> {
@@ -36,7 +37,7 @@ impl Subtrees for ReadTx<'_> {
 }
 
 impl ReadTx<'_> {
-    /// Rows that are in the tree.
+    /// Returns the number of journal rows in the Merkle tree.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -45,7 +46,7 @@ impl ReadTx<'_> {
         Ok(self.number(sql, [])?.unwrap_or_default())
     }
 
-    /// Whether the journal has rows that the tree has not taken in yet.
+    /// Whether the journal has rows that are not yet in the Merkle tree.
     ///
     /// # Errors
     /// If the store fails.
@@ -53,7 +54,7 @@ impl ReadTx<'_> {
         Ok(self.tree_size()? < self.end_of(Stream::Journal)?)
     }
 
-    /// The head of the first `size` rows, not signed.
+    /// Returns the unsigned tree head for the first `size` journal rows.
     ///
     /// # Errors
     /// [`StoreError::NoSuchRow`] if the tree has fewer.
@@ -65,7 +66,7 @@ impl ReadTx<'_> {
         Ok(Head::new(gateway, self.lives()?.own, size, self.frontier(size)?.root(), now))
     }
 
-    /// The next rows about a patient, each with its proof under the head of `size`.
+    /// Returns the next page of journal rows about a patient, each with its inclusion proof in the tree of `size` rows.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -76,7 +77,8 @@ impl ReadTx<'_> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for &n in numbers.iter().take(wire::PAGE as usize) {
             let mut row = self.stored_row(n)?.map(|kept| kept.row);
-            // The gateway writes none that is longer: such a one is changed, and fails its proof in any case.
+            // Truncating is safe: the gateway never writes longer text, so such a row was altered and fails its proof
+            // anyway.
             for text in row.iter_mut().flat_map(|row| [&mut row.text, &mut row.doctor]) {
                 text.truncate(text.floor_char_boundary(wire::TEXT));
                 bytes += text.len();
@@ -94,7 +96,8 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Takes row `n` into the tree, which has all before it; `None`: there is none of that number.
+    /// Appends journal row `n` to the Merkle tree, which must contain all earlier rows. `None` adds an empty leaf for a
+    /// missing row.
     pub(crate) fn plant(&self, n: u64, row: Option<&Row>, about: Option<&PatientId>) -> Result<()> {
         let (leaf, mark) = row.map(|row| (row.leaf(n), row.mark())).unwrap_or_default();
         let hashes = self.completed(n, leaf)?.concat();
@@ -102,7 +105,7 @@ impl WriteTx<'_> {
         self.run(sql, params![integer(n), hashes, mark, about.map(Text)])
     }
 
-    /// Takes some rows that were written before there was a tree into it; whether there were any.
+    /// Adds a batch of journal rows that predate the Merkle tree, and returns whether there were any.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].

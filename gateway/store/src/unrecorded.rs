@@ -1,5 +1,5 @@
-//! What was done and is not on the disk, in a small file that a gateway leaves to its next start: how many alerts and receipts, and
-//! whose keys are revoked. It is overwritten in place, which needs no room.
+//! A small file that carries failed writes over to the next start: counts of unsaved alerts and receipts, and revoked
+//! keys. It is overwritten in place, so it works on a full disk.
 
 pub mod reserved;
 
@@ -15,16 +15,16 @@ use host::datadir::DataDir;
 use protocol::id::KeyId;
 
 const FILE: &str = "unrecorded";
-/// Bytes of the file, whatever it says: room for a hundred revoked keys.
+/// Fixed file size in bytes, enough for a hundred revoked keys.
 const SIZE: usize = 4_096;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Left {
-    /// For people.
+    /// Counts of unsaved records, for reporting to staff.
     pub unrecorded: Unrecorded,
-    /// Whose revocations are not on the disk.
+    /// Keys whose revocation is not yet stored in the database.
     pub revoked: Vec<KeyId>,
-    /// Those of them that are lost.
+    /// The revoked keys whose devices were reported lost.
     pub lost: Vec<KeyId>,
 }
 
@@ -35,7 +35,7 @@ impl Left {
         revoked.iter().for_each(|key| text += &format!(" {key}"));
         text += " lost";
         lost.iter().for_each(|key| text += &format!(" {key}"));
-        // An id that is cut off is none.
+        // If the list overflows the file, the truncated key id fails to parse and is ignored.
         let mut bytes = text.into_bytes();
         bytes.resize(SIZE - 1, b' ');
         bytes.push(b'\n');
@@ -51,15 +51,15 @@ impl Left {
     }
 }
 
-/// The file of a gateway that runs.
+/// The open file in which a running gateway records its failed writes.
 #[derive(Debug, Clone)]
 pub struct Note(Arc<File>);
 
 impl Note {
-    /// What the last run left, and the file for this one.
+    /// Opens the file and returns the failed writes left by the previous run.
     ///
     /// # Errors
-    /// If it can be neither read nor made.
+    /// If the file cannot be read or created.
     pub fn open(data_dir: &DataDir) -> anyhow::Result<(Left, Self)> {
         let found = data_dir.read(FILE)?;
         if found.as_ref().is_none_or(|found| found.len() != SIZE) {
@@ -69,7 +69,7 @@ impl Note {
         Ok((found.and_then(|found| Left::decode(&found)).unwrap_or_default(), Self(Arc::new(file))))
     }
 
-    /// Blocks on the disk.
+    /// Overwrites the file, and blocks until it is synced.
     ///
     /// # Errors
     /// If the disk fails.
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_gateway_left_unrecorded_is_read_at_the_next_start() {
+    fn pending_writes_are_read_at_next_start() {
         let folder = tempfile::tempdir().unwrap();
         let data_dir = DataDir::open(&folder.path().join("gateway")).unwrap();
         let (before, note) = Note::open(&data_dir).unwrap();
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_tells_which_are_lost_and_an_older_one_has_none() {
+    fn lost_keys_round_trip_and_are_absent_in_older_format() {
         let [broken, lost] = [1, 2].map(|n| KeyId::from_bytes([n; 16]));
         let left = Left { revoked: vec![broken, lost], lost: vec![lost], ..Left::default() };
         assert_eq!(Left::decode(&left.encode()).as_ref(), Some(&left));
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_makes_no_sense_says_nothing() {
+    fn malformed_file_is_ignored() {
         for bytes in [&b""[..], b"1", b"1 2", b"a b c", b"\xff 1 2", b"-1 0 0"] {
             assert_eq!(Left::decode(bytes), None);
         }

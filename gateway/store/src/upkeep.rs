@@ -1,5 +1,5 @@
-//! What the store does by itself so that it lasts for years: samples go from the tables into files. It is done in small steps, so that no
-//! acknowledgement waits, and each may be cut off anywhere: first the file, then the transaction that counts it in, then the rows go.
+//! Background maintenance that moves samples from tables into files. It works in small steps, so that acknowledgements
+//! are not delayed. The order is crash-safe: write the file, register it in a transaction, then delete the rows.
 
 use std::{
     fs,
@@ -19,22 +19,24 @@ use crate::{
     reserve,
 };
 
-/// How long samples stay in the table at most, and at least: what a device sends again is compared there.
+/// Maximum and minimum time that samples stay in the `recent` table, where retransmissions are checked against them.
 const LONGEST: Duration = Duration::from_secs(3_600);
 const SHORTEST: Duration = Duration::from_secs(600);
-/// So many samples go into a file at once, however young they are: what may be held in memory, and read for a page of the outbox.
+/// Sample count at which a file is written regardless of age. It bounds memory use and the data read for one outbox
+/// page.
 const MOST: u64 = 100_000;
 const DAY: u64 = 86_400_000;
-/// What came in less time says nothing of days.
+/// Minimum measurement period for estimating the days until the disk is full.
 const AN_HOUR: u64 = 3_600_000;
-/// Rows that go in one transaction: some milliseconds.
+/// Rows deleted per transaction, which takes a few milliseconds.
 const AT_ONCE: u32 = 1_000;
 
 impl Store {
-    /// Does the next thing that is due; false if there is none. `all`: what came lately is due, too.
+    /// Runs the next maintenance step, or returns false if none is due. With `all`, even the newest samples are moved
+    /// into files.
     ///
     /// # Errors
-    /// [`crate::StoreError::Full`], [`crate::StoreError::Unavailable`]: the same may work later.
+    /// [`crate::StoreError::Full`] or [`crate::StoreError::Unavailable`]; a retry may succeed.
     pub async fn keep_up(&self, now: UnixMillis, all: bool) -> Result<bool> {
         let _alone = self.alone.lock().await;
         if self.write(|ledger| Ok(ledger.drop_packed()? || ledger.drop_former()?)).await? {
@@ -55,7 +57,8 @@ impl Store {
         Ok(true)
     }
 
-    /// Thins or deletes the next file whose time has come; `None` if there is none.
+    /// Downsamples or deletes the next sample file that is due. Returns the number of samples removed, or `None` if no
+    /// file is due.
     ///
     /// # Errors
     /// As [`Self::keep_up`].
@@ -67,7 +70,8 @@ impl Store {
         self.write(move |ledger| ledger.prune(&pruned)).await.map(Some)
     }
 
-    /// Removes files that are of no use any more. Whoever still read them had a minute since the last time.
+    /// Deletes sample files that are no longer referenced. Call it well after pruning, so that readers can finish with
+    /// the replaced files.
     ///
     /// # Errors
     /// As [`Self::keep_up`].
@@ -76,7 +80,7 @@ impl Store {
         self.read_on(&self.upkeep, |view| view.sweep()).await
     }
 
-    /// As [`Self::write`], while no file of samples is being made.
+    /// Like [`Self::write`], but never concurrently with the creation of a sample file.
     ///
     /// # Errors
     /// As [`Self::write`].
@@ -89,28 +93,30 @@ impl Store {
     }
 }
 
-/// How much there is, and how it grows.
+/// Storage usage and growth statistics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Figures {
-    /// Samples that are stored.
+    /// Number of stored samples.
     pub samples: u64,
-    /// Bytes on the disk.
+    /// Disk space used, in bytes.
     pub bytes: u64,
-    /// Until the disk is full, if samples go on coming as in the last day.
+    /// Estimated days until the disk is full, at the last day's rate of growth.
     pub days_left: Option<u64>,
-    /// Samples that are still in the tables of an earlier version.
+    /// Number of samples that await migration from an earlier release's tables.
     pub to_take_over: u64,
 }
 
 impl ReadTx<'_> {
+    /// Returns storage usage and growth statistics.
+    ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub fn figures(&self, now: UnixMillis) -> Result<Figures> {
         let in_files = self.number("SELECT bytes FROM in_files", [])?;
         let log = PathBuf::from(format!("{}-wal", self.path().display()));
-        // Where pages were given back, a file is longer than what it takes.
+        // Count allocated blocks instead of file length, because the database may be sparse.
         let taken = |path: &Path| fs::metadata(path).map_or(0, |file| file.blocks() * 512);
-        // What came since the file before the last day, or since the first one.
+        // Sum the bytes added since the newest file that is over a day old, or else since the first file.
         let (mut new, mut last) = (0, None);
         self.each("SELECT bytes, received FROM files ORDER BY run DESC LIMIT 1000", [], |row| {
             let (bytes, received) = (unsigned(row, "bytes")?, time(row, "received")?);
@@ -133,7 +139,7 @@ impl ReadTx<'_> {
         let packed = self.packed()?;
         let waiting = "SELECT coalesce(max(cursor) - min(cursor), 0) AS n FROM recent";
         let is_full = self.number(waiting, [])?.unwrap_or_default() >= MOST;
-        // Times far ahead of the clock are those of a clock that was set back.
+        // Treat times far in the future as old, because they mean that the clock was set back.
         let came_before = |piece: &Piece<'_>, age: Duration| piece.received.abs_diff(now) >= age;
         let (mut packer, mut count) = (Packer::default(), 0);
         self.recent_after(packed, |piece| {
@@ -149,7 +155,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Takes out some rows that are in files; whether there were any.
+    /// Deletes one batch of `recent` rows that are already in files, and returns whether there were any.
     fn drop_packed(&self) -> Result<bool> {
         let sql = "DELETE FROM recent WHERE cursor <= ?1
                    AND cursor <= (SELECT max(cursor) FROM (SELECT cursor FROM recent ORDER BY cursor LIMIT ?2))";

@@ -1,8 +1,8 @@
-//! Taking samples in: each once, under a cursor that readers of the outbox follow; how far each device has come; gaps; and the chain of
-//! its batches. What a value means is the ward's business. Readers are served by [`history`](super::history).
+//! Sample ingestion. Stores each sample once with an outbox cursor, and tracks each device's progress, gaps and batch
+//! hash chain. The ward interprets the values, and [`history`](super::history) reads them back.
 //!
-//! A device whose memory is an older copy, or was wiped, uses numbers again for other measurements. So a number belongs to a
-//! series, and the next series begins where a number is taken. Of two copies of a device that come in turns, each goes on in its own.
+//! A device that was wiped or rolled back reuses sequence numbers. Each number therefore belongs to a *series*, and a
+//! conflict starts a new series. Two clones of a device that connect alternately each continue their own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,46 +26,48 @@ use crate::{
     wearers::{was_lost, was_unworn, worn_by},
 };
 
-/// How many batches a device may have sent without an acknowledgement, and so send again, and be understood. Ours sends four.
+/// Maximum number of unacknowledged batches that are recognised when a device resends them. Vitalward's firmware has at
+/// most four.
 const SENT_AGAIN: usize = 64;
-/// How many of them are known by heart: what twenty devices need fits into a page, which is written with each commit.
+/// Number of recent batch hashes cached per device. The state of twenty devices then fits in one database page, which
+/// every commit rewrites.
 pub(crate) const BY_HEART: usize = 8;
-/// Files in which the numbers of one batch are looked for.
+/// Maximum number of sample blocks searched for duplicates of one batch.
 const MOST_BLOCKS: usize = 16;
-/// Bytes that are read for it, with those that each piece counts besides its own: more than a device sends in an hour, and some
-/// hundredths of a second's work.
+/// Byte budget for one batch's duplicate search, including `EACH_PIECE` of overhead per piece. It covers over an hour
+/// of a device's data and takes tens of milliseconds.
 const MOST_READ: usize = 8 << 20;
 const EACH_PIECE: usize = 1 << 10;
 
-/// In the database a number lies as `series << 48 | number`.
+/// Sample numbers are stored as `series << 48 | number`.
 pub(crate) const NUMBER_BITS: u32 = 48;
 pub(crate) const NUMBER: u64 = (1 << NUMBER_BITS) - 1;
 
-/// How far a device has come. Its form on the disk is this one for good.
+/// A device's upload state. Its stored encoding must never change.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Sender {
-    /// The series that its numbers belong to now.
+    /// The device's current numbering series.
     pub(crate) series: u64,
-    /// The last series that there is.
+    /// The highest numbering series started so far.
     pub(crate) highest: u64,
-    /// Where the last series end.
+    /// The end positions of the most recent numbering series.
     pub(crate) ends: BTreeMap<u64, End>,
-    /// The beginnings of its last batches' hashes.
+    /// Hash prefixes of the device's latest batches.
     pub(crate) hashes: Vec<[u8; 8]>,
-    /// The cursor of its last piece; 0: none since the files of blocks.
+    /// Cursor of the device's latest stored piece, or 0 if it has none in the current storage format.
     pub(crate) piece: u64,
 }
 
-/// The end of a series.
+/// The end position of one numbering series.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct End {
-    /// Its highest number that came.
+    /// The highest sequence number received in the series.
     pub(crate) newest: Option<Seq>,
-    /// Its last sample that is stored.
+    /// The last stored sample of the series.
     pub(crate) last: Option<Neighbour>,
 }
 
-/// The stored sample of a series that has a certain number or, if none has, the last one before it.
+/// The stored sample at, or closest before, a given sequence number. Used to detect duplicates and restarted numbering.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Neighbour {
     pub(crate) seq: Seq,
@@ -80,12 +82,12 @@ impl Neighbour {
         Self { seq: sample.seq, boot: sample.boot, since_boot_ms, patient: patient.clone() }
     }
 
-    /// Milliseconds from this one to a later sample of the same run.
+    /// Milliseconds from this sample to a later one, if the device did not reboot in between.
     fn time_to(&self, sample: &Sample) -> Option<u64> {
         sample.taken.since_boot_ms.checked_sub(self.since_boot_ms).filter(|_| self.boot == sample.boot)
     }
 
-    /// Whether this is the sample, or the device went on from this one to it.
+    /// Whether `sample` is a duplicate of this stored sample or continues from it.
     fn leads_to(&self, sample: &Sample) -> bool {
         let same_run = self.boot == sample.boot;
         if self.seq == sample.seq {
@@ -97,10 +99,10 @@ impl Neighbour {
 }
 
 impl Sender {
-    /// How many series back a device is looked for when it does not go on where it was.
+    /// Number of recent numbering series searched when a sample does not continue the current one.
     pub(crate) const ENDS: usize = 8;
 
-    /// A sample of the present series came, and is stored for this patient if there is one.
+    /// Advances the current series past a received sample. `patient` is `None` if the sample was not stored.
     fn came(&mut self, sample: &Sample, patient: Option<&PatientId>) {
         let end = self.ends.entry(self.series).or_default();
         end.newest = end.newest.max(Some(sample.seq));
@@ -119,28 +121,28 @@ impl Sender {
     }
 }
 
-/// A number as the database keeps it.
+/// Combines a numbering series and a sequence number into the integer stored in the database.
 pub(crate) fn in_series(series: u64, Seq(number): Seq) -> Result<i64> {
     let fits = number <= NUMBER && series < 1 << (i64::BITS - 1 - NUMBER_BITS);
     if fits { Ok(integer(series << NUMBER_BITS | number)) } else { Err(StoreError::SequenceRange) }
 }
 
-/// The beginning of a hash.
+/// Returns the first eight bytes of a hash.
 pub(crate) fn tag(hash: &[u8; 32]) -> [u8; 8] {
     hash.first_chunk().copied().unwrap_or_default()
 }
 
-/// When a device was switched on, by this gateway's clock. It dates what the device sends while it has no time of its own.
+/// A device's boot time by the gateway's clock. It is used to date samples sent while the device's clock is unset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwitchedOn {
-    /// Which run of the device began then.
+    /// The id of this boot.
     pub boot: BootId,
-    /// When.
+    /// When the device booted.
     pub at: UnixMillis,
 }
 
 impl SwitchedOn {
-    /// When a sample was taken that says no time itself, if it is of this run.
+    /// Estimates the measurement time of a sample from this boot that has no timestamp.
     #[must_use]
     pub fn date(&self, sample: &Sample) -> Option<UnixMillis> {
         let is_undated = sample.taken.wall.is_none() && sample.boot == self.boot;
@@ -148,67 +150,66 @@ impl SwitchedOn {
     }
 }
 
-/// What became of a batch.
+/// The result of storing a sample batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Appended {
-    /// The last number of the batch. Everything that this device sent up to it is stored, or was missing when a later one came.
+    /// The batch's last sequence number, to acknowledge. Every sample up to it has been processed or recorded as a gap.
     pub acknowledged: Seq,
-    /// Who wears the device now.
+    /// The patient currently wearing the device.
     pub patient: PatientId,
-    /// The numbers of that patient's samples that are new, in order.
+    /// Sequence numbers of the new samples stored for the current wearer, in order.
     pub stored: Vec<Seq>,
     /// How many new samples were stored for each patient who wore the device earlier.
     pub earlier: BTreeMap<PatientId, usize>,
-    /// Whose each of those samples is.
+    /// The patient of each sample that was stored for a previous wearer.
     pub earlier_wearers: BTreeMap<Seq, PatientId>,
-    /// Samples without a time from a device that more than one patient has worn: nobody can say whose they are. They were
-    /// **not** stored.
+    /// Number of samples **discarded** because they have no timestamp and the device has had several wearers.
     pub nobodys: usize,
-    /// Samples from between one patient and the next, or from when the device was lost. They were **not** stored.
+    /// Number of samples **discarded** because they were measured between two patients or while the device was lost.
     pub unworn: usize,
-    /// How many were there before.
+    /// Number of samples that were already stored.
     pub duplicates: usize,
-    /// How many came since the device began its numbers again, if it did so in this batch. They are stored like all others.
+    /// Number of samples after the device restarted its numbering within this batch. They are stored normally.
     pub counted_anew: usize,
-    /// Numbers that were skipped, each first and last.
+    /// Inclusive ranges of skipped sequence numbers.
     pub gaps: Vec<(Seq, Seq)>,
-    /// When the samples on both sides of a gap were taken, by its first number; not known of one across a restart of the device.
+    /// Times of the samples on either side of each gap, keyed by its first number. Unknown if the gap spans a reboot.
     pub gap_times: BTreeMap<Seq, [UnixMillis; 2]>,
-    /// Whether these very samples had not come before in one batch.
+    /// Whether this exact batch had not been received before.
     pub is_new: bool,
-    /// Whether the batch follows one that is stored. If not, a batch was lost or altered on its way.
+    /// Whether the batch's hash chain continues from a stored batch. If not, a batch was lost or altered in transit.
     pub chain_ok: bool,
 }
 
-/// A sample as it is stored.
+/// A stored sample with its metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredSample {
-    /// Its place in the outbox; only grows.
+    /// The sample's position in the outbox stream. Cursors only increase.
     pub cursor: u64,
-    /// Whose it is.
+    /// The patient the sample belongs to.
     pub patient: PatientId,
-    /// The device that took it.
+    /// The device that measured the sample.
     pub device: DeviceId,
-    /// When the gateway received it.
+    /// When the gateway received the sample.
     pub received: UnixMillis,
-    /// When it was taken as the gateway reckons, if the device had no time.
+    /// The measurement time estimated by the gateway, if the device's clock was unset.
     pub dated: Option<UnixMillis>,
-    /// What was measured.
+    /// The measurement as sent by the device.
     pub sample: Sample,
 }
 
-/// What is stored of a device around the numbers that it sends again.
+/// Cache of a device's stored samples, loaded while checking one batch for duplicates.
 #[derive(Default)]
 struct Past {
     known: BTreeMap<(u64, Seq), Neighbour>,
-    /// The device's next piece in the table, if some were read.
+    /// Cursor at which to resume reading the device's rows in `recent`.
     next: Option<u64>,
     blocks: BTreeSet<(u64, u64)>,
     read: usize,
 }
 
 impl ReadTx<'_> {
-    /// How far a device has come.
+    /// Loads a device's upload state.
     pub(crate) fn sender(&self, device: DeviceId) -> Result<Sender> {
         let sql = "SELECT state FROM senders WHERE device = ?1";
         let state = self
@@ -216,7 +217,7 @@ impl ReadTx<'_> {
         state.map_or_else(|| self.former_sender(device), |state| state.map_err(damaged))
     }
 
-    /// The sample of this number in a series, or else the last one before it, if the series went further.
+    /// Finds the stored sample with this sequence number, or the closest earlier one in the same numbering series.
     fn neighbour(
         &self,
         device: DeviceId,
@@ -228,7 +229,7 @@ impl ReadTx<'_> {
             Some(last) if last.seq > seq => {}
             last => return Ok(last.cloned()),
         }
-        // What is sent again mostly came last.
+        // Search recent rows first, because resent samples are usually the latest ones.
         if past.misses(series, seq) {
             self.recent_of(past.next.unwrap_or(sender.piece), |head, piece| {
                 past.next = Some(head.earlier);
@@ -238,7 +239,7 @@ impl ReadTx<'_> {
         }
         let number = in_series(series, seq)?;
         if !past.known.contains_key(&(series, seq)) {
-            // A series is in files in the order of its numbers, but for what came late.
+            // Sample files hold a series in sequence order, except for late arrivals.
             let (from, until) = (in_series(series, Seq(0))?, in_series(series, Seq(NUMBER))?);
             let after = "SELECT * FROM places WHERE device = ?1 AND last_seq BETWEEN ?2 AND ?3 ORDER BY last_seq LIMIT 4";
             let before = "SELECT * FROM places WHERE device = ?1 AND last_seq BETWEEN ?2 AND ?3 ORDER BY last_seq DESC LIMIT 1";
@@ -252,9 +253,9 @@ impl ReadTx<'_> {
                     continue;
                 }
                 let learn = |pieces: Pieces| pieces.encoded().try_for_each(|piece| past.learn(piece));
-                // What cannot be read must not keep the device from sending: its samples are then stored again.
+                // An unreadable block must not stop the upload. Its samples are simply stored again.
                 if let Err(error) = self.open_block(&block).and_then(learn) {
-                    tracing::error!(%error, "samples that were sent again could not be compared");
+                    tracing::error!(%error, "cannot check resent samples for duplicates");
                 }
             }
             if let Some(former) = self.former_neighbour(device, series, seq)? {
@@ -270,7 +271,7 @@ impl ReadTx<'_> {
 }
 
 impl Past {
-    /// Whether a number is not known, and more may be read for it.
+    /// Whether the sequence number is not cached and the read budget allows further searching.
     fn misses(&self, series: u64, seq: Seq) -> bool {
         self.read < MOST_READ && !self.known.contains_key(&(series, seq))
     }
@@ -288,8 +289,8 @@ impl Past {
 }
 
 impl WriteTx<'_> {
-    /// Stores the samples of a batch that are not stored yet, each for the patient who wore the device when it was taken; those
-    /// without a time are dated by when the device was switched on, where that is known.
+    /// Stores a batch's new samples, each for the patient who wore the device when it was measured. Samples without a
+    /// timestamp are dated from the device's boot time, if known.
     ///
     /// # Errors
     /// [`StoreError::UnknownClient`] if the device is not active; [`StoreError::SequenceRange`].
@@ -339,11 +340,11 @@ impl WriteTx<'_> {
             let wearer = match worn_by(&wearers, taken, received).filter(|_| !is_unworn) {
                 _ if is_stored => before.map(|before| before.patient),
                 _ if is_lost => None,
-                // Numbers only grow: what comes after a sample of the present wearer is the present wearer's.
+                // Sequence numbers only increase, so a sample that follows one of the current wearer's is also theirs.
                 None => before.map(|before| before.patient).filter(|owner| *owner == appended.patient),
                 known => known.cloned(),
             };
-            // What a device still keeps of somebody who was erased is acknowledged, and not stored again.
+            // Acknowledge an erased patient's samples that are still on the device, but do not store them.
             let is_erased =
                 wearers.iter().any(|worn| worn.is_erased && Some(&worn.patient) == wearer.as_ref());
             let (is_stored, wearer) = (is_stored || is_erased, wearer.filter(|_| !is_erased));
@@ -399,7 +400,7 @@ impl WriteTx<'_> {
         Ok(appended)
     }
 
-    /// How far a device has come, and how many more of its samples are stored.
+    /// Saves a device's upload state and adds `more` to its sample count.
     pub(crate) fn save_sender(&self, device: DeviceId, sender: &Sender, more: u64) -> Result<()> {
         let state = postcard::to_allocvec(sender).map_err(damaged)?;
         let sql = "INSERT INTO senders VALUES (?1, ?2, ?3)
@@ -407,8 +408,8 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(device), state, integer(more)])
     }
 
-    /// Finds the series in which a sample is or goes on, and what is at or before its place there; whether the device begins its
-    /// numbers again with it.
+    /// Selects the numbering series for a sample. Returns the stored sample at or before its number, and whether it
+    /// starts a new series.
     fn find_place(
         &self,
         device: DeviceId,
@@ -430,7 +431,7 @@ impl WriteTx<'_> {
         if here.as_ref().is_none_or(|here| here.seq != sample.seq) {
             return Ok((here, false));
         }
-        // What an older copy has from before is the same.
+        // A rolled-back device shares its earlier samples with the previous series.
         let before = match sample.seq.0.checked_sub(1) {
             Some(before) => self.neighbour(device, sender, (sender.series, Seq(before)), past)?,
             None => None,
@@ -441,11 +442,11 @@ impl WriteTx<'_> {
         Ok((before, true))
     }
 
-    /// Whether a batch was not there before, and whether it follows a stored one. One that was sent again, whole or with samples added,
-    /// names the same predecessor as the stored one.
+    /// Returns whether a batch is new, and whether it continues the stored hash chain. A resent batch, even with
+    /// samples added, has the same predecessor as the stored one.
     fn follow_chain(&self, batch: &VitalsBatch, sender: &mut Sender) -> Result<(bool, bool)> {
         let hash = batch.hash();
-        // A device begins its chain with zeros, also when it has lost its place in it.
+        // An all-zero predecessor starts a hash chain. A device also uses it after losing its chain state.
         let mut follows = batch.previous == [0; 32] || sender.hashes.contains(&tag(&batch.previous));
         let mut is_new = !sender.hashes.contains(&tag(&hash));
         if is_new && !follows {
@@ -482,7 +483,7 @@ impl WriteTx<'_> {
     }
 }
 
-/// Neighbours in a batch that belong together.
+/// Consecutive samples of a batch that share a patient and numbering series.
 struct Part {
     samples: Range<usize>,
     patient: PatientId,
@@ -491,7 +492,7 @@ struct Part {
 }
 
 impl Part {
-    /// Adds the sample at this place of the batch to the last part, or begins another.
+    /// Adds the batch's sample at index `at` to the last group, or starts a new group.
     fn extend(parts: &mut Vec<Self>, at: usize, patient: PatientId, series: u64, is_repeated: bool) {
         match parts.last_mut() {
             Some(last) if last.samples.end == at && last.patient == patient && last.series == series => {

@@ -1,4 +1,4 @@
-//! What wearables are told: their settings, and the firmware that is offered to them. It does not judge an image.
+//! Stores wearables' settings and published firmware. Images are verified elsewhere.
 
 use gateway_model::view::wearables::PublishedImage;
 use protocol::{
@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl ReadTx<'_> {
-    /// What a wearable was set to, if it was.
+    /// Returns a wearable's stored settings, if any.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -31,8 +31,8 @@ impl ReadTx<'_> {
         })
     }
 
-    /// What the wearable was set to whose place this one takes: that of its patient which was revoked last, in this stay, unless
-    /// another has come since, or this one was here before.
+    /// Returns the settings of the wearable that `device` replaces: the patient's most recently revoked one in this
+    /// stay. Returns `None` if any other pairing has started or ended since.
     ///
     /// # Errors
     /// If the store fails.
@@ -53,7 +53,7 @@ impl ReadTx<'_> {
         }
     }
 
-    /// The published images, by hardware and version.
+    /// Returns the published firmware images, ordered by hardware and version.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -63,7 +63,7 @@ impl ReadTx<'_> {
         self.all(sql, [Text(self.doctor)], published)
     }
 
-    /// The newest image for this hardware above this version, as it is offered.
+    /// Returns an offer of the newest firmware for this hardware, if it is newer than `version`.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -76,7 +76,8 @@ impl ReadTx<'_> {
         })
     }
 
-    /// A piece of an image; fewer bytes at its end, none if there is no such image for this hardware above this version.
+    /// Reads a chunk of a firmware image, which may be short at the end. It is empty unless the image matches
+    /// `hardware` and is newer than `version`.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -97,7 +98,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Keeps what a wearable is set to.
+    /// Stores a wearable's settings.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -108,7 +109,8 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(self.doctor), Text(device), cadence.sample_ms, cadence.upload_ms])
     }
 
-    /// Keeps an image that wearables are offered from now on. The same image again: notes that its signature was checked now.
+    /// Publishes a firmware image to wearables. Publishing the same image again can only mark its signature as
+    /// verified.
     ///
     /// # Errors
     /// [`StoreError::SameVersion`] if another for this hardware has this version.
@@ -149,10 +151,10 @@ impl WriteTx<'_> {
         let sql = "SELECT image, hardware, version, length(body) AS length, verified, published FROM firmware
                    WHERE image = ?1";
         let kept = self.first(sql, [image], published)?;
-        kept.ok_or_else(|| StoreError::Damaged("an image was not kept".into()))
+        kept.ok_or_else(|| StoreError::Damaged("the firmware image was not stored".into()))
     }
 
-    /// Offers an image no more; `false` if there is none of this number.
+    /// Withdraws a firmware image. Returns `false` if there is none with this number.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].

@@ -1,4 +1,4 @@
-//! Whose a sample is when a wearable has changed hands.
+//! Attributes samples to patients when a wearable has had several wearers.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::{
     column::{Millis, Text, optional_time, text, time},
 };
 
-/// Who wears a device, or did.
+/// A period in which a device was assigned to a patient.
 #[derive(Debug)]
 pub(crate) struct Worn {
     since: UnixMillis,
@@ -24,8 +24,9 @@ pub(crate) struct Worn {
     is_lost: bool,
 }
 
-/// Who of them wore the device at a time, as far as clocks tell. A device keeps its samples when it is paired anew, so they may
-/// come under the binding of another patient. A pairing dated after `received` was dated by a wrong clock: it excludes nothing.
+/// Returns the patient who wore the device at `taken`. A device retains its samples when it is paired again, so they
+/// may arrive under another patient's pairing. A pairing time after `received` comes from a wrong clock and does not
+/// rule that patient out.
 pub(crate) fn worn_by(
     wearers: &[Worn],
     taken: Option<UnixMillis>,
@@ -40,8 +41,8 @@ pub(crate) fn worn_by(
     worn.or_else(|| wearers.first()).map(|worn| &worn.patient)
 }
 
-/// Whether the device was nobody's then: revoked for one patient, and not paired for the next yet. Anybody may have had it on. Times
-/// that are out of order are of a wrong clock, and say nothing.
+/// Whether `taken` falls between one patient's revocation and the next patient's pairing, when the wearer is unknown.
+/// Out-of-order times indicate a wrong clock and are ignored.
 pub(crate) fn was_unworn(wearers: &[Worn], taken: UnixMillis, received: UnixMillis) -> bool {
     wearers.iter().zip(wearers.iter().skip(1)).any(|(one, next)| {
         let is_between =
@@ -50,7 +51,8 @@ pub(crate) fn was_unworn(wearers: &[Worn], taken: UnixMillis, received: UnixMill
     })
 }
 
-/// Whether a sample may be from when the device was lost. One without a time is, as long as what the device kept may still come.
+/// Whether a sample may have been measured while the device was lost. Undated samples count as such until the recovered
+/// device has had time to upload its backlog.
 pub(crate) fn was_lost(wearers: &[Worn], taken: Option<UnixMillis>, received: UnixMillis) -> bool {
     const BACKLOG: Duration = Duration::from_secs(86_400);
     wearers.iter().zip(wearers.iter().skip(1)).filter(|(one, _)| one.is_lost).any(
@@ -61,16 +63,17 @@ pub(crate) fn was_lost(wearers: &[Worn], taken: Option<UnixMillis>, received: Un
     )
 }
 
-/// A device's pairings, for assigning its samples before they are stored.
+/// A device's pairing history, used to attribute its samples to patients before they are stored.
 #[derive(Debug, Default)]
 pub struct Wearers {
     pairings: Vec<Worn>,
-    /// A sample of the present wearer. Numbers only grow, so later samples are theirs too.
+    /// Sequence number of a sample known to be the current wearer's. Numbers only increase, so later samples are theirs
+    /// too.
     present_from: Option<Seq>,
 }
 
 impl Wearers {
-    /// When the present wearer first got the device, however often it was paired again since.
+    /// When the current wearer first received the device, ignoring later re-pairings.
     pub fn since(&self) -> Option<UnixMillis> {
         let present = self.pairings.chunk_by(|one, next| one.patient == next.patient).next_back();
         present.and_then(<[_]>::first).map(|worn| worn.since)
@@ -93,16 +96,17 @@ impl Wearers {
 }
 
 impl WriteTx<'_> {
-    /// Notes that a device which is about to be revoked is lost.
+    /// Marks a device as lost. Call it before revoking the device.
     ///
     /// # Errors
-    /// [`crate::StoreError`] of the disk.
+    /// If the write fails.
     pub fn lose(&self, id: &ClientId) -> Result<()> {
         let sql = "UPDATE bindings SET is_lost = 1 WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
         self.run(sql, params![Text(self.doctor), Text(id.kind()), Text(id)])
     }
 
-    /// Makes a device without a login a patient's wearable, and nobody else's; `binding` tells this time from others, as a login key would.
+    /// Assigns a device that has no login to one patient, ending any previous assignment. `binding` identifies this
+    /// assignment in place of a login key.
     ///
     /// # Errors
     /// If the store fails.
@@ -115,7 +119,7 @@ impl WriteTx<'_> {
         now: UnixMillis,
     ) -> Result<()> {
         self.replace_binding(&ClientId::Wearable(device), now)?;
-        // Every binding comes of an offer; this one was never open.
+        // Every binding must reference a pairing offer, so create one that is already used.
         let sql = "INSERT INTO offers (doctor, selector, kind, patient, replaces, created, expires, tries_left, outcome, closed_at)
                    VALUES (?1, '', 'wearable', ?2, 0, ?3, ?3, 0, 'used', ?3)";
         let offer = self.insert(sql, params![Text(self.doctor), Text(patient), Millis(now)])?;
@@ -139,7 +143,7 @@ impl ReadTx<'_> {
         Ok(Wearers { pairings, present_from: present.map(|last| last.seq) })
     }
 
-    /// All who have worn a device, in the order of their pairings.
+    /// Returns all of a device's wearers, in pairing order.
     pub(crate) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>> {
         let sql = "SELECT paired_at, ended_at, patient, state = 'active' AS is_now, is_lost,
                           EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings

@@ -1,6 +1,6 @@
-//! Takes out of the database's files what deleting leaves there, so that not even its key brings it back. SQLCipher writes zeros over
-//! a row that is deleted. But a row that had moved to another page before may have left a copy in the unused middle of the first, and
-//! the write-ahead log has pages as they were.
+//! Removes residual deleted data from the database files, so that it cannot be recovered even with the key. SQLCipher
+//! zeroes deleted rows, but a row that moved earlier may have left a copy in a page's unused space, and the WAL holds
+//! old page versions.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
@@ -8,15 +8,15 @@ use rusqlite::params;
 
 use crate::{ReadTx, Result, Store, StoreError, WriteTx, cipher, column::integer};
 
-/// Tables that have more of a patient than the id.
+/// Tables that contain patient data beyond the id.
 const TABLES: &str = r#"["sample_keys", "patients", "recent", "samples", "drawn", "observations", "withdrawals", "alarms", "alerts", "messages", "chunks"]"#;
-/// Pages that are written in one transaction: some milliseconds.
+/// Pages wiped per transaction, which takes a few milliseconds.
 const AT_ONCE: usize = 200;
-/// So long nothing is written while readers of the log are waited for; then it is the ward's turn for as long.
+/// How long a checkpoint may block writes while waiting for WAL readers, and also the pause between attempts.
 const WAIT: Duration = Duration::from_millis(100);
 const TRIES: usize = 25;
 
-/// A page of a table: <https://www.sqlite.org/fileformat2.html#b_tree_pages>.
+/// A b-tree page of a table: <https://www.sqlite.org/fileformat2.html#b_tree_pages>.
 struct Page(Vec<u8>);
 
 impl Page {
@@ -25,7 +25,7 @@ impl Page {
         bytes.iter().fold(0, |number, byte| number << 8 | usize::from(*byte))
     }
 
-    /// What lies between the list of its cells and these. Nothing, if it is no page of a table any more.
+    /// The unallocated range between the cell pointer array and the cells. Empty if this is no longer a b-tree page.
     fn unused(&self) -> Range<usize> {
         let head = match self.0.first() {
             Some(2 | 5) => 12,
@@ -68,7 +68,7 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Writes zeros over what is not used of these pages.
+    /// Zeroes the unallocated space of these pages.
     pub(crate) fn wipe(&self, pages: &[usize]) -> Result<()> {
         for number in pages {
             let mut page = self.page(*number)?;
@@ -84,10 +84,11 @@ impl WriteTx<'_> {
 }
 
 impl Store {
-    /// Wipes what erasures have left, if any has. False if somebody reads an earlier state for so long that it must be done again.
+    /// Wipes residual data after erasures. Returns false if a long-running reader prevented truncating the WAL, in
+    /// which case the caller must retry.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the write fails.
     pub async fn wipe(&self) -> Result<bool> {
         let _alone = self.alone.lock().await;
         let unfinished = self.read_on(&self.upkeep, |view| view.unfinished_erasures()).await?;
@@ -101,7 +102,7 @@ impl Store {
         for _ in 0..TRIES {
             if self.empty_log().await? {
                 let wiped = self.write(|ledger| {
-                    // At this a second machine empties its log, too.
+                    // This flag makes the replica truncate its WAL too.
                     ledger.freed_pages();
                     ledger.execute("UPDATE erased SET wiped = 1 WHERE NOT wiped", [])
                 });
@@ -113,7 +114,8 @@ impl Store {
         Ok(false)
     }
 
-    /// On a connection of its own, since the others are in a transaction whenever they do anything.
+    /// Checkpoints and truncates the WAL. It needs its own connection, because the others always work within a
+    /// transaction.
     async fn empty_log(&self) -> Result<bool> {
         let (_still, place) = (self.still.map(|still| still()), Arc::clone(&self.place));
         let emptied = tokio::task::spawn_blocking(move || {

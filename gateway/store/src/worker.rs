@@ -1,5 +1,5 @@
-//! The threads that own the connections. The writer is where durability is decided: it gathers the jobs that
-//! wait into one transaction, and answers none before the commit. It knows no table.
+//! The threads that own the database connections. The writer groups queued jobs into one transaction and returns no
+//! result before the commit, which guarantees durability.
 
 use std::{
     any::TypeId,
@@ -24,42 +24,43 @@ use crate::{
     holes::Holes, mirror::Mirror, pace::Pace, reserve,
 };
 
-/// Most jobs in one transaction: what a fast disk syncs at once, and the longest that the first of them waits.
+/// Maximum jobs per transaction. It matches what a fast disk syncs at once, and bounds the first job's latency.
 pub(crate) const GROUP: usize = 256;
-/// How long a transaction takes in samples. One device that comes back after an hour sends as many as hundreds do in a second.
+/// Time limit for adding sample jobs to a transaction. One device uploading an hour's backlog sends as much as hundreds
+/// do in a second.
 const LONGEST: Duration = Duration::from_millis(50);
 
-/// A job for the writer.
+/// A job for the writer thread.
 pub(crate) struct Write {
-    /// When it has to begin, by the clock of `Pace`; until then others may join its transaction.
+    /// Deadline for starting the job, on the `Pace` clock. Until then, other jobs may join its transaction.
     pub(crate) due: Duration,
     pub(crate) job: Job,
 }
 
-/// It is given the ledger, or the reason why its transaction is lost already.
+/// A write job. It receives the transaction, or the error that has already aborted it.
 type Job = Box<dyn FnOnce(Result<&WriteTx<'_>>) -> Done + Send>;
 
-/// A job for the reader.
+/// A job for a reader thread.
 pub(crate) type Read = Box<dyn FnOnce(&ReadTx<'_>) + Send>;
 
-/// What a job does, and for which device if it is about samples.
+/// Identifies a kind of job by its call site and, for samples, its device.
 type Kind = (TypeId, Option<DeviceId>);
 
 /// A job that has run and waits for the commit.
 pub(crate) struct Done {
-    /// `None` if it had no chance.
+    /// The kind of job, or `None` if it never ran.
     pub(crate) kind: Option<Kind>,
-    /// A failure of the storage.
+    /// The storage failure that the job encountered, if any.
     pub(crate) fault: Option<StoreError>,
-    /// Tells the caller, once it is known how the commit went.
+    /// Sends the result to the caller once the commit's outcome is known.
     pub(crate) answer: Box<dyn FnOnce(Result<()>)>,
 }
 
-/// What the writes say about the storage.
+/// Derives the storage's health from the results of writes.
 pub(crate) struct Vitality {
     health: Sender<StoreHealth>,
     integrity: Sender<Integrity>,
-    /// What met damage when it was last tried, though others may work: a part of the database.
+    /// Kinds of job whose last attempt hit corruption. Jobs that use other parts of the database may still succeed.
     failing: BTreeSet<Kind>,
 }
 
@@ -68,7 +69,7 @@ impl Vitality {
         Self { health, integrity, failing: BTreeSet::new() }
     }
 
-    /// A job failed by itself; whether the others of its group can still be stored.
+    /// Records a job's storage failure, and returns whether the rest of its transaction can still be committed.
     fn fails(&mut self, kind: Option<Kind>, error: &StoreError) -> bool {
         let StoreError::Corrupt(found) = error else { return false };
         self.failing.extend(kind);
@@ -82,7 +83,7 @@ impl Vitality {
     }
 }
 
-/// Starts a reader's thread. It ends when its queue gives `None` or every handle is gone.
+/// Starts a reader thread, which exits when it receives `None` or all store handles are dropped.
 pub(crate) fn read(
     name: &str,
     open: impl Fn() -> Result<Connection> + Send + 'static,
@@ -98,7 +99,7 @@ pub(crate) fn read(
     })
 }
 
-/// What the writer's thread owns.
+/// The writer thread's state.
 pub(crate) struct Writer {
     pub(crate) db: Connection,
     pub(crate) doctor: DoctorId,
@@ -107,12 +108,12 @@ pub(crate) struct Writer {
     pub(crate) pace: Arc<Pace>,
     pub(crate) holes: Holes,
     pub(crate) mirror: Arc<Mirror>,
-    /// Until it has, a failure is that of the start, which says so itself: the log would only bury that sentence.
+    /// Whether any commit has succeeded. Earlier failures are not logged, because that would bury the start-up error.
     pub(crate) has_stored: bool,
 }
 
-/// Starts the writer's thread. It ends like the readers', after it has done what waited, and closes the database
-/// when the threads `beside` it have let go of it.
+/// Starts the writer thread. At shutdown it finishes the queued jobs, joins the threads in `beside` and closes the
+/// database.
 pub(crate) fn write(
     mut writer: Writer,
     renew: impl Fn() -> Result<Connection> + Send + 'static,
@@ -140,7 +141,7 @@ pub(crate) fn write(
         if let Err(error) = db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)")
             && has_stored
         {
-            tracing::warn!(%error, "the log could not be moved into the database; the next start does it");
+            tracing::warn!(%error, "cannot checkpoint the write-ahead log; it will be recovered at the next start");
         }
         drop(db);
         drop(holes);
@@ -149,15 +150,15 @@ pub(crate) fn write(
     Ok(Running(Some(thread)))
 }
 
-/// Takes in the jobs that come, the first that is due in front, until that one is due or a group is full. `rest` ends early when such
-/// a job comes. False if there are none and no more will come.
+/// Collects jobs in deadline order until one is due or a group is full. `rest` sleeps, and is woken early when that
+/// occurs. Returns false once the queue is closed and empty.
 fn gather(
     queue: &mut Receiver<Option<Write>>,
     waiting: &mut VecDeque<Write>,
     now: impl Fn() -> Duration,
     rest: impl Fn(Duration),
 ) -> bool {
-    // What the last transaction had no time for.
+    // Jobs left over from the previous transaction start without further delay.
     let is_late = !waiting.is_empty();
     let mut next = if is_late { queue.try_recv().ok() } else { queue.blocking_recv() };
     if !is_late && next.is_none() {
@@ -181,19 +182,19 @@ fn gather(
     }
 }
 
-/// The next job of a transaction. Those that had time are left for the next one when this one has taken long: what comes meanwhile waits
-/// for its end.
+/// Returns the next job for the current transaction. Once its time limit is reached, deferrable jobs are postponed, so
+/// that new urgent jobs need not wait long.
 fn begin_next(waiting: &mut VecDeque<Write>, has_time: impl Fn() -> bool) -> Option<Write> {
     waiting.pop_front_if(|write| write.due.is_zero() || has_time())
 }
 
-/// The threads, for as long as any handle lives. Dropping it, after the handle's ends of the queues, waits until the
-/// database is closed: SQLCipher takes its tables down when the process exits, and crashes whoever still uses them.
+/// Owns the store's threads. Dropping it, after the queue senders, waits for the database to close, because SQLCipher
+/// frees its global state at process exit and would crash any thread still using it.
 #[derive(Debug)]
 pub(crate) struct Running(Option<JoinHandle<()>>);
 
 impl Running {
-    /// Ends the writer's rest.
+    /// Wakes the writer thread.
     pub(crate) fn wake(&self) {
         if let Some(writer) = &self.0 {
             writer.thread().unpark();
@@ -204,7 +205,7 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.wake();
-        // A job may own the last handle; its own thread cannot wait for itself.
+        // A job may own the last store handle, and the writer thread cannot join itself.
         if let Some(writer) = self.0.take().filter(|writer| writer.thread().id() != thread::current().id())
             && writer.join().is_err()
         {
@@ -218,7 +219,8 @@ pub(crate) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<
 }
 
 impl Writer {
-    /// Runs the jobs in one transaction, commits it, and then answers them. False if nothing of it is stored.
+    /// Runs the jobs in one transaction, commits it and then sends their results. Returns false if the transaction
+    /// failed.
     fn commit(&mut self, jobs: impl Iterator<Item = Write>) -> bool {
         let Self { db, doctor, vitality, committed, pace, holes, mirror, has_stored } = self;
         let ledger = &WriteTx::new(db, doctor);
@@ -248,7 +250,7 @@ impl Writer {
         }
         match &outcome {
             Ok(()) if reserve::is_short(ledger.path()) => vitality.publish(StoreHealth::Full),
-            // A commit that changed nothing did not ask the disk.
+            // An empty commit does not touch the disk, so it is no evidence of its health.
             Ok(()) if db.total_changes() == changes && vitality.failing.is_empty() => {}
             Ok(()) => {
                 vitality.failing.retain(|kind| !worked.contains(kind));
@@ -256,7 +258,7 @@ impl Writer {
             }
             Err(error) => {
                 if *has_stored {
-                    tracing::error!(%error, jobs = answers.len(), "nothing of this group is stored");
+                    tracing::error!(%error, jobs = answers.len(), "the transaction failed; none of its writes were stored");
                 }
                 vitality.publish(error.reveals().unwrap_or(StoreHealth::Failing));
             }
@@ -268,13 +270,13 @@ impl Writer {
             && ledger.frees_pages()
             && let Err(error) = holes.make(db)
         {
-            tracing::warn!(%error, "free pages of the database stay on the disk");
+            tracing::warn!(%error, "cannot return free database pages to the file system");
         }
         outcome.is_ok()
     }
 }
 
-/// Opens the transaction, after whatever a failed one left open.
+/// Begins a write transaction, first rolling back any that a failure left open.
 fn begin(db: &Connection) -> Result<()> {
     if !db.is_autocommit() {
         db.execute_batch("ROLLBACK")?;
@@ -295,11 +297,11 @@ mod tests {
     }
 
     fn due(due: Duration) -> Option<Write> {
-        Some(Write { due, job: Box::new(|_| unreachable!("nothing is carried out here")) })
+        Some(Write { due, job: Box::new(|_| unreachable!("these tests never run the jobs")) })
     }
 
-    /// Gathers the next group out of jobs that wait at 100 ms and others that come while the writer rests, each at its time; how many
-    /// share the transaction, and when it begins.
+    /// Simulates grouping from 100 ms, with the deadlines in `waiting` and the (arrival, deadline) pairs in `coming`.
+    /// Returns the group's size and start time.
     fn group(waiting: &[Duration], coming: &[(Duration, Duration)]) -> (usize, Duration) {
         let (sender, mut queue) = mpsc::channel(2 * GROUP);
         waiting.iter().for_each(|at| sender.try_send(due(*at)).ok().unwrap());
@@ -317,45 +319,45 @@ mod tests {
     }
 
     #[test]
-    fn jobs_that_have_time_gather_until_the_first_of_them_is_due() {
+    fn deferrable_jobs_are_grouped_until_first_deadline() {
         assert_eq!(group(&[ms(350)], &[]), (1, ms(350)));
         assert_eq!(group(&[ms(350), ms(351)], &[(ms(200), ms(450)), (ms(400), ms(650))]), (3, ms(350)));
     }
 
     #[test]
-    fn one_that_has_none_takes_them_along_at_once() {
+    fn urgent_job_starts_the_group_immediately() {
         assert_eq!(group(&[ms(350), Duration::ZERO, ms(350)], &[]), (3, ms(100)));
         assert_eq!(group(&[ms(350)], &[(ms(101), Duration::ZERO), (ms(102), ms(352))]), (2, ms(101)));
     }
 
     #[test]
-    fn a_full_group_rests_for_nothing() {
+    fn full_group_starts_immediately() {
         assert_eq!(group(&[ms(350); GROUP + 1], &[]), (GROUP + 1, ms(100)));
         assert_eq!(group(&[ms(350); GROUP - 1], &[(ms(101), ms(351)), (ms(102), ms(352))]), (GROUP, ms(101)));
     }
 
     #[test]
-    fn what_is_left_when_the_store_closes_rests_for_nothing() {
+    fn queued_jobs_start_immediately_on_close() {
         let (sender, mut queue) = mpsc::channel(2);
         sender.try_send(due(ms(350))).ok().unwrap();
         drop(sender);
         let mut gather =
-            |group: &mut VecDeque<_>| gather(&mut queue, group, || ms(100), |_| panic!("it rests"));
+            |group: &mut VecDeque<_>| gather(&mut queue, group, || ms(100), |_| panic!("the writer must not sleep"));
         assert!(gather(&mut VecDeque::new()));
-        assert!(!gather(&mut VecDeque::new()), "nothing more comes");
+        assert!(!gather(&mut VecDeque::new()), "the queue is closed and empty");
     }
     #[test]
-    fn a_transaction_that_takes_long_begins_what_is_urgent_and_no_more_samples() {
+    fn long_transaction_accepts_only_urgent_jobs() {
         let (sender, mut queue) = mpsc::channel(4);
         for at in [ms(350), Duration::ZERO, ms(360), Duration::ZERO] {
             sender.try_send(due(at)).ok().unwrap();
         }
         let mut waiting = VecDeque::new();
-        assert!(gather(&mut queue, &mut waiting, || ms(100), |_| panic!("it rests")));
+        assert!(gather(&mut queue, &mut waiting, || ms(100), |_| panic!("the writer must not sleep")));
         let begun = iter::from_fn(|| begin_next(&mut waiting, || false)).count();
         assert_eq!((begun, waiting.len()), (2, 2));
         sender.try_send(due(Duration::ZERO)).ok().unwrap();
-        assert!(gather(&mut queue, &mut waiting, || ms(101), |_| panic!("it rests")));
+        assert!(gather(&mut queue, &mut waiting, || ms(101), |_| panic!("the writer must not sleep")));
         let next = iter::from_fn(|| begin_next(&mut waiting, || true)).map(|write| write.due);
         assert_eq!(next.collect::<Vec<_>>(), [Duration::ZERO, ms(350), ms(360)]);
     }

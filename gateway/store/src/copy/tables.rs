@@ -1,30 +1,31 @@
-//! Which tables are in the backup, and which of their rows can have changed since the last copy.
+//! Lists the tables in the backup, and how to find each one's rows that changed since the last run.
 
 use std::sync::LazyLock;
 
-/// A table that is copied.
+/// A table included in the backup.
 pub(super) struct Table {
     pub(super) name: &'static str,
-    /// Its primary key.
+    /// The table's primary key columns.
     pub(super) key: &'static str,
     pub(super) changes: Changes,
 }
 
-/// Which rows of a table the copy may not have as they are.
+/// How to find the rows of a table that may differ from the backup.
 pub(super) enum Changes {
-    /// Any: there are few.
+    /// Compare all rows, because the table is small.
     Anywhere,
-    /// Those after the copy's last one, by this column. They never change, and are deleted only from the front.
+    /// Copy the rows after the backup's last one, ordered by this column. Rows are immutable and are deleted only from
+    /// the front.
     AtTheEnd(&'static str),
-    /// Those of these groups.
+    /// Compare the groups of rows that SQL queries select.
     In {
-        /// Of the copy: what `groups` needs to know.
+        /// Query that returns the backup's position, which is passed to `groups`.
         since: String,
-        /// Of either side: groups whose rows may have changed since `?1`; since 0: all.
+        /// Query, run on both databases, for the row groups that may have changed since `?1`. Zero selects all.
         groups: String,
-        /// The condition for the rows of the groups in the list `?1`.
+        /// SQL condition selecting the rows of the groups in the JSON list `?1`.
         of: String,
-        /// Whether a group that both sides have is the same in both.
+        /// Whether groups are immutable, so that one present in both databases needs no comparison.
         is_fixed: bool,
     },
 }
@@ -37,7 +38,7 @@ const fn growing(name: &'static str, key: &'static str) -> Table {
     Table { name, key, changes: Changes::AtTheEnd(key) }
 }
 
-/// Every write gives the row the table's next `version`.
+/// A table in which every write gives the row the next `version` number.
 fn versioned(name: &'static str, key: &'static str) -> Table {
     let since = format!("SELECT coalesce(max(version), 0) FROM {name}");
     let groups = format!("SELECT {key} FROM {name} WHERE version >= ?1");
@@ -53,7 +54,7 @@ fn immutable(name: &'static str, key: &'static str) -> Table {
     Table { name, key, changes: Changes::In { since, groups, of, is_fixed: true } }
 }
 
-/// A receipt may come as long as its alert matters.
+/// A table of per-alert rows, compared until the alert expires because receipts can arrive until then.
 fn of_alerts(name: &'static str, key: &'static str) -> Table {
     let changes = Changes::In {
         since: "SELECT coalesce(
@@ -70,17 +71,17 @@ fn of_alerts(name: &'static str, key: &'static str) -> Table {
     Table { name, key, changes }
 }
 
-/// Files of samples come and go whole.
+/// A table whose rows are added and deleted together with a sample file.
 fn of_files(name: &'static str, key: &'static str, of: &'static str) -> Table {
     let since = "SELECT coalesce(max(file), 0) + 1 FROM files".into();
     let groups = "SELECT file FROM files WHERE file >= ?1".into();
     Table { name, key, changes: Changes::In { since, groups, of: of.into(), is_fixed: true } }
 }
 
-/// The condition for rows that refer to the files in the list `?1` by their run.
+/// SQL condition selecting rows whose `run` column refers to a sample file in the JSON list `?1`.
 const RUN_IN_FILES: &str = "run IN (SELECT run FROM files WHERE file IN (SELECT value FROM json_each(?1)))";
 
-/// In an order in which each condition still finds what it asks for.
+/// The tables to back up. Order matters, because some tables' conditions read other tables.
 pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
     vec![
         few("identity", "doctor"),
@@ -103,13 +104,13 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         few("legacy_devices", "device"),
         few("hospital_devices", "device"),
         few("hospital_marks", "time, key, nonce"),
-        // Those of an earlier version have no number, here and there.
+        // Patient rows from an earlier release have no version number in either database.
         versioned("patients", "patient"),
         versioned("alarms", "alarm"),
         immutable("drills", "n"),
         versioned("messages", "n"),
         versioned("attachments", "n"),
-        // Those of a file that was given up leave the copy at night.
+        // Chunks of abandoned attachments are removed from the backup by the nightly full comparison.
         immutable("chunks", "n"),
         Table {
             name: "firmware",
@@ -149,7 +150,7 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
                 is_fixed: false,
             },
         },
-        // The journal tells them at once; the table is for whoever looks later.
+        // Sample gaps are copied only by the nightly full comparison, because the journal already records them.
         Table {
             name: "gaps",
             key: "doctor, device, first",
@@ -165,7 +166,7 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         of_alerts("recipients", "doctor, alert, patient"),
         of_alerts("alerts", "doctor, alert"),
         few("disputes", "patient, restored"),
-        // Before the rows that it lets go.
+        // Copy `segments` before the journal, because it permits deleting archived rows.
         few("segments", "last"),
         growing("audit", "n"),
         growing("journal", "n"),
@@ -178,11 +179,12 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         of_files("hours", "patient, hour, run", RUN_IN_FILES),
         of_files("blocks", "run, start", RUN_IN_FILES),
         of_files("files", "file", "file IN (SELECT value FROM json_each(?1))"),
-        // After the files, whose coming and going changes it.
+        // Copy `in_files` after `files`, because adding or deleting a file updates it.
         few("in_files", "one"),
-        // A number that was given once is never given again.
+        // Copy the autoincrement counters, so that a restored gateway never reuses a number.
         few("sqlite_sequence", "name"),
-        // Until here it says when this copy was made last, whatever the gateway copied to since.
+        // Copy `backup` last: earlier steps need this backup's own last-run time, and the gateway may have used
+        // another disk since.
         few("backup", "one"),
     ]
 });
@@ -195,8 +197,8 @@ mod tests {
     use crate::cipher;
 
     #[test]
-    fn no_table_is_forgotten() {
-        // A copy writes `erased` itself, when it erases.
+    fn every_table_is_backed_up_or_explicitly_excluded() {
+        // The backup fills its own `erased` table when it applies an erasure.
         const LEFT_OUT: [&str; 8] =
             ["tokens", "samples", "batches", "copied_files", "drawn", "undrawn", "erased", "partners"];
         let folder = tempfile::tempdir().unwrap();
@@ -208,9 +210,9 @@ mod tests {
         }
     }
 
-    /// What a copy asks for each time is found by an index, however much there is: no step walks through a table that grows.
+    /// Every query of an incremental backup must use an index instead of scanning a growing table.
     #[test]
-    fn a_copy_costs_the_same_however_long_the_past() {
+    fn backup_queries_do_not_scan_growing_tables() {
         const GROWING: [&str; 16] = [
             "alerts",
             "attachments",

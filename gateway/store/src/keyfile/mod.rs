@@ -1,9 +1,9 @@
-//! The key of the encrypted database, and what protects it: a file beside the database, a systemd credential, a passphrase or a
-//! PKCS#11 token (docs/database-key.md). `status` says which it is.
+//! The database key and its protection: a plain key file, a systemd credential, a passphrase or a PKCS#11 token
+//! (docs/database-key.md). `status` shows which is in use.
 //!
-//! A rotation writes the next key beside the present one, under the same protection, before the database changes, so that whatever it
-//! is interrupted by, one of the two fits; [`unlock`] finds out which. A change of the protection seals the present key anew, which
-//! one rename does, and then rotates it. So there is never more than one secret to ask for.
+//! Rotation stores the next key alongside the current one, under the same protection, before re-encrypting the
+//! database. After any interruption one of the two keys works, and [`unlock`] finds out which. Changing the protection
+//! first reseals the current key with an atomic rename and then rotates it, so only one secret is ever needed.
 
 mod password;
 mod sealed;
@@ -31,38 +31,39 @@ pub use self::{
 use crate::cipher::Key;
 
 const FILE: &str = "database.key";
-/// Where it is there, it counts.
+/// The encrypted key file. It takes precedence over all other key sources.
 const SEALED: &str = "database.key.sealed";
 const NEXT: &str = "database.key.next";
-/// Lies in the folder of a gateway whose key was the credential itself at its last start: a shell does not see that there is one.
+/// Marker file showing that the last start used a systemd credential as the key. Commands run from a shell cannot see
+/// the credential.
 const BY_CREDENTIAL: &str = "database.key.credential";
-/// Lies there from the first step of a change until the journal has it.
+/// Marker file that exists from the start of a key change until the journal records it.
 const CHANGING: &str = "database.key.changing";
 
-/// The code of a [`Stop`] that another passphrase or PIN may mend.
+/// The [`Stop`] code for a wrong passphrase or PIN, which the user may retry.
 pub const WRONG_SECRET: &str = "wrong_secret";
 
-/// A database key and what protects it, in words for `status`.
+/// An unlocked database key and a description of its protection.
 #[derive(Debug)]
 pub struct DatabaseKey {
     pub key: Key,
-    /// What protects it.
+    /// How the key is protected, as shown by `status`.
     pub protection: &'static str,
 }
 
-/// How a key is kept.
+/// How the database key is stored.
 #[derive(Debug)]
 pub enum Protection {
-    /// In the clear, beside the database.
+    /// In a plaintext file next to the database.
     File,
-    /// Beside it, and sealed.
+    /// In an encrypted file next to the database.
     Sealed(Guard, Password),
 }
 
-/// What a key was found under.
+/// Where the database key was found.
 enum Found {
     Kept(Protection),
-    /// The credential is the key itself.
+    /// The systemd credential is the database key itself.
     Credential(Password),
 }
 
@@ -70,29 +71,31 @@ fn wrong(message: impl Into<String>) -> Stop {
     Stop::new(Exit::Configuration, message)
 }
 
-/// Finds the key where nobody has a secret to give, or makes one for a new data folder.
+/// Loads the database key without a user-supplied secret, or creates one for a new data directory.
 ///
 /// # Errors
-/// A [`Stop`] that says what to do.
+/// If the key is missing, unreadable or needs a secret.
 pub fn obtain(data_dir: &DataDir) -> Result<DatabaseKey, Stop> {
     unlock(data_dir, None)
 }
 
-/// The same with the passphrase, PIN or credential that somebody gave; without one, the service's credential is tried.
+/// Loads or creates the database key, using the given passphrase, PIN or credential, or else the service's systemd
+/// credential.
 ///
 /// # Errors
-/// A [`Stop`] that says what to do.
+/// If the key or its secret is missing or wrong.
 pub fn unlock(data_dir: &DataDir, given: Option<&Password>) -> Result<DatabaseKey, Stop> {
     Ok(find(data_dir, given)?.0)
 }
 
-/// Whether the key of this folder is anything but a file in the clear.
+/// Whether the data directory's key is protected by a secret instead of stored in plaintext.
 #[must_use]
 pub fn takes_secret(folder: &Path) -> bool {
     [SEALED, BY_CREDENTIAL].iter().any(|name| folder.join(name).exists())
 }
 
-/// Whose secret somebody must give to open this folder: none if it needs none, or a credential has it.
+/// Returns the kind of secret that the user must supply, or `None` if none is needed or a systemd credential provides
+/// it.
 ///
 /// # Errors
 /// A [`Stop`] if the sealed key cannot be read.
@@ -101,10 +104,10 @@ pub fn wanted(folder: &Path) -> Result<Option<Guard>, Stop> {
     Ok(Password::of_service(&guard)?.is_none().then_some(guard))
 }
 
-/// Whether a secret opens the key of this folder, which a gateway may be using.
+/// Checks a secret against the sealed database key. This is safe while the gateway is running.
 ///
 /// # Errors
-/// A [`Stop`], coded [`WRONG_SECRET`] if it is another one.
+/// A [`Stop`], with the code [`WRONG_SECRET`] if the secret is wrong.
 pub fn check(folder: &Path, password: &Password) -> Result<(), Stop> {
     Sealed::in_folder(folder)?.map_or(Ok(()), |sealed| sealed.open(password).map(drop))
 }
@@ -115,7 +118,7 @@ fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Fo
         return unseal(data_dir, &Sealed::read(&text)?, given);
     }
     let given = given.filter(|_| has(BY_CREDENTIAL)).cloned();
-    // A service may have its credential before or after the time in which that is the key.
+    // Fall back to the key file if the service's credential is not yet, or no longer, the database key.
     let is_another = |credential: &Password| {
         let opens = || fits(data_dir, &parse(credential.expose().as_bytes())?);
         has(FILE) && has(DATABASE) && matches!(opens(), Ok(false))
@@ -123,10 +126,10 @@ fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Fo
     if let Some(credential) = Password::of_service(&Guard::Credential)?.or(given).filter(|it| !is_another(it))
     {
         let key = parse(credential.expose().as_bytes())?;
-        // A disk that takes no note of it is no reason to watch over nobody.
+        // A failure to write the marker must not prevent patient monitoring.
         data_dir.write(BY_CREDENTIAL, b"").ok();
         let protection = if has(FILE) {
-            "systemd credential; but a database.key lies beside the database too: keep it elsewhere"
+            "systemd credential; but a database.key file is also next to the database: keep it elsewhere"
         } else {
             "systemd credential"
         };
@@ -136,7 +139,7 @@ fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Fo
         Some(text) => settle(data_dir, &Protection::File, parse(&text)?)?,
         None if has(DATABASE) => {
             return Err(wrong(format!(
-                "{} holds a database but no {FILE} or {SEALED}; put that file back, or give the key as systemd credential {}. If it is lost, move the folder away and take the backup: gateway restore DIR",
+                "{} holds a database but no {FILE} or {SEALED}; put that file back, or supply the key as the systemd credential {}. If the key is lost, move the directory away and restore the backup: gateway restore DIR",
                 data_dir.path().display(),
                 Guard::Credential.credential()
             )));
@@ -161,7 +164,7 @@ fn unseal(
         None => Password::of_service(&sealed.guard)?.ok_or_else(|| sealed.guard.missing())?,
     };
     let present = sealed.open(&password)?;
-    // What a change has left that was cut off between writing the one file and removing the other.
+    // Remove a plaintext key left by a protection change that was interrupted after writing the sealed key.
     let plain = data_dir.read(FILE)?.map(Zeroizing::new);
     if plain.is_some_and(|text| parse(&text).is_ok_and(|key| key == present)) {
         remove(data_dir, FILE)?;
@@ -174,9 +177,11 @@ fn unseal(
     Ok((DatabaseKey { key, protection: words }, Found::Kept(protection)))
 }
 
-/// Encrypts the database anew under a fresh key and puts that key in the place of the old one: under another protection if `choose`
-/// gives one, which is asked when the present one has opened. Nothing is lost if it is interrupted. Blocks for as long as rewriting
-/// the database takes. Whoever has put it into the journal says so with [`is_told`].
+/// Re-encrypts the database with a new key. `choose` is called once the current key is unlocked, and may select a
+/// different protection.
+///
+/// This blocks while the database is rewritten, and is safe to interrupt. The caller must journal the change and then
+/// call [`is_told`].
 ///
 /// # Errors
 /// A [`Stop`] if there is no database yet, if a secret is missing or wrong, or if the disk fails or has no room for it.
@@ -199,15 +204,15 @@ pub fn rotate(
     check_room(data_dir)?;
     let (DatabaseKey { key: present, .. }, found) = find(data_dir, given)?;
     if !fits(data_dir, &present)? {
-        return Err(wrong("this key does not open the database; give or restore the one that belongs to it"));
+        return Err(wrong("this key does not open the database; supply or restore the correct key"));
     }
     let (protection, is_other) = match (choose()?, found) {
         (Some(chosen), _) => (chosen, true),
-        // From now on it seals the key, so the service goes on with the credential that it has.
+        // The credential now encrypts the new key, so the service can keep its existing credential.
         (None, Found::Credential(credential)) => (Protection::Sealed(Guard::Credential, credential), true),
         (None, Found::Kept(protection)) => (protection, false),
     };
-    // What a token refuses, it refuses before anything is changed.
+    // Seal the key first, so that a PKCS#11 token failure occurs before anything changes.
     let inherited = is_other.then(|| protection.seal(&present, true)).transpose()?;
     let was_untold = is_untold(data_dir);
     data_dir.write(CHANGING, b"")?;
@@ -219,12 +224,12 @@ pub fn rotate(
     let next = Secret::generate(&mut system_rng());
     protection.keep(data_dir, NEXT, &next)?;
     let outcome = crate::rekey(&database, &present, &next);
-    // Which key fits is asked of the database: SQLCipher says that all went well also where it could not write a page.
+    // Test which key opens the database: SQLCipher reports success even if it could not write a page.
     if settle(data_dir, &protection, present)? == next {
         return Ok(DatabaseKey { key: next, protection: protection.words(false) });
     }
     let why =
-        outcome.err().map_or_else(|| "there was no room for all of it".into(), |error| error.to_string());
+        outcome.err().map_or_else(|| "there was not enough disk space".into(), |error| error.to_string());
     let mut said = format!("the database keeps its old key: {why}");
     if is_other {
         said += ". The new protection is in force; for a new key: gateway rotate-database-key";
@@ -234,32 +239,33 @@ pub fn rotate(
     Err(Stop::new(Exit::Failed, said))
 }
 
-/// Whether a change of the key was begun of which the journal does not know.
+/// Whether a key change was started but not yet recorded in the journal.
 #[must_use]
 pub fn is_untold(data_dir: &DataDir) -> bool {
     data_dir.path().join(CHANGING).exists()
 }
 
-/// The journal has it.
+/// Marks the key change as recorded in the journal.
 pub fn is_told(data_dir: &DataDir) {
-    // At worst it is told twice.
+    // If the marker cannot be removed, the change is merely journalled twice.
     remove(data_dir, CHANGING).ok();
 }
 
-/// A rotation needs the room of the database once more: the old pages are kept until all new ones are written.
+/// Checks that free space is at least the database's size, because rotation retains the old pages until all new ones
+/// are written.
 fn check_room(data_dir: &DataDir) -> Result<(), Stop> {
     let folder = data_dir.path();
-    // Where pages were given back, a file is longer than what it takes.
+    // Count allocated blocks instead of file length, because the database may be sparse.
     let size = |name: String| fs::metadata(folder.join(name)).map_or(0, |file| file.blocks() * 512);
     let needed = size(DATABASE.into()) + size(format!("{DATABASE}-wal"));
-    // Where it cannot be told, it is tried.
+    // If the free space is unknown, attempt the rotation anyway.
     let free =
         rustix::fs::statvfs(folder).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     if free >= needed {
         return Ok(());
     }
     let message = format!(
-        "the database keeps its old key: a new one takes {} kB of free space, and {} has {} kB",
+        "the database keeps its old key: rotation needs {} kB of free space, and {} has {} kB",
         needed.div_ceil(1_000),
         folder.display(),
         free / 1_000
@@ -271,10 +277,10 @@ fn fits(data_dir: &DataDir, key: &Key) -> Result<bool, Stop> {
     crate::fits(&data_dir.path().join(DATABASE), key).map_err(|error| wrong(error.to_string()))
 }
 
-/// Which of two keys fits after a rotation, finished or not; it alone is kept.
+/// After a complete or interrupted rotation, retains the key that opens the database and deletes the other.
 fn settle(data_dir: &DataDir, protection: &Protection, present: Key) -> Result<Key, Stop> {
     let Some(text) = data_dir.read(NEXT)?.map(Zeroizing::new) else { return Ok(present) };
-    // The present key first: it takes back a rotation that was cut off in the middle.
+    // Try the current key first, because opening with it rolls back an interrupted rotation.
     let kept = if fits(data_dir, &present)? {
         present
     } else {
@@ -291,7 +297,7 @@ fn settle(data_dir: &DataDir, protection: &Protection, present: Key) -> Result<K
     Ok(kept)
 }
 
-/// For good: what comes next may rely on it after a power cut.
+/// Deletes a file durably, so that later steps can rely on the deletion after a power cut.
 fn remove(data_dir: &DataDir, name: &str) -> Result<(), Stop> {
     match fs::remove_file(data_dir.path().join(name))
         .and_then(|()| fs::File::open(data_dir.path())?.sync_all())
@@ -311,14 +317,15 @@ impl Protection {
         }
     }
 
-    /// `is_inherited`: the key is the one that it had under the protection before.
+    /// Describes the protection for `status`. `is_inherited` means that the key has not been rotated since the
+    /// protection changed.
     const fn words(&self, is_inherited: bool) -> &'static str {
         macro_rules! called {
             ($name:literal) => {
                 if is_inherited {
                     concat!(
                         $name,
-                        "; but the key is that of before: stop the gateway, then gateway rotate-database-key"
+                        "; but the key has not been rotated yet: stop the gateway, then gateway rotate-database-key"
                     )
                 } else {
                     $name

@@ -1,4 +1,4 @@
-//! In the place of `token.rs`, in a gateway that is built without the feature `pkcs11`: it says so.
+//! Replaces `token.rs` in builds without the `pkcs11` feature. Every operation returns an error explaining this.
 
 use std::path::PathBuf;
 

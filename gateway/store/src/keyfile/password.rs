@@ -1,4 +1,4 @@
-//! The passphrase, PIN or credential that opens a sealed database key, and where it is read.
+//! Reads the passphrase, PIN or credential that unlocks a sealed database key.
 
 use std::{
     fmt,
@@ -14,14 +14,14 @@ use zeroize::Zeroizing;
 
 use super::{Guard, wrong};
 
-/// Bytes of a file with one.
+/// Maximum size of a secret file in bytes.
 const LONGEST: usize = 4_096;
 
-/// A secret in words. Blanks around it do not count.
+/// A passphrase, PIN or credential, with surrounding whitespace removed.
 #[derive(Clone)]
 pub struct Password {
     text: Zeroizing<String>,
-    /// Whether a person is there who has just typed it.
+    /// Whether the secret was entered interactively.
     pub is_typed: bool,
 }
 
@@ -32,31 +32,31 @@ impl fmt::Debug for Password {
 }
 
 impl Password {
-    /// What a person has typed.
+    /// Wraps a secret that was entered interactively.
     #[must_use]
     pub fn typed(text: &str) -> Self {
         Self { text: Zeroizing::new(text.trim().into()), is_typed: true }
     }
 
-    /// All that comes from a pipe.
+    /// Reads a secret from a pipe or file.
     ///
     /// # Errors
-    /// The system's; or it is empty, too long or no text.
+    /// If reading fails, or the input is empty, too long or not one line of text.
     pub fn read(input: impl Read) -> io::Result<Self> {
-        // Never moved while it grows.
+        // Preallocate, so that reallocation cannot leave a copy of the secret in memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(2 * LONGEST));
         input.take(LONGEST as u64 + 1).read_to_end(&mut bytes)?;
         let text = Zeroizing::new(file::text(&bytes)?);
         if text.trim().is_empty() || text.trim().contains('\n') || bytes.len() > LONGEST {
-            return Err(io::Error::other(format!("it must be one line of at most {LONGEST} bytes")));
+            return Err(io::Error::other(format!("the secret must be one line of at most {LONGEST} bytes")));
         }
         Ok(Self { is_typed: false, ..Self::typed(&text) })
     }
 
-    /// That of a file which not everybody may read.
+    /// Reads a secret from a file.
     ///
     /// # Errors
-    /// A [`Stop`] that says what to do.
+    /// If the file is unreadable, invalid or accessible to all users.
     pub fn of_file(path: &Path) -> Result<Self, Stop> {
         let failed = |error| wrong(format!("cannot read the secret in {}: {error}", path.display()));
         let file = File::open(path).map_err(failed)?;
@@ -66,7 +66,7 @@ impl Password {
         Self::read(file).map_err(failed)
     }
 
-    /// The systemd credential for this guard, if this program was given one.
+    /// Reads the systemd credential for this kind of protection, if the process has one.
     ///
     /// # Errors
     /// A [`Stop`] if it cannot be read.
@@ -81,7 +81,7 @@ impl Password {
             .map_err(|error| wrong(format!("cannot read the credential {}: {error}", path.display())))
     }
 
-    /// The words themselves: for a key, a token or the pipe to the gateway, never for a log.
+    /// Returns the secret text, for key derivation, a PKCS#11 token or the pipe to the gateway. Never log it.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.text

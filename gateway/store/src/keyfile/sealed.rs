@@ -1,4 +1,5 @@
-//! A database key as it lies in `database.key.sealed`: under AES-256-GCM, with a key from Argon2id or one that stays in a token.
+//! The format of `database.key.sealed`: the database key encrypted with AES-256-GCM, using a key derived by Argon2id or
+//! held in a PKCS#11 token.
 
 use std::{
     io::ErrorKind,
@@ -14,20 +15,21 @@ use zeroize::Zeroizing;
 
 use super::{Key, Password, SEALED, WRONG_SECRET, parse, token, wrong};
 
-/// The only one so far. It fixes the cipher and the costs below, so that no file can ask for others.
+/// The sealed key's format version. It fixes the cipher and Argon2 costs, so that a file cannot request others.
 const FORMAT: u8 = 1;
-/// KiB, passes and lanes: the second recommendation of RFC 9106, which a small board can afford.
+/// Argon2 memory (KiB), passes and lanes: the second recommendation of RFC 9106, which a single-board computer can
+/// afford.
 const COSTS: (u32, u32, u32) = (64 * 1_024, 3, 4);
-/// Authenticated with every sealed key.
+/// Associated data authenticated with every sealed key.
 pub(super) const LABEL: &[u8] = b"vitalward database key 1";
-/// Characters of a new passphrase: whoever has the folder can guess without a limit.
+/// Minimum length of a new passphrase. An attacker with the data directory gets unlimited guesses.
 const SHORTEST: usize = 12;
-/// Bytes of the file.
+/// Maximum size of the sealed key file in bytes.
 const LONGEST: usize = 16 << 10;
 pub(super) const WAY_OUT: &str =
-    "move the data folder away and restore the backup with the recovery key: gateway restore DIR";
+    "move the data directory away and restore the backup with the recovery key: gateway restore DIR";
 
-/// What a key is sealed by.
+/// The mechanism that protects a sealed database key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Guard {
@@ -36,10 +38,10 @@ pub enum Guard {
     Pkcs11(Token),
 }
 
-/// A key in a token.
+/// Identifies a key in a PKCS#11 token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// The library of the token's maker.
+    /// Path of the token manufacturer's PKCS#11 library.
     pub module: PathBuf,
     /// The token's label.
     pub token: String,
@@ -48,7 +50,7 @@ pub struct Token {
 }
 
 impl Guard {
-    /// The name of the systemd credential with its secret.
+    /// The name of the systemd credential that supplies this kind of secret.
     #[must_use]
     pub const fn credential(&self) -> &'static str {
         match self {
@@ -58,7 +60,7 @@ impl Guard {
         }
     }
 
-    /// What to ask a person for; nobody types a credential.
+    /// The prompt for this secret, or `None` for a credential, which is never typed.
     #[must_use]
     pub fn question(&self) -> Option<String> {
         match self {
@@ -68,7 +70,7 @@ impl Guard {
         }
     }
 
-    /// What is said where nobody gave its secret.
+    /// Builds the error for a secret that was not supplied.
     #[must_use]
     pub fn missing(&self) -> Stop {
         let credential = self.credential();
@@ -77,34 +79,34 @@ impl Guard {
             Self::Pkcs11(_) => "the PIN of its token",
             Self::Credential => {
                 return wrong(format!(
-                    "the database key is the systemd credential {credential}, or sealed by it; start the service that has it, or name a file with it: --secret-file FILE"
+                    "unlocking the database requires the systemd credential {credential}; start the service that has it, or supply it in a file: --secret-file FILE"
                 ));
             }
         };
         wrong(format!(
-            "the database needs {secret}; start this in a terminal and type it, or name a file with it (--secret-file FILE), or give the service the systemd credential {credential}"
+            "the database needs {secret}; run this command in a terminal and type it, supply it in a file (--secret-file FILE), or give the service the systemd credential {credential}"
         ))
     }
 
-    /// Whether this program can use it at all.
+    /// Checks that this build and machine support the protection.
     ///
     /// # Errors
-    /// A [`Stop`] that says what to do.
+    /// If the PKCS#11 module cannot be used.
     pub fn is_usable(&self) -> Result<(), Stop> {
         if let Self::Pkcs11(token) = self { token::module(token).map(drop) } else { Ok(()) }
     }
 
-    /// Whether a secret is good enough to be chosen.
+    /// Validates a newly chosen secret.
     ///
     /// # Errors
-    /// A [`Stop`] that says what one must be like.
+    /// If the passphrase is too short or the credential is malformed.
     pub fn accepts(&self, password: &Password) -> Result<(), Stop> {
         match self {
             Self::Passphrase if password.expose().chars().count() < SHORTEST => Err(wrong(format!(
-                "a passphrase has at least {SHORTEST} characters; five words drawn by chance make a good one"
+                "a passphrase must have at least {SHORTEST} characters; five random words make a good one"
             ))),
             Self::Credential if parse(password.expose().as_bytes()).is_err() => {
-                Err(wrong("a credential is 64 hexadecimal digits; make one with: openssl rand -hex 32"))
+                Err(wrong("a credential must be 64 hexadecimal digits; generate one with: openssl rand -hex 32"))
             }
             _ => Ok(()),
         }
@@ -115,16 +117,16 @@ impl Guard {
 pub(super) struct Sealed {
     format: u8,
     pub(super) guard: Guard,
-    /// Whether the key is the one that was kept in another way before.
+    /// Whether the key has not been rotated since its protection changed.
     pub(super) is_inherited: bool,
-    /// Hexadecimal, drawn for this file: Argon2's salt, or the nonce for a token.
+    /// The random Argon2 salt, or the nonce for a PKCS#11 token, in hexadecimal.
     salt: String,
-    /// Hexadecimal, with its tag.
+    /// The encrypted key and its authentication tag, in hexadecimal.
     key: String,
 }
 
 fn damaged() -> Stop {
-    wrong(format!("{SEALED} is damaged, or of a later version; put a copy of it back, or {WAY_OUT}"))
+    wrong(format!("{SEALED} is damaged or was written by a later version; replace it with a good copy, or {WAY_OUT}"))
 }
 
 impl Sealed {
@@ -150,12 +152,12 @@ impl Sealed {
         serde_json::from_slice(text).ok().filter(|sealed: &Self| sealed.format == FORMAT).ok_or_else(damaged)
     }
 
-    /// Without the folder's lock.
+    /// Reads the sealed key file without locking the data directory.
     pub(super) fn in_folder(folder: &Path) -> Result<Option<Self>, Stop> {
         match file::read(&folder.join(SEALED), LONGEST) {
             Ok(text) => Self::read(&text).map(Some),
             Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(damaged()),
-            // What else is wrong with the folder, whoever opens it says.
+            // Other errors are reported when the data directory is opened.
             Err(_) => Ok(None),
         }
     }
@@ -183,7 +185,7 @@ impl Sealed {
     }
 }
 
-/// With a salt of its own, each seals one key.
+/// Derives a wrapping key with Argon2id. Each has its own salt and encrypts only one database key.
 fn stretched(password: &Password, salt: &[u8]) -> Result<AeadKey, Stop> {
     let (mut key, (memory, passes, lanes)) = (Zeroizing::new([0; 32]), COSTS);
     let argon2 = Params::new(memory, passes, lanes, None)
@@ -191,7 +193,7 @@ fn stretched(password: &Password, salt: &[u8]) -> Result<AeadKey, Stop> {
     match argon2.and_then(|argon2| argon2.hash_password_into(password.expose().as_bytes(), salt, &mut *key)) {
         Ok(()) => Ok(AeadKey::new(&Secret::<purpose::WrapKey>::new(*key))),
         Err(argon2::Error::OutOfMemory) => {
-            Err(wrong("the database key needs 64 MiB of free memory to be opened"))
+            Err(wrong("unlocking the database key needs 64 MiB of free memory"))
         }
         Err(_) => Err(damaged()),
     }

@@ -1,4 +1,4 @@
-//! Keys in files and sealed ones, and what an interrupted change leaves.
+//! Tests of plaintext and sealed database keys, and of interrupted key changes.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::Store;
 
 #[test]
-fn a_key_is_made_once_and_never_replaced_beside_a_database() {
+fn key_is_not_regenerated_for_an_existing_database() {
     let parent = tempfile::tempdir().unwrap();
     let data_dir = DataDir::open(&parent.path().join("gateway-D001")).unwrap();
     let first = obtain(&data_dir).unwrap().key;
@@ -16,7 +16,7 @@ fn a_key_is_made_once_and_never_replaced_beside_a_database() {
     assert!(obtain(&data_dir).unwrap_err().to_string().contains("put that file back"));
 }
 
-/// A data folder with a database under its key.
+/// Creates a data directory with a key and an encrypted database.
 fn gateway(parent: &tempfile::TempDir) -> (DataDir, PathBuf) {
     let data_dir = DataDir::open(&parent.path().join("gateway-D001")).unwrap();
     let key = obtain(&data_dir).unwrap().key;
@@ -26,7 +26,7 @@ fn gateway(parent: &tempfile::TempDir) -> (DataDir, PathBuf) {
 }
 
 #[test]
-fn a_rotation_leaves_one_key_which_is_new_and_opens_the_database() {
+fn rotation_leaves_only_a_new_working_key() {
     let parent = tempfile::tempdir().unwrap();
     let (data_dir, path) = gateway(&parent);
     let old = obtain(&data_dir).unwrap().key;
@@ -39,20 +39,20 @@ fn a_rotation_leaves_one_key_which_is_new_and_opens_the_database() {
 }
 
 #[test]
-fn a_rotation_that_was_interrupted_is_finished_or_taken_back() {
+fn interrupted_rotation_is_completed_or_rolled_back() {
     let parent = tempfile::tempdir().unwrap();
     let (data_dir, path) = gateway(&parent);
     let (old, next) = (obtain(&data_dir).unwrap().key, Secret::generate(&mut system_rng()));
-    // Before the database changed.
+    // Interrupted before the database was re-encrypted.
     Protection::File.keep(&data_dir, NEXT, &next).unwrap();
     assert_eq!(obtain(&data_dir).unwrap().key, old);
     assert!(!data_dir.path().join(NEXT).exists());
-    // After it changed, before the key took its place.
+    // Interrupted after re-encryption, before the key file was replaced.
     Protection::File.keep(&data_dir, NEXT, &next).unwrap();
     crate::rekey(&path, &old, &next).unwrap();
     assert_eq!(obtain(&data_dir).unwrap().key, next);
     assert_eq!(parse(&data_dir.read(FILE).unwrap().unwrap()).unwrap(), next);
-    // With neither key nothing is thrown away.
+    // If neither key opens the database, neither is deleted.
     let stranger = Secret::generate(&mut system_rng());
     Protection::File.keep(&data_dir, FILE, &stranger).unwrap();
     Protection::File.keep(&data_dir, NEXT, &stranger).unwrap();
@@ -61,14 +61,14 @@ fn a_rotation_that_was_interrupted_is_finished_or_taken_back() {
 }
 
 #[test]
-fn a_malformed_key_is_refused() {
+fn malformed_key_is_rejected() {
     for bad in ["", "00", &"0".repeat(63), &"g".repeat(64), &"0".repeat(66)] {
         assert!(parse(bad.as_bytes()).is_err(), "{bad}");
     }
 }
 
 #[test]
-fn under_a_passphrase_no_file_has_the_key_and_the_key_that_lay_in_the_clear_opens_nothing() {
+fn passphrase_protection_leaves_no_usable_plaintext_key() {
     let parent = tempfile::tempdir().unwrap();
     let (data_dir, path) = gateway(&parent);
     let old = obtain(&data_dir).unwrap().key;
@@ -87,7 +87,7 @@ fn under_a_passphrase_no_file_has_the_key_and_the_key_that_lay_in_the_clear_open
 }
 
 #[test]
-fn a_sealed_key_that_is_damaged_is_called_so_and_never_replaced() {
+fn damaged_sealed_key_is_reported_and_not_replaced() {
     let parent = tempfile::tempdir().unwrap();
     let (data_dir, _) = gateway(&parent);
     let sealed = |format: u8, salt: &str| {
@@ -104,7 +104,7 @@ fn a_sealed_key_that_is_damaged_is_called_so_and_never_replaced() {
 }
 
 #[test]
-fn a_secret_is_one_line_and_is_never_printed() {
+fn secret_must_be_one_line_and_is_redacted() {
     let read = Password::read(&b"\xef\xbb\xbftwo words\r\n"[..]).unwrap();
     assert_eq!((read.expose(), format!("{read:?}").as_str()), ("two words", "Password(..)"));
     for bad in ["", " \n", "two\nlines", &"x".repeat(5_000)] {
@@ -113,7 +113,7 @@ fn a_secret_is_one_line_and_is_never_printed() {
 }
 
 #[test]
-fn a_credential_that_is_not_the_key_does_not_keep_the_key_file_out() {
+fn wrong_credential_falls_back_to_key_file() {
     let parent = tempfile::tempdir().unwrap();
     let (data_dir, _) = gateway(&parent);
     let key = obtain(&data_dir).unwrap().key;

@@ -1,4 +1,5 @@
-//! Seals and opens the database key with an AES key that never leaves a PKCS#11 token. The token is needed for that moment only.
+//! Encrypts and decrypts the database key with an AES key that never leaves a PKCS#11 token. The token is needed only
+//! during these operations.
 
 use std::{ffi::c_ulong, fs, os::unix::fs::MetadataExt, path::PathBuf};
 
@@ -21,29 +22,30 @@ use super::{
 
 const TAG_BITS: c_ulong = 128;
 
-/// The library, if it may be loaded. The data folder names it, and root may be at work in the folder of another user.
+/// Returns the PKCS#11 library's path if no other user can modify it. The path comes from the data directory, which
+/// root may be opening on another user's behalf.
 pub(super) fn module(Token { module, .. }: &Token) -> Result<PathBuf, Stop> {
     let path = fs::canonicalize(module).map_err(|error| {
         wrong(format!(
-            "there is no PKCS#11 module {} ({error}); install that of the token's maker",
+            "there is no PKCS#11 module {} ({error}); install the module from the token's manufacturer",
             module.display()
         ))
     })?;
-    // In a folder with the sticky bit, others replace nothing.
+    // In a directory with the sticky bit, other users cannot replace files.
     let is_safe = |file: fs::Metadata| {
         let is_shared = file.mode() & 0o022 != 0 && !(file.is_dir() && file.mode() & 0o1000 != 0);
         [0, rustix::process::geteuid().as_raw()].contains(&file.uid()) && !is_shared
     };
     match path.ancestors().find(|part| !fs::metadata(part).is_ok_and(is_safe)) {
         Some(part) => Err(wrong(format!(
-            "the PKCS#11 module is not loaded, since others can change {}; give it to root, and: chmod go-w",
+            "the PKCS#11 module was not loaded because others can change {}; make root its owner, and run: chmod go-w",
             part.display()
         ))),
         None => Ok(path),
     }
 }
 
-/// Seals with the key of this label, which is made if the token has none.
+/// Encrypts the database key with the labelled token key, generating that key if it does not exist.
 pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> Result<Vec<u8>, Stop> {
     logged_in(token, pin, true, |session| {
         let handle = match find(session, token)? {
@@ -61,11 +63,11 @@ pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> R
         }
         let sealed =
             with_gcm(nonce, |gcm| session.encrypt(gcm, handle, key)).map_err(|error| token.failed(&error))?;
-        // Some tokens draw a nonce of their own.
+        // Verify by decrypting, because some tokens ignore the given nonce and generate their own.
         match with_gcm(nonce, |gcm| session.decrypt(gcm, handle, &sealed)).map(Zeroizing::new) {
             Ok(opened) if *opened == key => Ok(sealed),
             _ => Err(wrong(format!(
-                "the token {:?} does not open what it has sealed with AES-GCM; take another",
+                "the token {:?} cannot decrypt what it encrypted with AES-GCM; use another token",
                 token.token
             ))),
         }
@@ -84,7 +86,7 @@ pub(super) fn open(
     logged_in(token, pin, false, |session| {
         let handle = find(session, token)?.ok_or_else(|| unfit(format!("has no key {:?}", token.key)))?;
         let opened = with_gcm(nonce, |gcm| session.decrypt(gcm, handle, sealed));
-        opened.map(Zeroizing::new).map_err(|error| unfit(format!("does not open the database key ({error})")))
+        opened.map(Zeroizing::new).map_err(|error| unfit(format!("cannot decrypt the database key ({error})")))
     })
 }
 
@@ -106,7 +108,7 @@ fn find(session: &Session, token: &Token) -> Result<Option<ObjectHandle>, Stop> 
         [] => Ok(None),
         [only] => Ok(Some(only)),
         _ => Err(wrong(format!(
-            "the token has several keys {:?}; rename all but one with its maker's tools",
+            "the token has several keys labelled {:?}; rename all but one with the manufacturer's tools",
             token.key
         ))),
     }
@@ -145,7 +147,7 @@ fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Resu
             "there is no token {label:?}; plug it in. If the database's token is lost, {WAY_OUT}"
         )));
     };
-    // A service with a wrong PIN is started again and again.
+    // A service with a wrong PIN restarts repeatedly, so reserve the last attempt for interactive use.
     if info.user_pin_final_try() && !pin.is_typed {
         return Err(wrong(format!(
             "one more wrong PIN locks the token {label:?}; start the gateway in a terminal and type it"
@@ -156,11 +158,11 @@ fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Resu
     match session.login(UserType::User, Some(&AuthPin::from(pin.expose()))) {
         Ok(()) => Ok(session),
         Err(Error::Pkcs11(RvError::PinIncorrect | RvError::PinInvalid | RvError::PinLenRange, _)) => {
-            Err(wrong(format!("wrong PIN for the token {label:?}; it may lock itself after a few"))
+            Err(wrong(format!("wrong PIN for the token {label:?}; it may lock after a few failed attempts"))
                 .coded(WRONG_SECRET))
         }
         Err(Error::Pkcs11(RvError::PinLocked, _)) => Err(wrong(format!(
-            "the token {label:?} is locked; unlock it with its maker's tools, or {WAY_OUT}"
+            "the token {label:?} is locked; unlock it with the manufacturer's tools, or {WAY_OUT}"
         ))),
         Err(error) => Err(token.failed(&error)),
     }
@@ -170,7 +172,7 @@ impl Token {
     fn failed(&self, error: &Error) -> Stop {
         let (token, module) = (&self.token, self.module.display());
         wrong(format!(
-            "the token {token:?} cannot be used through {module} ({error}); try it with its maker's tools"
+            "the token {token:?} cannot be used through {module} ({error}); test it with the manufacturer's tools"
         ))
     }
 }

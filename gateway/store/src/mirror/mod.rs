@@ -1,6 +1,6 @@
-//! The database page by page on a second machine. The writer only notes which pages a commit has changed; a [`Tap`] reads them beside
-//! it, and a [`Replica`] writes them over there in a transaction of its own, under its own key. Who was promised something waits here
-//! until the second has confirmed it, or has had its time. It knows no socket, and no table but those of files and journal.
+//! Page-level database replication. The writer records which pages each commit changes, a [`Tap`] reads them
+//! concurrently, and a [`Replica`] applies them transactionally under its own key. Writes wait here for the replica's
+//! confirmation or a timeout. Networking happens elsewhere.
 
 mod replica;
 mod tap;
@@ -32,32 +32,33 @@ pub use self::{
 use crate::{ReadTx, Result, blocks};
 
 const PAGE: usize = 4_096;
-/// What of a page is SQLite's. The rest is the cipher's, and differs between two machines.
+/// Bytes of SQLite content per page. The rest is cipher metadata, which differs between servers.
 pub const CONTENT: usize = PAGE - 80;
 /// The page at 1 GiB, where SQLite takes its locks: it is never read or written.
 const LOCKS: u32 = (1 << 18) + 1;
-/// How long a promise waits for the second.
+/// How long a write waits for the replica's confirmation.
 pub const PATIENCE: Duration = Duration::from_secs(1);
-/// It is counted in parts, so that a sleep of this machine uses up only one: who wakes first hears whether it was replaced.
+/// Number of slices in the replica timeout. A system suspend consumes only one, so a resumed primary has time to find
+/// out whether it was superseded.
 const PARTS: u32 = 10;
-/// Frames after which SQLite by itself moves its log into the database.
+/// WAL size in frames that triggers a checkpoint, matching SQLite's default.
 const CHECKPOINT: i32 = 1_000;
 
-/// By which two machines find out whether they have the same page.
+/// Hash by which the primary and replica compare a database page.
 pub type PageHash = [u8; 16];
 
-/// How far a database has come.
+/// A database's position in its history, used to detect a rollback or divergence.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Past {
     gateway: String,
-    /// Number and hash of the newest row of its journal.
+    /// Number and hash of the newest journal row.
     journal: (i64, [u8; 32]),
-    /// The cursor of its newest sample: these make no rows there.
+    /// Cursor of the newest sample. It is tracked separately, because samples create no journal rows.
     samples: u64,
 }
 
 impl ReadTx<'_> {
-    /// `None` before there is a gateway.
+    /// Returns this database's position in its history, or `None` if it is not initialised.
     ///
     /// # Errors
     /// If the store fails.
@@ -69,7 +70,7 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Whether that is an earlier state of this database. Of rows that were archived, it is believed.
+    /// Whether `other` is this database's current or an earlier state. Archived journal rows are assumed to match.
     ///
     /// # Errors
     /// If the store fails.
@@ -80,7 +81,7 @@ impl ReadTx<'_> {
         Ok(is_later && self.exists(sql, other.journal)?)
     }
 
-    /// How many files of samples that rows name are not there.
+    /// Counts the sample files that the database references but that are missing on disk.
     ///
     /// # Errors
     /// If the store fails.
@@ -91,26 +92,26 @@ impl ReadTx<'_> {
     }
 }
 
-/// Whether promises wait for a second machine.
+/// The replication state, which determines whether writes wait for the replica.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Step {
-    /// There is none, or it is behind.
+    /// Writes do not wait: there is no replica, or it is lagging.
     #[default]
     Alone,
-    /// They do, and it is still getting what was promised without it.
+    /// Writes wait for the replica, which is still receiving earlier commits.
     Joining,
-    /// It has all that was promised.
+    /// The replica is in sync: it has every acknowledged write.
     Together,
-    /// It is taking over: promises wait until it is known whether it has, however long that takes.
+    /// A failover is in progress. Writes wait without a timeout until its result is known.
     Held,
-    /// It has taken over: no sample is acknowledged here, and nothing that was waiting for it.
+    /// The replica has become the primary. Sample writes, and writes that were awaiting its confirmation, fail here.
     Refused,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Standing {
     pub step: Step,
-    /// The last commit that is on both disks.
+    /// The last commit that is durable on both the primary and the replica.
     confirmed: u64,
 }
 
@@ -120,18 +121,20 @@ impl Standing {
     }
 }
 
-/// What the tap has not taken yet. However long that lasts, it is no more than the numbers of all pages.
+/// Changes not yet read for replication. Only page numbers are stored, so the database's size bounds it.
 #[derive(Debug, Default)]
 struct Changed {
     pages: BTreeSet<u32>,
-    /// Something was deleted for good: free pages may be holes here, and the second's log must not keep it.
+    /// Whether data was permanently deleted. Free pages may then be sparse-file holes, and the replica must truncate
+    /// its WAL.
     is_tidied: bool,
 }
 
-/// What writer, tap and those who wait share.
+/// Replication state shared by the writer thread, the page reader and waiting callers.
 #[derive(Debug, Default)]
 pub struct Mirror {
-    /// `None`: nobody taps, or not all was noted. Held across a commit, so that a snapshot and the changes up to it are taken at once.
+    /// Changed pages, or `None` if tracking is off or incomplete. The lock is held across each commit, so that a
+    /// snapshot matches its change set.
     changed: Mutex<Option<Changed>>,
     news: Condvar,
     commits: AtomicU64,
@@ -139,19 +142,19 @@ pub struct Mirror {
 }
 
 thread_local! {
-    /// How many frames the log had after the last commit of this thread. SQLite's hook takes no closure.
+    /// WAL frame count after this thread's last commit. It is thread-local because SQLite's hook cannot be a closure.
     static FRAMES: Cell<u64> = const { Cell::new(0) };
 }
 
 impl Mirror {
-    /// Commits the writer's transaction, and notes what it has changed.
+    /// Commits the writer's transaction and records the changed pages.
     pub(crate) fn commit(&self, db: &Connection, is_tidied: bool) -> rusqlite::Result<()> {
         let mut noted = lock(&self.changed);
         let Some(changed) = &mut *noted else {
             self.commits.fetch_add(1, Ordering::AcqRel);
             return db.execute_batch("COMMIT");
         };
-        // Each time, since the connection may be a new one.
+        // Install the hook before every commit, because the connection may have been reopened.
         db.wal_hook(Some(count_frames));
         FRAMES.set(0);
         db.execute_batch("COMMIT")?;
@@ -160,8 +163,9 @@ impl Mirror {
         }
         changed.is_tidied |= is_tidied;
         if let Err(error) = last_transaction(db, FRAMES.get(), &mut changed.pages) {
-            // An erasure has just emptied the log. The tap ends, and the next one compares all pages.
-            tracing::debug!(%error, "which pages were changed is not known");
+            // An erasure has just truncated the WAL. Stop tracking, so that replication restarts with a full page
+            // comparison.
+            tracing::debug!(%error, "cannot determine which database pages changed");
             *noted = None;
         }
         self.commits.fetch_add(1, Ordering::AcqRel);
@@ -169,13 +173,14 @@ impl Mirror {
         Ok(())
     }
 
-    /// Whether what is committed may be promised; `None` where nothing waits for a second machine.
+    /// Returns a future that waits for the replica and yields whether the write may be acknowledged, or `None` if no
+    /// wait is needed.
     pub(crate) fn both(&self) -> Option<Boxed<'_, bool>> {
         (self.step() != Step::Alone).then(|| Box::pin(self.confirmed()) as Boxed<'_, bool>)
     }
 
-    /// Waits until the second has all that is committed, or goes on without it. All, since a job that changed nothing may promise
-    /// what an earlier one wrote.
+    /// Waits until the replica confirms all commits so far, or the wait times out. Even a job that changed nothing may
+    /// acknowledge an earlier job's write.
     async fn confirmed(&self) -> bool {
         let (commit, mut standing) = (self.commits.load(Ordering::Acquire), self.watch());
         let mut parts = 0;
@@ -205,7 +210,8 @@ impl Mirror {
         self.standing.send_modify(|now| now.step = step);
     }
 
-    /// The second has this commit on its disk. Whoever says [`Step::Joining`] does so before it takes the snapshot that it confirms.
+    /// Records that `commit` is durable on the replica. Set [`Step::Joining`] before taking the snapshot that this
+    /// confirms.
     pub fn confirm(&self, commit: u64) {
         self.standing.send_modify(|now| {
             now.confirmed = commit;
@@ -215,25 +221,26 @@ impl Mirror {
         });
     }
 
-    /// Ends the wait of a tap.
+    /// Wakes the replication thread if it is waiting for changes.
     pub fn wake(&self) {
         self.news.notify_one();
     }
 }
 
-/// Takes the place of SQLite's own hook, and so does its work, too.
-#[expect(clippy::unnecessary_wraps, reason = "the form of a hook")]
+/// WAL hook that records the frame count. It replaces SQLite's default hook, so it must also run checkpoints.
+#[expect(clippy::unnecessary_wraps, reason = "the hook's signature requires a Result")]
 fn count_frames(log: &Wal, frames: i32) -> rusqlite::Result<()> {
     FRAMES.set(frames.unsigned_abs().into());
     if frames >= CHECKPOINT {
-        // The commit stands; the next one tries again.
+        // A failed checkpoint does not affect the commit, and the next commit retries it.
         log.checkpoint().ok();
     }
     Ok(())
 }
 
-/// The pages of the transaction that ends with this frame of the log: <https://www.sqlite.org/fileformat2.html#wal_file_format>.
-/// SQLite has no locks on that file, which closing it would take away.
+/// Collects the pages of the transaction that ends at this WAL frame:
+/// <https://www.sqlite.org/fileformat2.html#wal_file_format>. Opening and closing the WAL is safe, because SQLite holds
+/// no locks on it.
 fn last_transaction(db: &Connection, frames: u64, pages: &mut BTreeSet<u32>) -> io::Result<()> {
     const HEAD: u64 = 32;
     const FRAME: u64 = 24 + PAGE as u64;
@@ -254,7 +261,7 @@ fn page_count(db: &Connection) -> Result<u32> {
     Ok(db.prepare_cached("PRAGMA page_count")?.query_row([], |row| row.get(0))?)
 }
 
-/// [`CONTENT`] bytes.
+/// Reads the [`CONTENT`] bytes of a database page.
 fn content(db: &Connection, number: u32) -> Result<Vec<u8>> {
     let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
     let mut page: Vec<u8> = page.query_row([number], |row| row.get(0))?;

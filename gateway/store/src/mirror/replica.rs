@@ -1,5 +1,5 @@
-//! The second machine's side: a database that is written page by page. What comes between two commits is one transaction of SQLite, so
-//! whenever either machine dies, this one holds a state that the first has had.
+//! Writes the replica's database page by page. Each replication round is one SQLite transaction, so after a crash of
+//! either server the replica holds a state that the primary once had.
 
 use std::{
     fs,
@@ -15,26 +15,26 @@ use crate::{ReadTx, Result, WriteTx, blocks, cipher, cipher::Key, column::damage
 
 const PUT: &str = "INSERT INTO sqlite_dbpage (pgno, data) VALUES (?1, ?2)";
 
-/// All of it blocks. Dropping it takes back what was not committed.
+/// The replica's database. All methods block, and dropping it rolls back uncommitted pages.
 #[derive(Debug)]
 pub struct Replica {
-    /// For pages alone: what it has learnt of tables is wrong after the first commit.
+    /// Connection for raw page access only, because its cached schema is stale after the first commit.
     db: Connection,
     path: PathBuf,
     key: Key,
     doctor: DoctorId,
-    /// Its length in pages, with those that are not committed.
+    /// Database size in pages, including uncommitted ones.
     size: u32,
-    /// It says which tables there are, so it is written last: every statement looks there.
+    /// Page 1, held back until the commit because it contains the schema that every statement reads.
     first_page: Option<Vec<u8>>,
     is_new: bool,
 }
 
 impl Replica {
-    /// How many migrations this program knows: it could not run on a database that has had more.
+    /// The newest schema version that this build supports.
     pub const SCHEMA: usize = cipher::STEPS.len();
 
-    /// Makes the tables of an empty file, and brings those of an earlier version up to date.
+    /// Creates the schema in an empty database file, or migrates an older one.
     ///
     /// # Errors
     /// If the store fails.
@@ -50,7 +50,7 @@ impl Replica {
         Ok(Self { db, path, key, doctor, size, first_page: None, is_new: true })
     }
 
-    /// Reads or writes its tables as of the last commit.
+    /// Runs a job on the replica's tables as of the last commit.
     ///
     /// # Errors
     /// If the store fails.
@@ -68,7 +68,7 @@ impl Replica {
         pages.map(|number| Ok(hash(&content(&self.db, number)?))).collect()
     }
 
-    /// Numbers and sizes of the files of samples that are here.
+    /// Returns the numbers and sizes of the replica's sample files.
     pub fn files(&self) -> Vec<(u64, u64)> {
         let files = fs::read_dir(blocks::folder(&self.path)).into_iter().flatten().flatten();
         let file = |file: fs::DirEntry| {
@@ -77,7 +77,7 @@ impl Replica {
         files.filter_map(file).collect()
     }
 
-    /// It is on the disk when this returns, and so before the row that names it.
+    /// Writes a sample file durably, before the database row that references it is committed.
     ///
     /// # Errors
     /// If the store fails.
@@ -85,7 +85,7 @@ impl Replica {
         blocks::write_file(&self.path, file, content)
     }
 
-    /// Removes the files of samples that no row names.
+    /// Deletes sample files that the database does not reference.
     ///
     /// # Errors
     /// If the store fails.
@@ -93,14 +93,14 @@ impl Replica {
         ReadTx::new(&connect(&self.path, &self.key)?, &self.doctor).sweep()
     }
 
-    /// A page that there is, or the next one.
+    /// Overwrites an existing database page, or appends the next one.
     ///
     /// # Errors
     /// If the store fails.
     pub fn put(&mut self, number: u32, content: &[u8; CONTENT]) -> Result<()> {
         let next = self.size.saturating_add(if self.size == LOCKS - 1 { 2 } else { 1 });
         if number == 0 || number == LOCKS || number > next {
-            return Err(damaged(format!("page {number} came for a database of {}", self.size)));
+            return Err(damaged(format!("received page {number} for a database of {} pages", self.size)));
         }
         if self.db.is_autocommit() {
             self.db.execute_batch("BEGIN IMMEDIATE")?;
@@ -116,14 +116,14 @@ impl Replica {
         Ok(())
     }
 
-    /// What was put is on the disk when this returns, and the database has so many pages.
+    /// Durably commits the received pages and sets the database's size to `size` pages.
     ///
     /// # Errors
     /// If the store fails.
     pub fn commit(&mut self, size: u32, empties_log: bool) -> Result<()> {
         let first_page = self.first_page.take();
         if size == 0 || size > self.size || size < self.size && first_page.is_none() {
-            return Err(damaged(format!("{size} pages should be there, and {} are", self.size)));
+            return Err(damaged(format!("expected {size} database pages, but found {}", self.size)));
         }
         if let Some(page) = first_page {
             self.db.prepare_cached(PUT)?.execute(params![1, page])?;
@@ -133,7 +133,8 @@ impl Replica {
         }
         self.size = size;
         if std::mem::take(&mut self.is_new) {
-            // Closing it empties the log. The first page says where the database ends; what lies beyond no erasure would reach.
+            // Close the connection to checkpoint the WAL, then truncate the file. An erasure would never reach data
+            // beyond the database's logical end.
             self.db = Connection::open_in_memory()?;
             let file = fs::File::options().write(true).open(&self.path);
             file.and_then(|file| file.set_len(u64::from(size) * PAGE as u64)).map_err(unavailable)?;
@@ -146,7 +147,7 @@ impl Replica {
     }
 }
 
-/// Without migrations: the tables are as the first has them.
+/// Opens the database without migrating it, because its schema must match the primary's.
 fn connect(path: &Path, key: &Key) -> Result<Connection> {
     let db = cipher::reader(path, key)?;
     db.execute_batch(

@@ -1,4 +1,4 @@
-//! The first machine's side: what has changed, read on a connection of its own, which holds up nobody.
+//! Reads the primary's changed pages for replication, on a separate connection that does not block other work.
 
 use std::{
     collections::BTreeSet,
@@ -18,30 +18,31 @@ use crate::{
     holes,
 };
 
-/// While it exists, the writer notes what it changes. There is one at a time. All of it blocks.
+/// Reader of changed database pages. The writer tracks changes while it exists. Only one may exist at a time, and all
+/// methods block.
 #[derive(Debug)]
 pub struct Tap {
     db: Connection,
     mirror: Arc<Mirror>,
     samples: PathBuf,
-    /// Pages of the last snapshot; `None` before the first.
+    /// Database size in pages at the last snapshot, or `None` before the first.
     size: Option<u32>,
 }
 
-/// The database after one commit.
+/// A consistent view of the database after one commit.
 #[derive(Debug)]
 pub struct Snapshot<'a> {
-    /// Answers as of this commit while the snapshot lasts.
+    /// The reader, whose queries see this snapshot until it is dropped.
     pub tap: &'a Tap,
     pub commit: u64,
-    /// Runs since it was taken.
+    /// Measures the time since the snapshot was taken.
     pub age: Clock,
-    /// Its length in pages.
+    /// Database size in pages.
     pub size: u32,
     pub is_tidied: bool,
-    /// Since the last snapshot; `None` of the first, where any may be.
+    /// Pages changed since the previous snapshot. `None` for the first snapshot, in which any page may differ.
     changed: Option<BTreeSet<u32>>,
-    /// In order; known only where some may be holes.
+    /// Sorted free page numbers, loaded only when some may be sparse-file holes.
     free: Vec<u64>,
 }
 
@@ -59,7 +60,7 @@ impl Store {
 }
 
 impl Tap {
-    /// How many migrations the database has had.
+    /// Returns the database's schema version.
     ///
     /// # Errors
     /// If the store fails.
@@ -67,7 +68,7 @@ impl Tap {
         Ok(self.db.query_row("PRAGMA user_version", [], |row| row.get(0))?)
     }
 
-    /// Numbers and sizes of the files of samples after this one, in order.
+    /// Returns the numbers and sizes of the sample files numbered above `after`, in order.
     ///
     /// # Errors
     /// If the store fails.
@@ -77,7 +78,7 @@ impl Tap {
         Ok(files.query_map([integer(after)], blocks::file_and_size)?.collect::<Result<_, _>>()?)
     }
 
-    /// What all files of samples take: it changes when one comes or goes.
+    /// Returns the total size of all sample files, which changes when one is added or deleted.
     ///
     /// # Errors
     /// If the store fails.
@@ -94,7 +95,7 @@ impl Tap {
         fs::read(self.samples.join(file.to_string()))
     }
 
-    /// The database as it is when something has changed, or after `longest`.
+    /// Waits up to `longest` for a change, then takes a snapshot of the database.
     ///
     /// # Errors
     /// If the store fails.
@@ -105,10 +106,10 @@ impl Tap {
         } else if noted.as_ref().is_some_and(|changed| changed.pages.is_empty() && !changed.is_tidied) {
             noted = self.mirror.news.wait_timeout(noted, longest).unwrap_or_else(PoisonError::into_inner).0;
         }
-        let lost = || StoreError::Unavailable("what was changed is not known; all is compared anew".into());
+        let lost = || StoreError::Unavailable("change tracking was interrupted; all pages will be compared again".into());
         let Changed { mut pages, is_tidied } = mem::take(noted.as_mut().ok_or_else(lost)?);
         self.db.execute_batch("BEGIN")?;
-        // The first read makes the snapshot.
+        // SQLite establishes the snapshot at the transaction's first read.
         let (size, commit) = (page_count(&self.db)?, self.mirror.commits.load(Ordering::Acquire));
         let age = Clock::start();
         drop(noted);
@@ -131,7 +132,7 @@ impl Drop for Tap {
 }
 
 impl Snapshot<'_> {
-    /// The pages that may not be what they were, in order.
+    /// Returns the numbers of the pages that may have changed, in order.
     pub fn changed(&self) -> Vec<u32> {
         let is_page = |number: &u32| *number != LOCKS && (1..=self.size).contains(number);
         match &self.changed {
@@ -140,7 +141,7 @@ impl Snapshot<'_> {
         }
     }
 
-    /// A hole cannot be read, and what is free is of no use.
+    /// Reads a page's content. Free pages are returned as zeros, because they may be unreadable sparse-file holes.
     ///
     /// # Errors
     /// If the store fails.
@@ -152,7 +153,7 @@ impl Snapshot<'_> {
 
 impl Drop for Snapshot<'_> {
     fn drop(&mut self) {
-        // If it stays open, the next one cannot begin, and says so.
+        // If the rollback fails, the next snapshot cannot begin and reports the error.
         self.tap.db.execute_batch("ROLLBACK").ok();
     }
 }

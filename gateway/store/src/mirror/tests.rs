@@ -1,4 +1,4 @@
-//! A store and its replica in one process, without a wire between them.
+//! Tests a store and its replica in one process, without a network.
 
 use std::{fs, os::unix::fs::MetadataExt, path::Path, sync::Arc};
 
@@ -16,7 +16,7 @@ struct Both {
 }
 
 impl Both {
-    /// Under two keys.
+    /// Creates a primary and a replica with different database keys.
     async fn new() -> Self {
         let (folder, doctor) = (tempfile::tempdir().unwrap(), "D001".parse().unwrap());
         let store = Store::open(&folder.path().join("first.db"), &Secret::new([1; 32]), &doctor).unwrap();
@@ -48,7 +48,7 @@ impl Both {
         self.run(&format!("{some} INSERT INTO bulk (bytes) SELECT randomblob({bytes}) FROM n")).await;
     }
 
-    /// How many pages went over.
+    /// Copies the changed pages to the replica and returns their count.
     fn ship(&mut self, commits: bool) -> usize {
         let snapshot = self.tap.next(Duration::ZERO).unwrap();
         for number in snapshot.changed() {
@@ -65,7 +65,7 @@ impl Both {
         self.replica = Self::replica(self.folder.path());
     }
 
-    /// Of the first and of the second, which is sound: pages, rows, and a sum over these.
+    /// Checks both databases' integrity, and returns each one's page count, row count and checksum.
     fn contents(&self) -> [(u32, i64, i64); 2] {
         [("first.db", 1), ("second.db", 2)].map(|(name, key)| {
             let db = cipher::reader(&self.folder.path().join(name), &Secret::new([key; 32])).unwrap();
@@ -84,11 +84,11 @@ impl Both {
 }
 
 #[tokio::test]
-async fn a_round_carries_only_what_changed_also_across_restarts_of_the_log() {
+async fn round_sends_only_changed_pages_across_wal_restarts() {
     let mut both = Both::new().await;
     both.ship(true);
     for round in 0..40 {
-        // More than a log holds, all in all.
+        // In total, write enough to make the WAL restart.
         both.add(20, 8_000).await;
         both.run(&format!("UPDATE bulk SET bytes = randomblob(8000) WHERE n = {round}")).await;
         assert!(both.ship(true) < 60);
@@ -96,18 +96,18 @@ async fn a_round_carries_only_what_changed_also_across_restarts_of_the_log() {
     both.are_equal();
     assert_eq!(both.ship(true), 0);
     both.add(1, 10).await;
-    assert!(both.ship(true) <= 4, "however much there is");
+    assert!(both.ship(true) <= 4, "a small change sends few pages, regardless of database size");
     let log = fs::metadata(both.folder.path().join("first.db-wal")).unwrap().len();
-    assert!(log < 1_100 * PAGE as u64, "the log is still moved into the database: {log}");
+    assert!(log < 1_100 * PAGE as u64, "the WAL is still checkpointed: {log}");
 }
 
 #[tokio::test]
-async fn a_round_that_is_cut_off_leaves_the_state_before() {
+async fn interrupted_round_is_rolled_back() {
     let mut both = Both::new().await;
     both.add(5, 100).await;
     both.ship(true);
     let [before, _] = both.contents();
-    // More than its cache, so that some is on the disk.
+    // Exceed the replica's page cache, so that uncommitted pages reach the disk.
     both.add(400, 8_000).await;
     both.ship(false);
     both.connect_anew();
@@ -117,22 +117,22 @@ async fn a_round_that_is_cut_off_leaves_the_state_before() {
 }
 
 #[tokio::test]
-async fn holes_are_not_read_and_a_database_that_became_shorter_is_followed() {
+async fn replication_handles_sparse_and_shrunken_databases() {
     let mut both = Both::new().await;
     both.ship(true);
     both.add(18, 1_000_000).await;
     both.run("DELETE FROM bulk WHERE n > 1").await;
-    // Holes are made after the answer.
+    // Holes are punched after the write returns, so wait for them with another write.
     both.add(1, 10).await;
     let first = both.folder.path().join("first.db");
-    assert!(fs::metadata(&first).unwrap().blocks() * 512 < 4 << 20, "it has holes");
+    assert!(fs::metadata(&first).unwrap().blocks() * 512 < 4 << 20, "the database file is sparse");
     both.ship(true);
     both.are_equal();
 
     let Both { tap, replica, store, folder } = both;
     drop((tap, replica));
     store.close().await;
-    // It leaves the free pages out.
+    // Rekeying vacuums the database, which shrinks it.
     cipher::rekey(&first, &Secret::new([1; 32]), &Secret::new([3; 32])).unwrap();
     cipher::rekey(&first, &Secret::new([3; 32]), &Secret::new([1; 32])).unwrap();
     let store = Store::open(&first, &Secret::new([1; 32]), &"D001".parse().unwrap()).unwrap();
@@ -143,7 +143,7 @@ async fn holes_are_not_read_and_a_database_that_became_shorter_is_followed() {
 }
 
 #[tokio::test]
-async fn pages_and_sizes_that_cannot_be_are_refused() {
+async fn invalid_page_numbers_and_sizes_are_rejected() {
     let mut both = Both::new().await;
     let size = both.replica.size();
     for number in [0, size + 2, u32::MAX] {
@@ -155,46 +155,46 @@ async fn pages_and_sizes_that_cannot_be_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_promise_waits_for_the_second_but_not_for_ever_and_a_sleep_does_not_use_its_time_up() {
+async fn write_waits_for_replica_with_timeout_that_survives_suspend() {
     let mirror = Mirror::default();
-    assert!(mirror.both().is_none(), "without a second nothing waits");
+    assert!(mirror.both().is_none(), "writes do not wait without a replica");
     mirror.go(Step::Together);
     mirror.commits.store(1, Ordering::Release);
     let mut promise = mirror.both().unwrap();
     assert!(timeout(PATIENCE / 2, &mut promise).await.is_err());
     tokio::time::advance(Duration::from_secs(3_600)).await;
-    assert!(timeout(PATIENCE / 10, &mut promise).await.is_err(), "it still waits after the sleep");
+    assert!(timeout(PATIENCE / 10, &mut promise).await.is_err(), "the write still waits after a suspend");
     mirror.confirm(1);
     assert!(promise.await && mirror.step() == Step::Together);
 
     mirror.commits.store(2, Ordering::Release);
     assert_eq!(timeout(2 * PATIENCE, mirror.both().unwrap()).await, Ok(true));
-    assert!(mirror.both().is_none(), "the next one does not wait");
+    assert!(mirror.both().is_none(), "writes do not wait after a timeout");
 
     mirror.go(Step::Held);
     let mut promise = mirror.both().unwrap();
     assert!(
         timeout(10 * PATIENCE, &mut promise).await.is_err(),
-        "during a take-over it does not go on alone"
+        "writes do not time out during a failover"
     );
     mirror.go(Step::Refused);
     assert!(!promise.await);
 }
 
 #[tokio::test]
-async fn an_emergency_is_recorded_without_the_second_and_a_refused_store_acknowledges_no_sample() {
+async fn emergency_skips_replica_wait_and_superseded_store_rejects_samples() {
     let both = Both::new().await;
     let (store, mirror) = (&both.store, both.store.mirror());
     mirror.go(Step::Together);
     store.write_here(|ledger| ledger.execute("INSERT INTO bulk VALUES (1, x'00')", [])).await.unwrap();
-    assert_eq!(mirror.step(), Step::Together, "nobody has waited in vain");
+    assert_eq!(mirror.step(), Step::Together, "the write did not time out waiting for the replica");
     mirror.go(Step::Held);
     let refusing = Arc::clone(mirror);
     let waiting = store.write(move |_| {
         refusing.go(Step::Refused);
         Ok(())
     });
-    assert!(waiting.await.is_err(), "what was under way is not promised");
+    assert!(waiting.await.is_err(), "a write in progress during a failover is not acknowledged");
     assert!(store.write_within(Duration::ZERO, |_| Ok(())).await.unwrap_err().is_of_the_disk());
     store.write(|_| Ok(())).await.unwrap();
 }

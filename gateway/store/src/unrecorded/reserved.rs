@@ -14,7 +14,7 @@ use crypto::AeadKey;
 use host::{datadir::DataDir, entropy::random_bytes};
 
 const FILE: &str = "pending";
-/// Bytes of one copy.
+/// Size in bytes of each of the file's two copies.
 const COPY: usize = 256 << 10;
 const NONCE: usize = 12;
 
@@ -22,7 +22,7 @@ const NONCE: usize = 12;
 pub struct Reserved {
     file: File,
     key: AeadKey,
-    /// How many bytes of a copy may be other than zero.
+    /// Length of the part of each copy that may contain non-zero bytes.
     used: usize,
 }
 
@@ -32,7 +32,7 @@ impl Reserved {
     /// # Errors
     /// If its files cannot be read, created or written.
     pub fn open(data_dir: &DataDir, key: AeadKey) -> anyhow::Result<(Option<Vec<u8>>, Self)> {
-        // Monitoring must start even without this safeguard.
+        // Only log failures: monitoring must start even if the reserved file is unusable.
         let log = |error: &dyn std::fmt::Display| tracing::error!(%error, "the reserved space for pending alarms is not usable");
         let found = data_dir.read(FILE).inspect_err(|error| log(error)).ok().flatten().unwrap_or_default();
         if found.len() != 2 * COPY {
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_value_survives_damage_to_either_copy_and_is_erased_completely() {
+    fn value_survives_damage_to_one_copy_and_is_fully_erased() {
         let folder = tempfile::tempdir().unwrap();
         let data_dir = DataDir::open(&folder.path().join("gateway")).unwrap();
         let open =
