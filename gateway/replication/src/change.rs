@@ -1,4 +1,4 @@
-//! A person gives the gateway a second machine, or takes it away.
+//! Adds or removes a gateway's replica.
 
 use std::sync::Arc;
 
@@ -25,11 +25,11 @@ use crate::{
     wire::{Met, Wire},
 };
 
-/// Meets a second machine by its code, or by its secret to tell it that it is removed.
+/// Connects to a replica, either to pair by code or, using the shared secret, to notify it of its removal.
 async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
     let doctor = ward.identity().doctor.clone();
     let socket = dial(address).await.map_err(|error| match Ended::from(error) {
-        Ended::Trouble(why) => Ended::said(format!("{why}; type there: gateway second follow --id {doctor}")),
+        Ended::Trouble(why) => Ended::said(format!("{why}; on the replica, run: gateway second follow --id {doctor}")),
         ended => ended,
     })?;
     let visited = spawn_blocking(move || {
@@ -42,7 +42,7 @@ async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) ->
     visited.await.map_err(|error| Ended::said(error.to_string()))?
 }
 
-/// Whether it has heard that.
+/// Notifies a replica of its removal. Returns whether it acknowledged.
 async fn dismiss(ward: &Ward, second: &Partner) -> bool {
     visit(ward, &second.address, second.secret.expose().to_vec().into(), false).await.is_ok()
 }
@@ -52,7 +52,7 @@ fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
     ward.failover().replaced_since().map(refusal).map_or(Ok(()), Err)
 }
 
-/// Makes the machine that shows this code the second, in the place of one that there is.
+/// Pairs with the replica that displays `code`, replacing any existing replica.
 ///
 /// # Errors
 /// If the address or code is wrong, or another replica is in sync.
@@ -73,7 +73,7 @@ pub async fn add(
         ward.second_view().filter(|it| it.state == SecondState::InStep && it.address != address)
     {
         let said =
-            format!("{} is the second machine, and in step; first: gateway second remove", second.address);
+            format!("{} is already the replica and is in sync; remove it first: gateway second remove", second.address);
         return Err(ErrorCode::HasSecond.error(said));
     }
     let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
@@ -83,18 +83,19 @@ pub async fn add(
             return Err(ErrorCode::SecondRefused.error(said));
         }
         Ok(_) | Err(Ended::HoldOn | Ended::Lives(_)) => {
-            return Err(usage(format!("{address} is a gateway itself")));
+            return Err(usage(format!("{address} is a primary gateway, not a replica")));
         }
     };
     let step = SecondStep::Added { address: address.clone(), by: by.clone() };
     if let Some(before) = replace(ward, primary, Some(Arc::new(Partner { address, secret })), step).await? {
-        // If it is the same machine, it knows that secret no more.
+        // If the same server was paired again, it no longer accepts the old secret and ignores this removal.
         dismiss(ward, &before).await;
     }
     Ok(ward.second_view())
 }
 
-/// Goes on without a second machine; whether that has heard of it. Where there is none, the former first is answered no more.
+/// Removes the replica and returns whether it was notified. Without a replica, stops listening for the superseded
+/// primary instead.
 ///
 /// # Errors
 /// If there is no replica, or the change cannot be stored.
@@ -113,13 +114,14 @@ pub async fn remove(ward: &Ward, primary: &Primary, by: &Actor) -> Result<bool, 
         ledger.forget_partner(Role::Former).map(|()| was_there)
     });
     if !forgotten.await.map_err(failed)? {
-        return Err(ErrorCode::NoSecond.error("this gateway has no second machine"));
+        return Err(ErrorCode::NoSecond.error("this gateway has no replica"));
     }
     primary.former_is_forgotten.notify_one();
     Ok(true)
 }
 
-/// Gives the one before. That is not fed while the row changes, in which it finds its own secret.
+/// Replaces the stored replica and returns the previous one. Replication stops first, because the old replica reads its
+/// own secret from the row being changed.
 async fn replace(
     ward: &Ward,
     primary: &Primary,

@@ -1,5 +1,5 @@
-//! One connection on the first machine: it brings the second up to date, and keeps it so in rounds. A round carries all that was committed
-//! since the last, so a slow second gets fewer and larger ones, and nothing piles up here.
+//! The primary's side of a replication connection: initial catch-up, then continuous rounds. Each round carries all
+//! commits since the previous one, so a slow replica gets fewer, larger rounds and no queue builds up.
 
 use std::{collections::BTreeSet, io::ErrorKind, time::Duration};
 
@@ -19,27 +19,29 @@ use crate::{
     wire::{USUAL, Wire},
 };
 
-/// How often the second hears of the first when nothing happens, and when it is about to be in step.
+/// Heartbeat intervals on an idle connection: one for a replica in sync, and a shorter one while it is catching up.
 const BEAT: Duration = Duration::from_secs(1);
 const HURRIED: Duration = Duration::from_millis(100);
-/// So many rounds in a row must be quick before promises wait again: a second that is just too slow would be in and out each second.
+/// Consecutive fast rounds required before commits wait for the replica again. This stops a marginal replica from
+/// flapping.
 const QUICK_ROUNDS: u32 = 3;
 const QUICK: Duration = Duration::from_millis(mirror::PATIENCE.as_secs() * 500);
-/// For a disk that takes a large file; and for one that takes a whole database, a second more for so many pages.
+/// Timeout while the replica writes a large file. A full database copy gets one extra second per `PAGES_A_SECOND`
+/// pages.
 const LONG: Duration = Duration::from_secs(20);
 const PAGES_A_SECOND: u32 = 500;
-/// A second that has not taken over by then may have died at it.
+/// How long to wait for a replica to finish failing over before assuming that it crashed.
 const TAKE_OVER: Duration = Duration::from_secs(60);
-/// Longest that a second is left out which falls behind again and again; one that was in step for so long begins anew.
+/// Maximum backoff for a replica that repeatedly lags. Staying in sync for this long resets the backoff.
 const LONGEST_REST: Duration = Duration::from_secs(300);
-/// Pages that are compared between two signs of life.
+/// Number of pages compared between keep-alive messages.
 const AT_ONCE: usize = 1_024;
-/// Of a second's lists no more is read: a century of files, and 256 GiB of pages.
+/// Limits on the lists accepted from a replica: a century of sample files, and hashes for 256 GiB of pages.
 const MOST_FILES: usize = 1 << 20;
 const MOST_PAGES: usize = 1 << 26;
 
-/// How long a second that fell behind is left out. Rounds without pages are quick on any disk, so one that is too slow would be in and out
-/// for ever, and each time the ward would wait for it.
+/// Backoff before commits wait again for a replica that lagged. Empty rounds are fast on any disk, so without it a slow
+/// replica would keep rejoining and stalling the ward.
 #[derive(Default)]
 struct Rests {
     joined: Option<Duration>,
@@ -48,7 +50,7 @@ struct Rests {
 }
 
 impl Rests {
-    /// Asked while it is out.
+    /// Whether the backoff has expired. Call it only while the replica is out of sync.
     fn is_over(&mut self, now: Duration) -> bool {
         if let Some(joined) = self.joined.take() {
             let rest = if now - joined < LONGEST_REST { self.next } else { Duration::ZERO };
@@ -61,9 +63,9 @@ impl Rests {
 pub(crate) struct Feed<'a> {
     wire: Wire,
     ward: &'a Ward,
-    /// The newest file of samples that the second has, and what all of them took then.
+    /// The newest sample file on the replica, and the total size of all sample files at the last round.
     files: (u64, Option<u64>),
-    /// Bytes that it lacked of files, and how many of them it has; then the same of the database.
+    /// Catch-up progress in bytes: missing sample files first, then the database.
     progress: Option<SecondProgress>,
 }
 
@@ -72,7 +74,7 @@ impl<'a> Feed<'a> {
         Self { wire, ward, files: (0, None), progress: None }
     }
 
-    /// Goes on until the connection ends. `welcomed` is notified once the replica has accepted this primary.
+    /// Replicates until the connection ends. `welcomed` is notified once the replica has accepted this primary.
     pub(crate) fn run(mut self, own: &Setup, welcomed: &Notify) -> Ended {
         let Err(ended) = self.feed(own, welcomed);
         if !matches!(ended, Ended::HoldOn) {
@@ -100,7 +102,7 @@ impl<'a> Feed<'a> {
             self.ward.store().read(move |view| past.map_or(Ok(true), |past| view.has_passed(&past)));
         if !Handle::current().block_on(is_earlier)? {
             return Err(Ended::said(
-                "it knows what this gateway does not, so it is left as it is. If older data was put back here, type there: gateway take-over",
+                "it has data that this gateway lacks, so it was not overwritten. If this gateway's data was rolled back, run on the replica: gateway take-over",
             ));
         }
         let mut status = self.ward.replica_status();
@@ -124,7 +126,8 @@ impl<'a> Feed<'a> {
         }
     }
 
-    /// Files first, and without a snapshot, which would keep the log from being emptied: they may take hours.
+    /// Brings the replica up to date. Sample files may take hours, so they are sent before opening a snapshot, which
+    /// would block WAL checkpoints.
     fn catch_up(&mut self, tap: &mut Tap) -> Result<(), Ended> {
         let mut there = BTreeSet::new();
         loop {
@@ -160,7 +163,8 @@ impl<'a> Feed<'a> {
         Ok(())
     }
 
-    /// Brings the second to a snapshot; `there`: the pages that it has, from the first on, if it has said so.
+    /// Sends a snapshot to the replica. `there` holds the replica's page hashes from page 1, if known; matching pages
+    /// are skipped.
     fn round(&mut self, snapshot: Snapshot<'_>, there: &[PageHash]) -> Result<(), Ended> {
         let (mirror, now) = (self.ward.store().mirror(), self.ward.now().wall);
         let time = UnixMillis(now.0.saturating_sub(snapshot.age.now().mono.0));
@@ -200,13 +204,14 @@ impl<'a> Feed<'a> {
             self.files.0 = file;
             let content = match tap.file(file) {
                 Ok(content) => content,
-                // Its time has come since it was listed, or it is lost here, too. All others are worth having.
+                // The file expired after it was listed, or is lost on the primary. Replicate the remaining files
+                // anyway.
                 Err(error) if error.kind() == ErrorKind::NotFound => {
-                    tracing::warn!(%error, file, "a file of samples does not go to the second machine");
+                    tracing::warn!(%error, file, "a sample file is missing and was not sent to the replica");
                     continue;
                 }
                 Err(error) => {
-                    return Err(Ended::said(format!("samples/{file} cannot be read here: {error}")));
+                    return Err(Ended::said(format!("samples/{file} cannot be read on the primary: {error}")));
                 }
             };
             for part in content.chunks(CHUNK) {
@@ -231,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_that_falls_behind_at_once_is_left_out_for_longer_each_time() {
+    fn repeatedly_lagging_replica_gets_increasing_backoff() {
         let (mut rests, mut now) = (Rests::default(), 0);
         let mut rest_after = |in_step: u64| {
             rests.joined = Some(Duration::from_secs(now));

@@ -1,4 +1,4 @@
-//! What lies in the data folder of a second machine beside a gateway's files: that it follows, and the settings of the first.
+//! The extra files in a replica's data directory: its replication state and the primary's settings.
 
 use std::{fs, io, io::ErrorKind, net::SocketAddr, path::Path, time::Duration};
 
@@ -16,28 +16,29 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::message::Equipment;
 
-/// Stays when it has taken over.
+/// The file holding the primary's settings. It remains in use after a failover.
 const INHERITED: &str = "first-settings.json";
 const LONGEST: usize = 4_096;
 
-/// What a second machine remembers outside its database, which is not its own to write in.
+/// A replica's own state. It is stored outside the database, which must mirror the primary's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Follows {
     pub(crate) listen: SocketAddr,
-    /// By the first's clock. It is written after the commit and not after each, so it never says too much.
+    /// Time up to which the replica is complete, by the primary's clock. It is saved periodically after commits, so it
+    /// never overstates.
     pub(crate) whole_until: Option<UnixMillis>,
-    /// Whether the first's promises waited for this machine then.
+    /// Whether the primary's commits were waiting for this replica at `whole_until`.
     pub(crate) was_waited_for: bool,
     pub(crate) is_dismissed: bool,
     pub(crate) first_has: Vec<Equipment>,
 }
 
-/// Settings of the first that mean the same on another machine.
+/// The primary's machine-independent settings, which the replica adopts on failover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inherited {
-    /// For patients and wearables; `None`: for that machine alone.
+    /// Listen addresses for patients and wearables. `None` if the primary listens on loopback only.
     pub listen: [Option<SocketAddr>; 2],
-    /// With the usual times, a second machine would delete what the clinic wanted to keep.
+    /// Retention periods. With the defaults, a promoted replica could delete data that the clinic chose to retain.
     pub keep: [Duration; 2],
     pub clock_tolerance: Duration,
     pub code_lifetime: Duration,
@@ -46,7 +47,7 @@ pub struct Inherited {
     pub profile: Option<Profile>,
 }
 
-/// Makes a new data folder that of a second machine; one that is already listens there from its next start.
+/// Initialises a data directory as a replica. For an existing replica, sets the listen address for its next start.
 ///
 /// # Errors
 /// If the directory holds a primary or cannot be written.
@@ -56,8 +57,8 @@ pub fn begin_following(data_dir: &DataDir, listen: SocketAddr) -> Result<(), Sto
         Some(follows) => Follows { listen, ..follows },
         None if folder.join(DATABASE).exists() => {
             let said = format!(
-                "{0} holds a gateway. If it is the old first machine, keep its records, which may have some that the other lacks: \
-                 mv {0} ~/vitalward-old, then type this again",
+                "{0} holds a gateway. If it is the superseded primary, keep its data, which may include records that the new primary lacks: \
+                 mv {0} ~/vitalward-old, then run this command again",
                 folder.display()
             );
             return Err(exit::configuration(said));
@@ -75,14 +76,14 @@ pub fn begin_following(data_dir: &DataDir, listen: SocketAddr) -> Result<(), Sto
 
 impl Follows {
     pub(crate) fn of(folder: &Path) -> Result<Self, Stop> {
-        read(folder, FOLLOWS)?.ok_or_else(|| wrong(folder, FOLLOWS, &"it is gone"))
+        read(folder, FOLLOWS)?.ok_or_else(|| wrong(folder, FOLLOWS, &"the file is missing"))
     }
 
     pub(crate) fn keep(&self, folder: &Path) -> io::Result<()> {
         file::write_private(&folder.join(FOLLOWS), &serde_json::to_vec(self)?)
     }
 
-    /// The folder is a gateway's from now on.
+    /// Removes the replica state file, so that the data directory starts as a primary from now on.
     pub(crate) fn end(folder: &Path) -> Result<(), Stop> {
         fs::remove_file(folder.join(FOLLOWS)).map_err(|error| wrong(folder, FOLLOWS, &error))
     }
@@ -104,7 +105,7 @@ impl Inherited {
 
 fn read<T: DeserializeOwned>(folder: &Path, name: &str) -> Result<Option<T>, Stop> {
     let path = folder.join(name);
-    // A folder that cannot be looked into is refused, in better words, by whoever opens it.
+    // An inaccessible directory is reported with a clearer error when the data directory is opened.
     if !path.exists() {
         return Ok(None);
     }

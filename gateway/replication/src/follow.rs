@@ -1,5 +1,5 @@
-//! One connection on the second machine: who calls, and writing what the first sends. Each step holds the copy for itself alone, so a
-//! newer connection or a take-over waits for one step at most.
+//! The replica's side of a connection: authenticates the primary and applies what it sends. The database is locked per
+//! step, so a newer connection or a failover waits for at most one step.
 
 use std::{net::TcpStream, time::Duration};
 
@@ -14,11 +14,11 @@ use crate::{
     wire::{Met, Wire},
 };
 
-/// The first says something every second, unless its own disk stalls.
+/// Receive timeout. The primary sends a message every second unless its disk stalls.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Pages whose hashes, and files whose numbers, go into one message.
+/// Maximum number of page hashes or file numbers per message.
 const AT_ONCE: u32 = 1_024;
-/// How often the disk is told up to when the copy is whole.
+/// Interval at which the replica saves its replication progress.
 const NOTED: Duration = Duration::from_secs(5);
 
 pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
@@ -26,7 +26,7 @@ pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
     let Met { mut wire, secret } =
         match Wire::answer(socket, &follower.doctor, &|by_code| follower.known(by_code)) {
             Ok(met) => met,
-            Err(ended) => return tracing::debug!(?source, ?ended, "this caller is not the first machine"),
+            Err(ended) => return tracing::debug!(?source, ?ended, "rejected a connection that is not from the primary"),
         };
     follower.seen().heard = follower.clock.now().mono;
     let mut link = Link { follower, turn: 0, file: Vec::new() };
@@ -42,9 +42,9 @@ pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
     }
     drop(holding);
     let ended = match ended {
-        // Or the first would go on alone while a slow disk begins the life.
+        // Ask the primary to wait. Otherwise it would continue alone while a slow disk delays the failover.
         Err(Ended::HoldOn) if wire.send(&FromReplica::HoldOn, &[]).is_ok() => {
-            follower.settled().is_open().and_then(|()| Err(Ended::said("it could not take over")))
+            follower.settled().is_open().and_then(|()| Err(Ended::said("the failover failed")))
         }
         ended => ended,
     };
@@ -54,18 +54,18 @@ pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
         Err(Ended::Lives(began)) => FromReplica::Lives(began),
         Err(Ended::Trouble(why)) => FromReplica::Cannot(why),
     };
-    // It may be what has gone.
+    // Sending may fail, because the connection may already be broken.
     if wire.send(&last, &[]).is_ok() && !matches!(last, FromReplica::Done) {
-        // Closing with something unread would take the last word with it.
+        // Drain the socket: closing with unread data resets the connection and could discard the final message.
         while wire.receive::<FromPrimary>().is_ok() {}
     }
 }
 
 struct Link<'a> {
     follower: &'a Follower,
-    /// Which of the connections this is; only the newest may write.
+    /// This connection's sequence number. Only the newest connection may write.
     turn: u64,
-    /// What has come of a file of samples.
+    /// The bytes received so far of the current sample file.
     file: Vec<u8>,
 }
 
@@ -84,14 +84,14 @@ impl Link<'_> {
         holding.is_open()?;
         let done = match &mut *holding {
             Holding { turn, replica: Some(replica), .. } if *turn == self.turn => step(replica),
-            _ => Err(Ended::said("a newer connection has taken the place of this one")),
+            _ => Err(Ended::said("a newer connection has replaced this one")),
         };
-        // However long that took, the first was not silent: it waited.
+        // The primary was waiting for this step, so its duration does not count as silence.
         self.follower.seen().heard = self.follower.clock.now().mono;
         done
     }
 
-    /// Until the first sends the same row with its pages, the secret is kept in a row of the second's own making.
+    /// Stores the pairing secret locally, until the primary's copy of the same row is replicated.
     fn pair(&self, first: Partner) -> Result<(), Ended> {
         self.with(|replica| {
             replica.tables(|ledger| ledger.keep_partner(Role::Second, &first))?;
@@ -113,7 +113,7 @@ impl Link<'_> {
         };
         if schema as usize > Replica::SCHEMA {
             return Err(Ended::said(
-                "its program is older and could not take over; install the same version there",
+                "the replica runs an older version and would be unable to take over; install the same version on both servers",
             ));
         }
         let (past, files) =
@@ -122,12 +122,13 @@ impl Link<'_> {
         for some in files.chunks(AT_ONCE as usize).chain([&[][..]]) {
             wire.send(&FromReplica::Files(some.to_vec()), &[])?;
         }
-        // Only of a first that goes on after the welcome: one with older data does not.
+        // Save the settings only once the primary continues after `Welcome`. A primary with outdated data disconnects
+        // instead.
         let (mut settings, mut noted) = (Some((settings, has)), None);
         loop {
             let (message, bytes) = wire.receive()?;
             if let Some((settings, has)) = settings.take() {
-                let kept = |error| Ended::said(format!("its disk takes nothing: {error}"));
+                let kept = |error| Ended::said(format!("cannot write to the replica's disk: {error}"));
                 self.with(|_| settings.keep(&follower.folder).map_err(kept))?;
                 follower.seen().is_called(has);
             }
@@ -141,9 +142,9 @@ impl Link<'_> {
                     wire.send(&FromReplica::Done, &[])?;
                     if commit.sweeps {
                         let swept = self.with(|replica| Ok(replica.sweep()));
-                        // A take-over is told at the next message, as its answer.
+                        // Ignore a failover here: it is reported in the response to the next message.
                         if let Ok(Err(error)) = swept {
-                            tracing::warn!(%error, "files of samples that are of no use stay on the disk");
+                            tracing::warn!(%error, "cannot delete obsolete sample files");
                         }
                     }
                     let now = follower.clock.now().mono;

@@ -1,19 +1,19 @@
-//! A second machine that follows the gateway and can take its place (docs/second-machine.md, decision 52). The gateway calls it, so
-//! that one which was away hears from it, before anything else, whether it has been replaced.
+//! Replication to a replica that can replace the gateway (docs/second-machine.md, decision 52). The primary opens the
+//! connection, so after an outage it finds out whether it has been superseded before it serves clients.
 //!
-//! | for | file |
+//! | topic | module |
 //! |---|---|
-//! | the connection, and who is at its other end | `wire`, `tls` |
-//! | what is said there | `message` |
-//! | on the gateway: adding and removing a second | `change` |
-//! | on the gateway: calling it, and what people are told | `primary` |
-//! | on the gateway: bringing it up to date and keeping it so | `feed` |
-//! | on the second: its folder and its verbs, and taking over | `replica`, `folder`, `operations` |
-//! | on the second: writing what comes | `follow` |
-//! | on both, after a take-over | `superseded` |
+//! | connection and authentication | `wire`, `tls` |
+//! | messages | `message` |
+//! | primary: adding and removing a replica | `change` |
+//! | primary: connecting and reporting status | `primary` |
+//! | primary: sending changes | `feed` |
+//! | replica: failover, state files and operations | `replica`, `folder`, `operations` |
+//! | replica: applying changes | `follow` |
+//! | fencing the old primary after a failover | `superseded` |
 //! | backup and restore | [`backup`] |
 //!
-//! What pages are, and who waits for the second's disk, is in `store::mirror`.
+//! `store::mirror` captures changed pages and makes commits wait for the replica.
 
 pub mod backup;
 mod change;
@@ -36,5 +36,5 @@ pub use self::{
     wire::recoded,
 };
 
-/// Where a second machine listens unless somebody says otherwise.
+/// The replica's default listening port.
 pub const PORT: u16 = 7302;

@@ -1,5 +1,5 @@
-//! What two machines of a gateway say once each knows who the other is. The first speaks, and the second answers where it says so here.
-//! A message is one of these in postcard, and after it the bytes that it is about.
+//! Replication messages, exchanged after authentication. The primary sends requests, and the replica responds where
+//! noted. Each message is encoded in postcard and followed by its raw payload.
 
 use std::{collections::BTreeSet, io, io::ErrorKind};
 
@@ -9,38 +9,39 @@ use serde::{Deserialize, Serialize};
 
 use crate::folder::Inherited;
 
-/// Bytes of a file, or of hashes, in one message.
+/// Maximum payload of one message, in bytes.
 pub(crate) const CHUNK: usize = 256 << 10;
-/// Far more than a file of samples can have.
+/// Size limit for a received sample file, far above any real file.
 pub(crate) const LONGEST_FILE: usize = 256 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum FromPrimary {
-    /// Answered by `FromReplica::Welcome`, and `FromReplica::Files` until one is empty.
+    /// Opens replication. The replica responds with `FromReplica::Welcome`, then `FromReplica::Files` until an empty
+    /// list.
     Hello { life: UnixMillis, schema: u32, settings: Inherited, has: Vec<Equipment> },
-    /// Instead: it is the second no more. Answered by `FromReplica::Done`.
+    /// Sent instead of `Hello` when the replica has been removed. The response is `FromReplica::Done`.
     Dismissed,
-    /// With the next bytes of a file of samples.
+    /// The payload is the next chunk of a sample file.
     File { file: u64, is_whole: bool },
-    /// Answered by `FromReplica::Hashes` until one is empty.
+    /// Requests the replica's page hashes, which arrive as `FromReplica::Hashes` messages until an empty one.
     Compare,
-    /// With the content of these pages. There may be none, to say that the first is still there.
+    /// The payload is the content of the listed database pages. An empty list is a keep-alive.
     Pages(Vec<u32>),
-    /// Answered by `FromReplica::Done` when all that came is on the disk.
+    /// Ends a round. The replica responds with `FromReplica::Done` once all received data is on disk.
     Commit(Commit),
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Commit {
-    /// Pages that the database has.
+    /// Size of the database in pages.
     pub(crate) size: u32,
-    /// All that the first had at this time, by its clock, has come.
+    /// The replica now has all data up to this time, by the primary's clock.
     pub(crate) time: UnixMillis,
-    /// Whether the first's promises wait for the second.
+    /// Whether the primary's commits wait for the replica's confirmation.
     pub(crate) is_waited_for: bool,
-    /// Something was deleted that no log may keep.
+    /// Whether data was deleted that must also be purged from the replica's WAL.
     pub(crate) is_tidied: bool,
-    /// Files of samples may have gone.
+    /// Whether the replica should look for sample files that the primary has deleted.
     pub(crate) sweeps: bool,
 }
 
@@ -50,20 +51,20 @@ pub(crate) enum FromReplica {
         past: Option<Past>,
         has: Vec<Equipment>,
     },
-    /// Numbers and sizes of files of samples that it has.
+    /// Numbers and sizes of the replica's sample files.
     Files(Vec<(u64, u64)>),
-    /// With the hashes of its next pages.
+    /// The payload is the next batch of the replica's page hashes.
     Hashes,
     Done,
-    /// Instead of any answer: it is taking over. One of the next two follows.
+    /// May replace any response: a failover is in progress. `Lives` or `Cannot` follows.
     HoldOn,
-    /// Instead of any answer: it is a gateway itself, whose life began then.
+    /// May replace any response: the peer is itself a primary, whose incarnation began at this time.
     Lives(UnixMillis),
-    /// Instead of any answer: why it cannot go on.
+    /// May replace any response: the reason the replica cannot continue.
     Cannot(String),
 }
 
-/// What is set up on a machine, and does not come with the database.
+/// A feature that is configured per server and is not replicated with the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Equipment {
@@ -76,29 +77,29 @@ pub enum Equipment {
 }
 
 impl Equipment {
-    /// What the first has and the second has not, in words.
+    /// Describes the features configured on the primary but not on the replica.
     pub(crate) fn lacking(first: &[Self], second: &[Self]) -> Vec<String> {
         let words = |lacking: &Self| match lacking {
             Self::Channels => "settings for phones and webhooks",
             Self::Brokers => "settings for MQTT",
-            Self::OldDevices => "a port for old devices",
+            Self::OldDevices => "a port for legacy devices",
             Self::Metrics => "a port for metrics",
             Self::Scores => "settings for [score]",
-            Self::KeyProtection => "a protection of its database key",
+            Self::KeyProtection => "protection of its database key",
         };
         let lacking: BTreeSet<_> = first.iter().filter(|one| !second.contains(one)).collect();
         lacking.into_iter().map(words).map(Into::into).collect()
     }
 }
 
-/// Why a connection has ended.
+/// The reason a replication connection ended.
 #[derive(Debug)]
 pub(crate) enum Ended {
-    /// In words that follow "the second machine is behind:".
+    /// A failure, worded to follow "the replica is lagging:".
     Trouble(String),
-    /// The second is taking over.
+    /// The replica is performing a failover.
     HoldOn,
-    /// The second is a gateway itself, whose life began then.
+    /// The peer is itself a primary, whose incarnation began at this time.
     Lives(UnixMillis),
 }
 
@@ -109,7 +110,7 @@ impl Ended {
 
     pub(crate) fn nonsense() -> Self {
         Self::said(
-            "what answers there is not understood; check the address, and that both run the same version",
+            "the other server sent an invalid message; check the address, and that both run the same version",
         )
     }
 }
@@ -117,10 +118,10 @@ impl Ended {
 impl From<io::Error> for Ended {
     fn from(error: io::Error) -> Self {
         Self::said(match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => "it does not answer".into(),
-            ErrorKind::ConnectionRefused => "its program does not run".into(),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => "it is not responding".into(),
+            ErrorKind::ConnectionRefused => "it is not running".into(),
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-                "the connection broke".into()
+                "the connection was lost".into()
             }
             ErrorKind::InvalidData => return Self::nonsense(),
             _ => format!("it cannot be reached ({error})"),

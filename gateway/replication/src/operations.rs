@@ -1,4 +1,5 @@
-//! What a second machine answers at its control socket. Only the owner of its folder and root get there, and it knows no staff.
+//! Operations on a replica's control socket. Only the data directory's owner and root have access; staff accounts do
+//! not apply.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use tokio::{net::unix::UCred, runtime::Handle, sync::broadcast, task::spawn_bloc
 
 use crate::replica::Follower;
 
-/// What a second machine can be asked, in the form of a gateway's requests.
+/// A request to a replica, in the same JSON format as requests to a gateway.
 #[derive(Deserialize)]
 #[serde(tag = "verb", rename_all = "snake_case")]
 pub(crate) enum Asked {
@@ -59,12 +60,12 @@ impl Desk for Operations {
                 let stands = match view.state {
                     SecondState::Waiting => view.said(),
                     _ => format!(
-                        "it is {}. Ask on the first machine; if that is gone, type here: gateway take-over",
+                        "it is {}. Use the primary; if the primary has failed, run here: gateway take-over",
                         view.said()
                     ),
                 };
                 let said = format!(
-                    "this is the second machine of {}, which serves nobody; {stands}",
+                    "this is the replica of {}, which serves no clients; {stands}",
                     follower.doctor
                 );
                 Err(unavailable(said).coded("is_second"))

@@ -1,4 +1,4 @@
-//! The gateway's side: whether it has a second machine, calling that for as long as it runs, and telling people how it stands.
+//! The primary's side of replication: maintains the connection to the replica and reports its status.
 
 use std::{
     io::ErrorKind,
@@ -33,21 +33,21 @@ use crate::{
 };
 
 const DIAL: Duration = Duration::from_secs(2);
-/// How soon a second that is not there is called again.
+/// Delay before reconnecting to an unreachable replica.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// The primary's settings and equipment, which it sends to the replica.
+/// The primary's settings and locally configured features, which it sends to the replica.
 pub(crate) type Setup = (Inherited, Vec<Equipment>);
 
 /// The primary's control over its link to the replica. The link's status is reported to the ward.
 #[derive(Debug, Default)]
 pub struct Primary {
     wanted: watch::Sender<Option<Arc<Partner>>>,
-    /// Held while it is called.
+    /// Held by the task that connects to the replica.
     turn: tokio::sync::Mutex<()>,
-    /// Held while somebody adds or removes it.
+    /// Held while a replica is being added or removed.
     pub(crate) changing: tokio::sync::Mutex<()>,
-    /// A call has shown whether it is still the second.
+    /// Notified once a connection attempt has failed or has shown whether the replica was promoted.
     asked: Notify,
     pub(crate) former_is_forgotten: Notify,
 }
@@ -60,7 +60,7 @@ impl Primary {
         self.wanted.send_replace(second);
     }
 
-    /// Ends the calling; nobody calls until the guard is dropped and one is wanted again.
+    /// Disconnects from the replica. Replication resumes only after the guard is dropped and a replica is set again.
     pub(crate) async fn hang_up(
         &self,
         ward: &Ward,
@@ -74,15 +74,15 @@ impl Primary {
 fn report_sync(ward: &Ward, is_in_step: bool) {
     let mut status = ward.replica_status();
     if status.reported_in_sync.replace(is_in_step) != Some(is_in_step) {
-        let reason = status.trouble.clone().unwrap_or_else(|| "it did not answer in time".into());
+        let reason = status.trouble.clone().unwrap_or_else(|| "it did not respond in time".into());
         drop(status);
         let step = if is_in_step { SecondStep::InStep {} } else { SecondStep::Behind { reason } };
         ward.happened(JournalEvent::Second { step });
     }
 }
 
-/// What a gateway has to keep running. It has asked its second machine once when this returns, so that one which was replaced while it
-/// was off serves nobody.
+/// Returns the replication task for the gateway to run. It first tries to contact the replica, so that a primary
+/// superseded while offline serves no clients.
 ///
 /// # Errors
 /// If the store fails.
@@ -122,7 +122,7 @@ async fn keep_telling(ward: &Ward) {
     }
 }
 
-/// However the calling ends, nobody goes on waiting for the second.
+/// Guard that stops commits from waiting for the replica when the connection loop exits.
 struct Calling<'a>(&'a Mirror);
 
 impl Drop for Calling<'_> {
@@ -151,7 +151,8 @@ async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<Setup>
                 if wanted.has_changed().unwrap_or(true) {
                     break;
                 }
-                // A connection that worked may have ended because this machine slept. What waits goes on waiting for the next call.
+                // A healthy connection may have dropped because this machine was suspended. Pending commits keep
+                // waiting through one reconnect.
                 let has_worked =
                     mirror.step() == Step::Together && ward.replica_status().whole_until != before;
                 if has_worked && matches!(ended, Ended::Trouble(_)) {
@@ -171,8 +172,8 @@ async fn hear(ward: &Ward, ended: Ended) {
             ward.store().mirror().go(Step::Refused);
             return ward.failover().yield_to(began).await;
         }
-        Ended::Lives(_) => "it is an old copy of this gateway; set it up anew: gateway second follow".into(),
-        Ended::HoldOn => "it has not said whether it has taken over".into(),
+        Ended::Lives(_) => "it is a superseded primary; set it up again as a replica: gateway second follow".into(),
+        Ended::HoldOn => "it started a failover and has not reported the result".into(),
         Ended::Trouble(trouble) => trouble,
     };
     {
@@ -183,7 +184,7 @@ async fn hear(ward: &Ward, ended: Ended) {
     report_sync(ward, false);
 }
 
-/// Ends the thread that uses a socket.
+/// Guard that shuts down the socket, which ends the thread blocked on it.
 struct HangUp(TcpStream, Arc<Mirror>);
 
 impl Drop for HangUp {
@@ -198,7 +199,7 @@ pub(crate) async fn dial(address: &str) -> std::io::Result<TcpStream> {
     dialled.map_err(|_| ErrorKind::TimedOut)??.into_std()
 }
 
-/// One connection, until it ends or somebody changes what is `wanted`.
+/// Runs one replication connection until it ends or the configured replica changes.
 async fn call(
     ward: &Arc<Ward>,
     primary: &Arc<Primary>,

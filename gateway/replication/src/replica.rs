@@ -1,4 +1,5 @@
-//! The program of a second machine: it holds a gateway's folder, serves nobody, answers a few verbs, and ends when a person has it take over.
+//! The replica process. It maintains a copy of the data directory and handles a few control operations, but serves no
+//! clients. It runs until it is stopped or promoted by a manual failover.
 
 use std::{
     path::{Path, PathBuf},
@@ -45,9 +46,9 @@ use crate::{
 
 const CODE_LIFETIME: Duration = Duration::from_secs(600);
 const GUESSES: u8 = 3;
-/// After so long without a word the first counts as gone.
+/// The primary is reported as unresponsive after this long without a message.
 const SILENT: Duration = Duration::from_secs(3);
-/// How often it is looked whether there is something to tell; and how long the last answer has to leave.
+/// Interval for polling status changes, and the grace period for sending the last response at shutdown.
 const MOMENT: Duration = Duration::from_millis(200);
 
 /// The part of the configuration that a replica needs.
@@ -57,11 +58,11 @@ pub struct ReplicaConfig<'a> {
     pub id: &'a DoctorId,
     pub data_dir: &'a Path,
     pub secret: Option<&'a keyfile::Password>,
-    /// Called once the key file exists, because its protection counts.
+    /// Lists the locally configured features. Called once the key file exists, because key protection is one of them.
     pub equipment: &'a (dyn Fn() -> Vec<Equipment> + Sync),
 }
 
-/// A second machine that is ready to be called.
+/// A replica that is ready to accept the primary's connection.
 #[derive(Debug)]
 pub struct ReplicaServer {
     follower: Arc<Follower>,
@@ -77,20 +78,20 @@ pub(crate) struct Follower {
     pub(crate) has: Vec<Equipment>,
     pub(crate) clock: Clock,
     key: Secret<purpose::DatabaseKey>,
-    /// Taken before `seen`.
+    /// Lock order: acquire this before `seen`.
     holding: Mutex<Holding>,
-    /// A take-over has ended, well or not.
+    /// Signalled when a failover finishes, successfully or not.
     settles: Condvar,
     seen: Mutex<Seen>,
     pub(crate) ends: Notify,
 }
 
-/// Who may write the folder.
+/// Decides which connection, or a failover, may write to the replica's data directory.
 #[derive(Debug, Default)]
 pub(crate) struct Holding {
     pub(crate) turn: u64,
     pub(crate) replica: Option<Replica>,
-    /// When the life began in which this machine is the gateway.
+    /// Start of the new incarnation, once this replica has been promoted to primary.
     life: Option<UnixMillis>,
     is_taking_over: bool,
     is_closed: bool,
@@ -102,21 +103,21 @@ pub(crate) struct Seen {
     pub(crate) is_connected: bool,
     pub(crate) heard: Monotonic,
     secret: Option<Secret<purpose::PartnerKey>>,
-    /// With its end, and the guesses that are left.
+    /// The current pairing code, its expiry and the attempts remaining.
     code: Option<(PairingCode, Monotonic, u8)>,
 }
 
-/// What a take-over says.
+/// The result of a failover.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Failover {
-    /// Since when this machine is the gateway, RFC 3339.
+    /// When this server became the primary, RFC 3339.
     pub since: String,
-    /// It has all that the first had then, by the first's clock.
+    /// Time up to which all data was replicated, by the old primary's clock.
     pub whole_until: Option<String>,
-    /// Whether the first's promises waited for it then.
+    /// Whether the replica was in sync at `whole_until`.
     pub was_in_step: bool,
     pub lacks: Vec<String>,
-    /// Files of samples that the first could not send.
+    /// Number of sample files that the old primary could not send.
     pub lost_files: usize,
 }
 
@@ -125,7 +126,7 @@ impl Holding {
         match self.life {
             Some(began) => Err(Ended::Lives(began)),
             None if self.is_taking_over => Err(Ended::HoldOn),
-            None if self.is_closed => Err(Ended::said("it is being stopped")),
+            None if self.is_closed => Err(Ended::said("it is shutting down")),
             None => Ok(()),
         }
     }
@@ -144,10 +145,11 @@ impl Seen {
 }
 
 impl ReplicaServer {
-    /// Opens the folder of a second machine. `None`: it had taken over, and was cut off before it said so.
+    /// Opens a replica's data directory. Returns `None` if it is already a primary, because the process was interrupted
+    /// just after a failover.
     ///
     /// # Errors
-    /// A [`Stop`] that says what to do.
+    /// If the directory, database or sockets cannot be opened.
     pub fn start(config: ReplicaConfig<'_>, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
         Box::pin(async move {
             let data_dir = DataDir::open(config.data_dir)?;
@@ -175,7 +177,7 @@ impl ReplicaServer {
             follows.listen = listener.local_addr().map_err(failed)?;
             let mut control = ControlSocket::bind(folder)?;
             if let Err(error) = control.announce("gateway", config.id.as_str()) {
-                tracing::warn!("verbs find this second machine by its folder only: {error}");
+                tracing::warn!("commands can find this replica only by its data directory: {error}");
             }
             let seen = Seen { follows, is_connected: false, heard: Monotonic(0), secret, code: None };
             let follower = Arc::new(Follower {
@@ -194,10 +196,10 @@ impl ReplicaServer {
         })
     }
 
-    /// Follows until somebody ends it; whether it is the gateway then.
+    /// Replicates until stopped or promoted. Returns whether this server is now the primary.
     ///
     /// # Errors
-    /// If signals cannot be heard.
+    /// If signal handlers cannot be installed.
     pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, Stop>> {
         Box::pin(async move {
             let Self { follower, listener, control, data_dir } = self;
@@ -213,7 +215,7 @@ impl ReplicaServer {
                     () = follower.ends.notified() => drop(tokio::time::timeout(MOMENT, serving).await),
                 }
             }
-            // Nobody uses the database when the program ends, or the gateway opens it.
+            // Close the database before the process exits or reopens it as the primary.
             let closed = spawn_blocking(move || {
                 let mut holding = follower.settled();
                 follower.note(&holding);
@@ -234,7 +236,7 @@ impl Follower {
         lock(&self.holding)
     }
 
-    /// The same when no take-over is under way.
+    /// Locks the write state after waiting for any failover in progress.
     pub(crate) fn settled(&self) -> MutexGuard<'_, Holding> {
         self.settles
             .wait_while(self.holding(), |holding| holding.is_taking_over)
@@ -249,17 +251,17 @@ impl Follower {
         Replica::open(&self.folder.join(DATABASE), &self.key, &self.doctor)
     }
 
-    /// Tells the disk how it stands, while the folder is a second machine's.
+    /// Saves the replication state, unless the replica has been promoted, is failing over or is closed.
     pub(crate) fn note(&self, holding: &Holding) {
         let follows = self.seen().follows.clone();
         if holding.is_open().is_ok()
             && let Err(error) = follows.keep(&self.folder)
         {
-            tracing::warn!(%error, "up to when the copy is whole could not be noted");
+            tracing::warn!(%error, "cannot save the replication progress");
         }
     }
 
-    /// The one before is worth nothing any more. Only a person asks for one, so nobody gets more guesses by waiting.
+    /// Replaces the pairing code. Codes are only issued on request, so an attacker gains no attempts by waiting.
     pub(crate) fn new_code(&self) -> String {
         let code = PairingCode::generate(&mut system_rng());
         let shown = code.to_string();
@@ -267,7 +269,8 @@ impl Follower {
         shown
     }
 
-    /// What a caller must know, and the guesses that are left. Asking for the code spends a guess.
+    /// Returns the code or secret that a peer must prove, and the attempts remaining. Each request for the code uses
+    /// one attempt.
     pub(crate) fn known(&self, by_code: bool) -> Option<(Known, u8)> {
         let mut seen = self.seen();
         if !by_code {
@@ -281,7 +284,7 @@ impl Follower {
     pub(crate) fn view(&self) -> SecondView {
         let is_at_work = self.holding.try_lock().is_err();
         let seen = self.seen();
-        // Also counted from this program's start: a first that lives calls within that time.
+        // Silence also counts from process start, because a running primary reconnects within the timeout.
         let is_silent = !is_at_work && self.clock.now().mono.since(seen.heard) >= SILENT;
         let state = match &seen.follows {
             _ if seen.secret.is_none() => SecondState::Waiting,
@@ -295,14 +298,14 @@ impl Follower {
             state,
             whole_until: seen.follows.whole_until.map(rfc3339),
             trouble: (state == SecondState::Behind && is_silent)
-                .then(|| "the first machine is silent".into()),
+                .then(|| "the primary is not responding".into()),
             copying: None,
             lacks: Equipment::lacking(&seen.follows.first_has, &self.has),
             data_dir: Some(self.folder.display().to_string()),
         }
     }
 
-    /// An event line whenever it stands otherwise; never returns.
+    /// Emits an event line whenever the replication status changes. Never returns.
     async fn keep_telling(&self, lines: &EventLines) {
         let mut told = None;
         loop {
@@ -315,15 +318,15 @@ impl Follower {
         }
     }
 
-    /// Begins a life in the copy. The first is told to hold on meanwhile, and then that it is replaced.
+    /// Promotes this replica to primary. The old primary is asked to wait, then notified that it is superseded.
     pub(crate) fn take_over(&self, by: Actor, runtime: &Handle) -> Result<Failover, Stop> {
         let mut holding = self.holding();
-        holding.is_open().map_err(|_| failed("it is taking over already, or being stopped"))?;
+        holding.is_open().map_err(|_| failed("the replica is already failing over or is shutting down"))?;
         let read = self
             .replica()
             .and_then(|copy| copy.tables(|tables| Ok((tables.past()?, tables.lacking_samples()?))));
         let (Some(_), lost_files) = read.map_err(failed)? else {
-            let said = "this second machine has no whole copy yet, and cannot take over; with a backup: gateway restore DIR";
+            let said = "this replica has no complete copy yet and cannot take over; to restore a backup instead: gateway restore DIR";
             return Err(failed(said).coded("no_copy"));
         };
         holding.turn += 1;
@@ -344,7 +347,7 @@ impl Follower {
 
     fn begin_life(&self, follows: &Follows, by: Actor, runtime: &Handle) -> Result<UnixMillis, StoreError> {
         let Follows { listen, whole_until, .. } = *follows;
-        // Numbers go on from this time, so a clock that is behind the first's does not count.
+        // New sequence numbers derive from this time, so it must not be earlier than the old primary's clock.
         let now = self.clock.now().wall.max(whole_until.unwrap_or(UnixMillis(0)));
         let store = Store::open(&self.folder.join(DATABASE), &self.key, &self.doctor)?;
         let begun = store.write(move |ledger| {
@@ -353,7 +356,7 @@ impl Follower {
                 ledger.forget_partner(Role::Second)?;
             }
             if let Some(mut backup) = ledger.backup()? {
-                // That disk is at the other machine.
+                // The backup disk is attached to the old primary.
                 backup.folder = None;
                 ledger.save_backup(&backup)?;
             }

@@ -1,4 +1,4 @@
-//! After a take-over: the new gateway tells the old one, and that gets out of the wearables' way.
+//! After a failover, the new primary notifies the old one, which then stops serving wearables.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +13,8 @@ use crate::{
     wire::{Met, Wire},
 };
 
-/// Tells the machine whose place this one took, whenever it calls, which life is lived here; and hears of a later one. Never returns.
+/// Responds to the superseded primary with this gateway's incarnation, and yields if the peer has a later one. Never
+/// returns.
 pub(crate) async fn refuse_former(ward: &Arc<Ward>, primary: &Primary, former: Option<Partner>) {
     if let Some(Partner { address, secret }) = former {
         let (answering, runtime) = (Arc::clone(ward), Handle::current());
@@ -26,12 +27,12 @@ pub(crate) async fn refuse_former(ward: &Arc<Ward>, primary: &Primary, former: O
             wire.send(&FromReplica::Lives(answering.failover().own_life()), &[])
         };
         let listening = async {
-            // The ward comes first: where the port is taken, clients still tell the old machine.
+            // A busy port must not stop the ward. The old primary also finds out from clients that it is superseded.
             let listener = loop {
                 match TcpListener::bind(&address).await {
                     Ok(listener) => break listener,
                     Err(error) => {
-                        tracing::warn!(%error, address, "the former first machine cannot call here");
+                        tracing::warn!(%error, address, "cannot listen for the superseded primary");
                     }
                 }
                 sleep(Duration::from_secs(60)).await;

@@ -1,5 +1,5 @@
-//! TLS 1.3 between two machines of a gateway, with the hybrid post-quantum key exchange alone. Its certificate says nothing: who is at
-//! the other end is proved inside it, bound to this very session (`wire`).
+//! TLS 1.3 between primary and replica, restricted to hybrid post-quantum key exchange. The certificate authenticates
+//! nothing: `wire` authenticates the peers inside the session, with channel binding.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ pub(crate) fn calling() -> Result<Connection, Error> {
     Ok(ClientConnection::new(Arc::new(config), ServerName::try_from(NAME).map_err(general)?)?.into())
 }
 
-/// With a key for this connection alone.
+/// Creates the server side of a TLS connection, with a single-use key.
 pub(crate) fn called() -> Result<Connection, Error> {
     let key = KeyPair::generate_for(&PKCS_ED25519).map_err(general)?;
     let certificate = CertificateParams::new([NAME.to_owned()]).and_then(|named| named.self_signed(&key));

@@ -1,6 +1,6 @@
-//! A connection between two machines of a gateway. Inside TLS both prove with SPAKE2 that they know the same: the first time a code that a
-//! person has carried over, from then on the secret that came of it. It blocks, as the databases at both ends do, and every message has a
-//! longest size and a longest time.
+//! The connection between primary and replica. Inside TLS, the peers authenticate with SPAKE2: first by a pairing code,
+//! afterwards by the secret derived from pairing. I/O is blocking, like the databases at both ends, and every message
+//! has a size limit and a timeout.
 
 use std::{
     io,
@@ -23,19 +23,19 @@ use crate::{
     tls,
 };
 
-/// Of all that is said; two that differ do not work together.
+/// Replication protocol version. Both peers must use the same one.
 const VERSION: u32 = 1;
-/// Longest message of a stranger, and of a partner.
+/// Maximum message sizes before and after authentication.
 const LONGEST_GREETING: usize = 256;
 const LONGEST: usize = 2 * CHUNK;
-/// For TLS and both proofs together.
+/// Total timeout for the TLS handshake and mutual authentication.
 const GREETING: Duration = Duration::from_secs(3);
-/// For a message.
+/// Default timeout for one message.
 pub(crate) const USUAL: Duration = Duration::from_secs(5);
-/// Connections that are served at once.
+/// Maximum number of concurrent connections.
 const CALLERS: usize = 16;
 
-/// What both know.
+/// The pairing code or secret shared by both peers.
 pub(crate) type Known = Zeroizing<Vec<u8>>;
 
 #[derive(Serialize, Deserialize)]
@@ -46,16 +46,16 @@ enum Greeting {
     No(No),
 }
 
-/// Anybody can say these, so they are no texts.
+/// The reason a handshake was refused. These are fixed codes instead of text, because the sender is unauthenticated.
 #[derive(Serialize, Deserialize)]
 enum No {
     Version,
     OtherDoctor,
-    /// After a wrong proof, with a byte: the tries that a code has left.
+    /// The code or secret was not accepted. After a wrong proof, a one-byte payload gives the attempts remaining.
     Unknown,
 }
 
-/// A socket whose every use ends at a time.
+/// A socket with a deadline for all reads and writes.
 #[derive(Debug)]
 struct Timed {
     socket: TcpStream,
@@ -95,18 +95,18 @@ impl Write for Timed {
 pub(crate) struct Wire {
     tls: Connection,
     socket: Timed,
-    /// For each message; `None` while greeting, which has one time for all of it.
+    /// Timeout per message. `None` during the handshake, which has one overall deadline.
     patience: Option<Duration>,
 }
 
-/// A partner, and the secret that the two share from now on if they met by a code.
+/// An authenticated connection and, after pairing by code, the new shared secret.
 pub(crate) struct Met {
     pub(crate) wire: Wire,
     pub(crate) secret: Option<Secret<purpose::PartnerKey>>,
 }
 
 impl Wire {
-    /// And what binds a proof to this session.
+    /// Completes the TLS handshake, and returns the connection with its channel binding value.
     fn over(socket: TcpStream, mut tls: Connection) -> Result<(Self, [u8; 32]), Ended> {
         socket.set_nonblocking(false)?;
         socket.set_nodelay(true)?;
@@ -118,7 +118,7 @@ impl Wire {
         Ok((Self { tls, socket, patience: None }, binding))
     }
 
-    /// Greets as the first.
+    /// Performs the handshake as the primary.
     pub(crate) fn call(
         socket: TcpStream,
         doctor: &DoctorId,
@@ -129,13 +129,13 @@ impl Wire {
         let (pake, share) = Pake::start_a(&mut system_rng(), known, doctor.as_str().as_bytes(), &binding);
         wire.send(&Greeting::Begin { version: VERSION, doctor: doctor.to_string(), by_code, share }, &[])?;
         let refused = |answer| match answer {
-            Greeting::No(No::Version) => Ended::said("it runs another version; install the same on both"),
+            Greeting::No(No::Version) => Ended::said("it runs another version; install the same version on both servers"),
             Greeting::No(No::OtherDoctor) => Ended::said(format!("it was not set up with --id {doctor}")),
             Greeting::No(No::Unknown) if by_code => Ended::said(
-                "it has no code that still works; for a new one type there: gateway second follow",
+                "it has no valid pairing code; for a new one, run on the replica: gateway second follow",
             ),
             Greeting::No(No::Unknown) => Ended::said(
-                "it does not know this gateway; type there: gateway second follow, and here what that says",
+                "it is not paired with this gateway; on the replica, run: gateway second follow, then run the command it prints here",
             ),
             _ => Ended::nonsense(),
         };
@@ -152,13 +152,14 @@ impl Wire {
             Greeting::No(No::Unknown) if by_code => Err(Ended::said(match tries_left[..] {
                 [1] => "the code is wrong; 1 try is left".into(),
                 [left] if left > 1 => format!("the code is wrong; {left} tries are left"),
-                _ => "the code is wrong; for a new one type there: gateway second follow".into(),
+                _ => "the code is wrong; for a new one, run on the replica: gateway second follow".into(),
             })),
             other => Err(refused(other)),
         }
     }
 
-    /// Greets as the second. `known` is asked once, whether for a code: that is one guess, and it says how many are left.
+    /// Performs the handshake as the replica. `known` is called once, with true when pairing by code, and returns the
+    /// credential and the attempts remaining.
     pub(crate) fn answer(
         socket: TcpStream,
         own: &DoctorId,
@@ -185,7 +186,7 @@ impl Wire {
     }
 
     fn refuse(mut self, no: No, bytes: &[u8]) -> Ended {
-        self.send(&Greeting::No(no), bytes).err().unwrap_or_else(|| Ended::said("a caller was refused"))
+        self.send(&Greeting::No(no), bytes).err().unwrap_or_else(|| Ended::said("the peer's handshake was refused"))
     }
 
     fn met(mut self, key: &Secret<purpose::PakeKey>, by_code: bool) -> Met {
@@ -193,7 +194,7 @@ impl Wire {
         Met { wire: self, secret: by_code.then(|| Prk::from_secret(key).expand("partner", &[])) }
     }
 
-    /// For each message from now on.
+    /// Sets the timeout for each subsequent message.
     pub(crate) const fn wait_up_to(&mut self, patience: Duration) {
         self.patience = Some(patience);
     }
@@ -219,7 +220,7 @@ impl Wire {
         }
     }
 
-    /// A message, and the bytes that it is about.
+    /// Receives a message and its payload.
     pub(crate) fn receive<T: DeserializeOwned>(&mut self) -> Result<(T, Vec<u8>), Ended> {
         let frame = self.read()?;
         let (message, bytes) = postcard::take_from_bytes(&frame).map_err(|_| Ended::nonsense())?;
@@ -235,13 +236,13 @@ impl Wire {
         }
     }
 
-    /// What the second answers, unless that ends the connection.
+    /// Receives the replica's response, converting those that end the connection into errors.
     pub(crate) fn answered(&mut self) -> Result<(FromReplica, Vec<u8>), Ended> {
         match self.receive()? {
             (FromReplica::HoldOn, _) => Err(Ended::HoldOn),
             (FromReplica::Lives(began), _) => Err(Ended::Lives(began)),
             (FromReplica::Cannot(why), _) => {
-                Err(Ended::said(format!("it says: {}", host::text::begin(&host::text::harmless(&why), 200))))
+                Err(Ended::said(format!("it reports: {}", host::text::begin(&host::text::harmless(&why), 200))))
             }
             answer => Ok(answer),
         }
@@ -261,7 +262,7 @@ fn frame(stream: &mut dyn Read, longest: usize) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// Reads bytes as each thing that two machines say, and writes anew what they were: for the fuzzer.
+/// Fuzzing entry point: decodes the bytes as a frame and as each message type, and re-encodes the results.
 #[must_use]
 pub fn recoded(bytes: &[u8]) -> [Option<Vec<u8>>; 4] {
     fn anew<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
@@ -273,12 +274,12 @@ pub fn recoded(bytes: &[u8]) -> [Option<Vec<u8>>; 4] {
     [framed, anew::<Greeting>(bytes), anew::<FromPrimary>(bytes), anew::<FromReplica>(bytes)]
 }
 
-/// Serves each caller on a thread of its own, which nobody waits for; never returns.
+/// Serves each connection on a detached thread. Never returns.
 pub(crate) async fn listen(listener: TcpListener, serve: Arc<dyn Fn(TcpStream) + Send + Sync>) {
     let places = Arc::new(Semaphore::new(CALLERS));
     loop {
         let Ok(socket) = listener.accept().await.and_then(|(socket, _)| socket.into_std()) else {
-            // Out of descriptors, mostly.
+            // Accepting usually fails because the process is out of file descriptors.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
@@ -290,7 +291,7 @@ pub(crate) async fn listen(listener: TcpListener, serve: Arc<dyn Fn(TcpStream) +
             drop(place);
         });
         if let Err(error) = served {
-            tracing::warn!(%error, "the other machine of this gateway is not answered");
+            tracing::warn!(%error, "cannot start a thread for a replication connection");
         }
     }
 }
@@ -299,7 +300,7 @@ pub(crate) async fn listen(listener: TcpListener, serve: Arc<dyn Fn(TcpStream) +
 mod tests {
     use super::*;
 
-    /// Both ends of a greeting, and what became of each.
+    /// Runs a handshake and returns the result at both ends.
     fn greet(calls_with: &[u8], knows: &'static [u8], relayed: bool) -> [Result<Met, Ended>; 2] {
         let doctor: DoctorId = "D001".parse().unwrap();
         let pair = || {
@@ -309,7 +310,7 @@ mod tests {
         let (near, mut far) = pair();
         std::thread::scope(|scope| {
             if relayed {
-                // Somebody in between, with a TLS session to either side, passes all four messages on.
+                // A man in the middle, with a TLS session to each side, relays all four messages.
                 let (onward, end) = pair();
                 let between = std::mem::replace(&mut far, end);
                 scope.spawn(move || {
@@ -327,9 +328,9 @@ mod tests {
     }
 
     #[test]
-    fn two_who_know_the_same_code_share_a_secret_and_take_no_message_beyond_the_limit() {
+    fn pairing_derives_shared_secret_and_limits_message_size() {
         let [Ok(mut first), Ok(mut second)] = greet(b"code", b"code", false) else {
-            panic!("they did not meet")
+            panic!("the handshake failed")
         };
         assert!(first.secret.is_some() && first.secret == second.secret);
         first.wire.write(&u32::try_from(LONGEST + 1).unwrap().to_be_bytes()).unwrap();
@@ -337,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_side_meets_one_with_another_code_or_through_somebody_in_between() {
+    fn handshake_rejects_wrong_code_and_man_in_the_middle() {
         assert!(greet(b"guess", b"code", false).iter().all(Result::is_err));
         assert!(greet(b"code", b"code", true).iter().all(Result::is_err));
     }

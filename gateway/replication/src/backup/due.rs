@@ -1,4 +1,4 @@
-//! When the backup is brought up to date, and when it is checked.
+//! Schedules backup updates and the nightly integrity check.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use protocol::{
 
 use super::{State, Trouble};
 
-/// How soon after a pairing or an alert: what comes together is copied together.
+/// Delay before backing up an urgent change, such as a pairing or alert, so that a burst of changes needs one run.
 const SOON: Duration = Duration::from_millis(500);
-/// How often samples are copied, and whatever else there is.
+/// Interval between routine backup runs.
 const OFTEN: Duration = Duration::from_secs(300);
-/// How often a folder that is not there is looked for.
+/// Retry interval while the backup directory is missing.
 const AGAIN: Duration = Duration::from_secs(10);
-/// Checks begin between this hour, local time, and two hours later, each gateway at its own time.
+/// Local hour at which the two-hour window for nightly backup checks opens. Each gateway uses its own minute.
 const NIGHT: i8 = 2;
 
-/// What is due.
+/// The backup task to run next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Due {
     Copy,
@@ -42,7 +42,7 @@ impl State {
     }
 }
 
-/// When the last check was due.
+/// Returns the most recent time at which this gateway's nightly backup check was due.
 pub(super) fn last_night(now: UnixMillis, zone: &TimeZone, gateway: GatewayId) -> Option<UnixMillis> {
     let now = Timestamp::from_millisecond(i64::try_from(now.0).ok()?).ok()?.to_zoned(zone.clone());
     let minute = gateway.as_bytes().last().map_or(0, |byte| i8::try_from(byte % 120).unwrap_or_default());

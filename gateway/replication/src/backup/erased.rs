@@ -1,10 +1,10 @@
-//! Which erased patients the backup still has. It loses them with its next copy, in `store::erasure`.
+//! Tracks erased patients whose data is still in the backup. The next backup run deletes it (`store::erasure`).
 
 use gateway_store::{Store, StoreError};
 
 use super::Backup;
 
-/// The number of the last such erasure, and their ids.
+/// Returns the number of the latest erasure not yet applied to the backup, and the ids of all patients affected.
 pub(super) async fn in_backup(store: &Store) -> Result<(Option<u64>, Vec<String>), StoreError> {
     let mut erasures = store.read(|view| view.unfinished_erasures()).await?;
     erasures.retain(|erasure| erasure.is_in_backup);
@@ -12,18 +12,18 @@ pub(super) async fn in_backup(store: &Store) -> Result<(Option<u64>, Vec<String>
 }
 
 impl Backup {
-    /// Reads who they are; gives the number of the last.
+    /// Reloads the list of erased patients still in the backup, and returns the latest erasure's number.
     pub async fn learn_erased(&self) -> Option<u64> {
         let (last, patients) = in_backup(&self.store).await.ok()?;
         self.state().erased = patients;
         last
     }
 
-    /// A copy was made that began after this erasure.
+    /// Records that the backup has applied all erasures up to `last`. Call it after a run that started after them.
     pub(super) async fn has_erased(&self, last: Option<u64>) {
         let Some(last) = last else { return };
         if let Err(error) = self.store.write(move |ledger| ledger.backup_has_erased(last)).await {
-            tracing::warn!(%error, "that the backup has lost an erased patient could not be kept");
+            tracing::warn!(%error, "cannot record that an erased patient was removed from the backup");
         }
         self.learn_erased().await;
     }

@@ -1,5 +1,5 @@
-//! The backup's folder on another disk: the copy of the database, the files of samples beside it, whose they are, and a word to whoever
-//! finds it. Everything blocks on that disk, which may be pulled out at any moment.
+//! The backup directory: a copy of the database, the sample files, a label identifying the gateway, and a README. All
+//! operations block on the backup disk, which may be unplugged at any time.
 
 use std::{
     collections::BTreeSet,
@@ -29,75 +29,76 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
-/// Names whose copy it is, for those who have no key.
+/// Unencrypted label file that identifies the gateway a backup belongs to.
 pub(super) const WHOSE: &str = "gateway.json";
-/// A copy that takes the place of one that cannot be used.
+/// Temporary name of a database being built to replace an unusable backup.
 pub(super) const NEXT: &str = "ward.db.new";
-/// Of the data folder, and of the backup's.
+/// Subdirectory for sample files, in both the data directory and the backup.
 pub(super) const SAMPLES: &str = "samples";
 const README: &str = "README.txt";
-/// Files that are read again at once.
+/// Number of sample files verified in one step of a backup check.
 const CHECKED_AT_ONCE: u32 = 4;
-/// In the place of a hash: the gateway itself cannot read this file.
+/// Placeholder hash for a sample file that the gateway cannot read from its own disk.
 const UNREADABLE: [u8; 32] = [0; 32];
-/// How often the gateway may be one file ahead.
+/// Maximum attempts per backup run. An attempt is repeated if a new sample file appears during it.
 const TRIES: usize = 10;
 
-/// Whose copy it is.
+/// Identifies the gateway that owns a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Whose {
     pub(super) doctor: String,
     pub(super) gateway: String,
-    /// Which life of it; a restored gateway begins a later one.
+    /// The gateway's incarnation, which increases with each restore.
     pub(super) life: u64,
-    /// When the recovery key was made that opens it: older data that was put back knows only the one before, and cannot see what it has.
+    /// Creation time of the backup's recovery key. It stops a rolled-back gateway with an older key from overwriting a
+    /// backup that it cannot read.
     #[serde(default)]
     pub(super) key_made: u64,
 }
 
-/// Why there is no backup now, and what to do.
+/// The reason a backup run failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Trouble {
-    /// Its disk is not plugged in, or another one is.
+    /// The backup disk is unplugged, or a different disk is mounted.
     #[error(
-        "the backup's folder is not there ({0}); plug its disk in, or choose another with: gateway backup DIR"
+        "the backup directory is missing ({0}); plug in its disk, or choose another directory: gateway backup DIR"
     )]
     NotThere(String),
-    /// There is no place for it.
-    #[error("{0} is no folder; make it, or plug in the disk that it is on")]
+    /// The chosen backup location is not an existing directory.
+    #[error("{0} is not a directory; create it, or plug in its disk")]
     NoFolder(String),
-    /// It would be lost with what it is for.
-    #[error("{0} lies in the gateway's own folder; choose one on another disk")]
+    /// The backup location is inside the data directory, so both would be lost together.
+    #[error("{0} is inside the gateway's data directory; choose a directory on another disk")]
     Inside(String),
-    /// Something else has its name.
-    #[error("{0} is there and is no backup; choose another folder")]
+    /// The backup's path is occupied by unrelated files.
+    #[error("{0} already exists and is not a backup; choose another directory")]
     Other(String),
-    /// Two gateways must not write into one copy.
+    /// The backup belongs to another gateway. Gateways cannot share a backup.
     #[error(
-        "{0} is the backup of another gateway; choose another folder. If that one is lost and this one is to replace it: gateway stop, move its data folder away, then gateway restore DIR"
+        "{0} is the backup of another gateway; choose another directory. To replace that gateway with this one: gateway stop, move this data directory away, then gateway restore DIR"
     )]
     Foreign(String),
     /// This gateway was restored somewhere else.
     #[error(
-        "{0} is the backup of this gateway after it was restored elsewhere; let only one of them run, or choose another folder"
+        "{0} is used by a copy of this gateway that was restored elsewhere; run only one of the two, or choose another directory"
     )]
     Later(String),
-    /// It would lose what only the copy knows.
+    /// The backup has data that the gateway lacks, which an update would destroy.
     #[error(
-        "{0} knows what this gateway does not: old data was put back here, or two gateways run with the same data. Restore the backup, or choose another folder"
+        "{0} has data that this gateway lacks: the gateway's data was rolled back, or two gateways are running from copies of the same data. Restore the backup, or choose another directory"
     )]
     Ahead(String),
-    /// There is no room.
-    #[error("the backup's disk is full; free space on it, or take a larger one")]
+    /// The backup disk is full.
+    #[error("the backup's disk is full; free space on it, or use a larger one")]
     Full,
-    /// A disk fails, its own or this gateway's.
+    /// An I/O error occurred on the backup disk or the gateway's disk.
     #[error("the backup cannot be written: {0}")]
     Disk(String),
-    /// What is there is no database that this gateway can go on with.
+    /// The backup database cannot be updated, for example because it is damaged or uses another key.
     #[error("the backup cannot be used: {0}")]
     Unusable(String),
-    /// The gateway ends.
-    #[error("the gateway ends")]
+    /// The backup job was cancelled by a shutdown or a change of backup directory.
+    #[error("the gateway is shutting down")]
     Stopped,
 }
 
@@ -106,7 +107,7 @@ impl From<io::Error> for Trouble {
         match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::Full,
             ErrorKind::PermissionDenied => {
-                Self::Disk("the user that the gateway runs as may not write there".into())
+                Self::Disk("the gateway's system user has no write permission for the directory".into())
             }
             _ => Self::Disk(error.to_string()),
         }
@@ -118,14 +119,14 @@ impl From<StoreError> for Trouble {
         match error {
             StoreError::Full => Self::Full,
             StoreError::Unavailable(why) => Self::Disk(why),
-            // It would be made anew, without what that version knew.
+            // `Unusable` would rebuild the backup and discard data written by the newer version.
             StoreError::Newer => Self::Disk(error.to_string()),
             other => Self::Unusable(other.to_string()),
         }
     }
 }
 
-/// How far a job is, for those who wait for it and for whoever ends it.
+/// A backup job's progress in bytes, and its cancellation flag.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub(super) done: AtomicU64,
@@ -140,38 +141,38 @@ impl Progress {
     }
 }
 
-/// What a check has found so far.
+/// The results so far of a backup integrity check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Found {
-    /// The last file that was read.
+    /// Number of the last sample file checked.
     pub(super) last: u64,
-    /// Files of the copy that were damaged and are copied anew.
+    /// Number of damaged backup files that were copied again.
     pub(super) mended: u64,
-    /// Files that the gateway itself cannot read or has otherwise than they were.
+    /// Number of sample files that cannot be repaired because the original is unreadable or has changed.
     pub(super) lost: u64,
-    /// Whether the copy's database was damaged, and is made anew.
+    /// Whether the backup database was damaged and has been rebuilt.
     pub(super) database: bool,
 }
 
 impl Found {
-    /// What people are told, if something was wrong.
+    /// Describes the damage found for the administrator, or returns `None` if there was none.
     pub(super) fn sentence(&self) -> Option<String> {
         let files = |count: u64| if count == 1 { "1 file".into() } else { format!("{count} files") };
-        let database = self.database.then(|| "its database was damaged and is copied anew".to_owned());
+        let database = self.database.then(|| "the backup database was damaged and has been rebuilt".to_owned());
         let mended = (self.mended > 0)
-            .then(|| format!("{} of samples were damaged and are copied anew", files(self.mended)));
+            .then(|| format!("{} of samples had to be copied again because of damage", files(self.mended)));
         let bad = database.into_iter().chain(mended).collect::<Vec<_>>().join(", and ");
-        let bad = (!bad.is_empty()).then(|| format!("{bad}: use another disk soon"));
+        let bad = (!bad.is_empty()).then(|| format!("{bad}: replace the backup disk soon"));
         let lost = (self.lost > 0).then(|| files(self.lost));
         let lost = lost.map(|lost| {
-            format!("the gateway's own disk has damaged {lost} of samples: use another one soon")
+            format!("the gateway's own disk has damaged {lost} of samples: replace that disk soon")
         });
         let all = bad.into_iter().chain(lost).collect::<Vec<_>>().join(". ");
         Some(all).filter(|all| !all.is_empty())
     }
 }
 
-/// A backup's folder, and what is copied there.
+/// A backup directory and the store that is copied to it.
 #[derive(Debug)]
 pub(super) struct Folder {
     pub(super) path: PathBuf,
@@ -183,13 +184,14 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    /// The folder of a gateway in `place`.
+    /// Returns the path of this doctor's backup directory under `place`.
     pub(super) fn in_place(place: &Path, doctor: &str) -> PathBuf {
         place.join(format!("vitalward-{doctor}"))
     }
 
-    /// Makes the folder, or finds that there is a copy of this gateway. This alone makes it: what has its name on a disk that is not
-    /// there would fill the gateway's own.
+    /// Creates the backup directory, or verifies that an existing one belongs to this gateway.
+    ///
+    /// Only setup creates it. Otherwise a backup to an empty mount point would fill the gateway's own disk.
     pub(super) fn set_up(&self) -> Result<(), Trouble> {
         let name = || self.path.display().to_string();
         let place = self.path.parent().unwrap_or(&self.path);
@@ -201,7 +203,7 @@ impl Folder {
         if self.path.join(WHOSE).exists() {
             return self.find();
         }
-        // A set-up that was cut off, or found the disk full, goes on.
+        // Allow leftovers from a setup that was interrupted or ran out of space.
         let own = [SAMPLES, README, "README.new", "gateway.new"];
         let is_other = |file: io::Result<DirEntry>| {
             file.is_ok_and(|file| !own.iter().any(|own| file.file_name() == *own))
@@ -218,7 +220,7 @@ impl Folder {
         write_whole(&self.path.join(WHOSE), serde_json::to_string(&self.whose).unwrap_or_default().as_bytes())
     }
 
-    /// Whether it is there, and a copy of this gateway.
+    /// Checks that the backup exists and that this gateway may update it.
     fn find(&self) -> Result<(), Trouble> {
         let name = || self.path.display().to_string();
         let whose = fs::read(self.path.join(WHOSE)).map_err(|_| Trouble::NotThere(name()))?;
@@ -235,7 +237,7 @@ impl Folder {
         if whose.life < self.whose.life { self.sign() } else { Ok(()) }
     }
 
-    /// Brings the copy up to date; `whole`: compares all of it.
+    /// Updates the backup. With `whole`, compares all rows instead of only recent changes.
     pub(super) fn copy(&self, whole: bool, now: UnixMillis) -> Result<Brought, Trouble> {
         self.find()?;
         let database = self.path.join(DATABASE);
@@ -244,29 +246,30 @@ impl Folder {
         }
         match self.open(&database).and_then(|copy| self.bring(&copy, whole, now)) {
             Err(Trouble::Unusable(why)) => {
-                // What is given up looks like that, too.
+                // A cancelled job also fails with `Unusable`, so check for cancellation first.
                 self.progress.advance(0)?;
-                tracing::warn!(why, "the backup's database is made anew");
+                tracing::warn!(why, "rebuilding the backup database");
                 self.copy_anew(now)
             }
-            // One that was cut off while it was made anew may have a patient who was erased since.
+            // Remove any leftover of an interrupted rebuild: it may contain a patient who has since been erased.
             Ok(brought) => remove(&self.path.join(NEXT)).map(|()| brought),
             failed => failed,
         }
     }
 
-    /// Makes a database beside the one that cannot be used: damaged, or under the key before this one. That stays until the new one is whole.
+    /// Rebuilds a backup database that is damaged or uses a previous key. The old file stays until the new one is
+    /// complete.
     fn copy_anew(&self, now: UnixMillis) -> Result<Brought, Trouble> {
         let next = self.path.join(NEXT);
         remove(&self.path.join("ward.db.new-journal"))?;
         private(&next)?;
         let brought = self.open(&next).and_then(|copy| self.bring(&copy, false, now));
         if brought.is_err() {
-            // Its room may be what is missing.
+            // Delete the partial file, because the failure may have been a full disk.
             remove(&next)?;
             return brought;
         }
-        // It belongs to the database whose place this one takes.
+        // The old database's rollback journal must not be applied to the new one.
         remove(&self.path.join("ward.db-journal"))?;
         fs::rename(&next, self.path.join(DATABASE))?;
         self.sign()?;
@@ -294,18 +297,18 @@ impl Folder {
                 return Ok(brought);
             }
         }
-        Err(Trouble::Disk("files of samples come faster than they are copied".into()))
+        Err(Trouble::Disk("sample files are being created faster than they can be copied".into()))
     }
 
     fn file(&self, file: u64) -> PathBuf {
         self.path.join(SAMPLES).join(file.to_string())
     }
 
-    /// Copies a file of samples and gives its hash. One that the gateway cannot read does not keep the rest from being copied; if it was deleted
-    /// just now, its row goes next.
+    /// Backs up a sample file and returns its hash. An unreadable or just-deleted source yields `UNREADABLE`, so that
+    /// the other files are still copied.
     fn bring_file(&self, file: u64, bytes: u64) -> Result<[u8; 32], Trouble> {
         let (source, target) = (self.data_dir.join(SAMPLES).join(file.to_string()), self.file(file));
-        // From a copy that was interrupted, or under another key.
+        // Reuse an identical file left by an interrupted run, or by a run before the recovery key changed.
         if target.metadata().is_ok_and(|there| there.len() == bytes)
             && let (Ok(here), Ok(there)) =
                 (self.hash(&source, &mut io::sink()), self.hash(&target, &mut io::sink()))
@@ -328,7 +331,7 @@ impl Folder {
         Ok(hash)
     }
 
-    /// The hash of a file, which is written into `copy` on the way. [`Trouble::NotThere`] if it cannot be read.
+    /// Hashes a file while writing its content to `copy`. Fails with [`Trouble::NotThere`] if the file is unreadable.
     fn hash(&self, file: &Path, copy: &mut impl Write) -> Result<[u8; 32], Trouble> {
         let unreadable = |error: io::Error| Trouble::NotThere(error.to_string());
         let mut file = File::open(file).map_err(unreadable)?;
@@ -343,8 +346,8 @@ impl Folder {
         Ok(hash.finalize().into())
     }
 
-    /// Reads the copy again from its disk, a part each time: first the database, then some files of samples. What is damaged is copied anew.
-    /// True at the end.
+    /// Runs one step of the backup check: first the database, then a few sample files per call. Damaged data is copied
+    /// again. The returned flag is true when the check is complete.
     pub(super) fn check(&self, found: Option<Found>, now: UnixMillis) -> Result<(Found, bool), Trouble> {
         self.find()?;
         let database = self.path.join(DATABASE);
@@ -376,7 +379,8 @@ impl Folder {
             }
             let source = self.data_dir.join(SAMPLES).join(file.to_string());
             match self.hash(&source, &mut io::sink()) {
-                // Its own disk has changed it since: what is left of the copy is worth more.
+                // Repair only from an intact original. If the original is also corrupt, preserve what remains of the
+                // backup file.
                 Ok(here) if *hash == UNREADABLE || here == *hash => {
                     remove(&self.file(*file))?;
                     copy.has_file(*file, &self.bring_file(*file, 0)?)?;
@@ -391,7 +395,7 @@ impl Folder {
         Ok((found, files.is_empty()))
     }
 
-    /// Deletes what copies that were cut off have left.
+    /// Deletes stray files left by interrupted backup runs.
     fn tidy(&self, copy: &Copy) -> Result<(), Trouble> {
         let known = copy.hashes_after(0, u32::MAX)?;
         let known: BTreeSet<OsString> = known.into_iter().map(|(file, _)| file.to_string().into()).collect();
@@ -404,12 +408,12 @@ impl Folder {
         Ok(())
     }
 
-    /// Bytes of the copy's database.
+    /// Size of the backup database in bytes.
     pub(super) fn database_bytes(&self) -> u64 {
         self.path.join(DATABASE).metadata().map_or(0, |database| database.len())
     }
 
-    /// Whether the gateway's data would be lost with the same disk.
+    /// Whether the backup shares a physical disk with the data directory.
     pub(super) fn is_on_same_disk(&self) -> bool {
         let device = |path: &Path| path.metadata().map(|found| found.dev()).ok();
         let (here, there) = (device(&self.data_dir), device(&self.path));
@@ -418,7 +422,7 @@ impl Folder {
     }
 }
 
-/// The disks below a file system, where Linux says so: a partition's, or those of a volume that is made of others.
+/// Finds the physical disks behind a file system in Linux sysfs, following partitions and logical volumes.
 fn disks(device: u64) -> BTreeSet<PathBuf> {
     let number = format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device));
     let mut found = BTreeSet::new();
@@ -436,7 +440,7 @@ fn disks(device: u64) -> BTreeSet<PathBuf> {
     found
 }
 
-/// What is read next comes from the disk, not from memory. Where that cannot be had, it is read all the same.
+/// Tries to evict a file from the page cache, so that the next read tests the disk itself.
 fn forget_cached(file: &Path) {
     if let Ok(file) = File::open(file) {
         fadvise(&file, 0, None, Advice::DontNeed).ok();
@@ -450,7 +454,7 @@ fn remove(file: &Path) -> Result<(), Trouble> {
     }
 }
 
-/// An empty file that only its owner can read.
+/// Creates an empty file that only its owner can access.
 pub(super) fn private(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(path)
 }
@@ -465,11 +469,11 @@ fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Trouble> {
 
 fn readme(doctor: &str) -> String {
     format!(
-        "This is the backup of the Vitalward gateway of {doctor}. The gateway keeps it up to date by itself\r\n\
+        "This is the backup of the Vitalward gateway of {doctor}. The gateway updates it automatically\r\n\
          while this disk is plugged in. Do not change anything in this folder.\r\n\r\n\
-         It is encrypted. Whoever finds it can read nothing without the recovery key: {WORDS} words on paper.\r\n\r\n\
-         To restore it, on a computer with the program gateway:\r\n\r\n\
+         It is encrypted. It cannot be read without the recovery key: {WORDS} words on paper.\r\n\r\n\
+         To restore it, run this on a computer with the gateway program:\r\n\r\n\
          \x20   gateway restore FOLDER\r\n\r\n\
-         FOLDER is the one that this folder is in. It asks for the recovery key.\r\n"
+         FOLDER is the parent of this folder. The command asks for the recovery key.\r\n"
     )
 }

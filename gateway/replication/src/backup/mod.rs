@@ -1,7 +1,7 @@
-//! The backup that nobody has to think of: how it stands, and what people are told. When something is copied is `due`, how is
-//! `folder`, and for the database `copy`.
+//! Automatic backup: runs the jobs and reports their status. `due` schedules them, `folder` copies the files and the
+//! store's `copy` module copies the database.
 //!
-//! Each job runs on a thread of its own, so a disk that hangs holds up nothing but the backup.
+//! Each job has its own thread, so a hung disk blocks only the backup.
 
 mod due;
 mod erased;
@@ -45,25 +45,25 @@ use self::{
     folder::{Folder, Found, Progress, Whose},
 };
 
-/// How often it is looked whether something is due.
+/// Interval at which the backup schedule is polled.
 const TICK: Duration = Duration::from_millis(250);
-/// Trouble that comes and goes is told so often at most.
+/// Minimum interval between reports of an intermittent backup failure.
 const TOLD: Duration = Duration::from_secs(3_600);
-/// A disk that does nothing for so long is said not to answer.
+/// The backup disk is reported as unresponsive after this long without progress.
 const SILENCE: Duration = Duration::from_secs(60);
-/// How long the gateway's end waits for a job.
+/// How long shutdown waits for a running backup job.
 const FAREWELL: Duration = Duration::from_secs(2);
 
-/// The backup of a gateway that runs.
+/// The backup service of a running gateway.
 #[derive(Debug)]
 pub struct Backup {
     ward: Arc<Ward>,
     store: Store,
     data_dir: PathBuf,
     wake: Notify,
-    /// Another folder was chosen: a job that hangs on the one before is left alone.
+    /// Signals a change of backup directory, so that a job stuck on the old one is abandoned.
     moved: Notify,
-    /// The number of the last copy that was asked for and made, or tried.
+    /// Number of the last backup request that finished, successfully or not.
     answered: watch::Sender<u64>,
     state: Mutex<State>,
 }
@@ -74,49 +74,49 @@ struct State {
     bytes: Option<u64>,
     is_on_same_disk: bool,
     trouble: Option<Trouble>,
-    /// When trouble was last told.
+    /// When a backup failure was last reported.
     told: Option<Monotonic>,
-    /// Whether people were told of trouble, and not yet that it is over.
+    /// Whether a failure has been reported with no recovery reported since.
     was_told: bool,
-    /// Something has changed since that must be copied soon.
+    /// Time of the first urgent change that has not been backed up.
     changed: Option<Monotonic>,
     tried: Option<Monotonic>,
     asked: u64,
     check: Option<Found>,
     job: Option<Job>,
-    /// Patients who were erased, and are still in the copy.
+    /// Ids of erased patients whose data is still in the backup.
     erased: Vec<String>,
 }
 
-/// A job that runs.
+/// A running backup job.
 #[derive(Debug)]
 struct Job {
     progress: Arc<Progress>,
-    /// How far it was when it was last seen to move.
+    /// The byte count and time at which the job last made progress.
     moved: (u64, Monotonic),
 }
 
-/// Why something about the backup was not done.
+/// The reason a backup operation failed.
 #[derive(Debug, Error)]
 pub enum BackupError {
-    /// Where it should lie.
+    /// The backup directory cannot be used.
     #[error(transparent)]
     Trouble(#[from] Trouble),
-    /// The gateway's own database.
+    /// The gateway's own database failed.
     #[error("not done: {0}")]
     Store(#[from] StoreError),
-    /// Nothing is copied anywhere.
-    #[error("no backup is set up; choose a folder on another disk: gateway backup DIR")]
+    /// No backup directory is configured.
+    #[error("no backup is set up; choose a directory on another disk: gateway backup DIR")]
     NotSetUp,
-    /// It was shown before.
+    /// The recovery key was deleted from the gateway after it was shown.
     #[error(
-        "the recovery key was shown before, and this gateway has forgotten it. If nobody has it, make another one: gateway recovery-key --new"
+        "the recovery key was shown before and is no longer stored on this gateway. If it is lost, create a new one: gateway recovery-key --new"
     )]
     KeyForgotten,
 }
 
 impl BackupError {
-    /// The cause in a word, for programs.
+    /// The machine-readable error code.
     #[must_use]
     pub const fn code(&self) -> &'static str {
         self.kind().as_str()
@@ -139,10 +139,10 @@ impl From<BackupError> for Stop {
 }
 
 impl Backup {
-    /// The backup as it was set up; a gateway that never had one gets its recovery key here.
+    /// Loads the backup settings, generating a recovery key on first use.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub async fn open(ward: Arc<Ward>, data_dir: &Path) -> Result<Arc<Self>, StoreError> {
         let store = ward.store().clone();
         let made = store.write(|ledger| {
@@ -192,7 +192,7 @@ impl Backup {
         lock(&self.state)
     }
 
-    /// Does what is due, whenever it is; never returns.
+    /// Runs scheduled backups and checks for as long as the ward exists.
     pub async fn run(&self) {
         let mut happenings = self.ward.happenings();
         let mut tick = tokio::time::interval(TICK);
@@ -201,7 +201,7 @@ impl Backup {
             tokio::select! {
                 happened = happenings.recv() => match happened {
                     Ok(happened) if !happened.needs_backup_now() => {}
-                    // Some of those that were missed may have mattered.
+                    // Missed events may have included an urgent change.
                     Ok(_) | Err(RecvError::Lagged(_)) => self.has_changed(),
                     Err(RecvError::Closed) => return,
                 },
@@ -217,7 +217,7 @@ impl Backup {
         self.state().changed.get_or_insert(now);
     }
 
-    /// Does one thing that is due now, if there is any.
+    /// Runs one backup task if any is due.
     async fn do_due(&self) {
         let due = self.state().due(self.ward.now(), self.ward.identity().gateway, *self.answered.borrow());
         match due {
@@ -240,7 +240,7 @@ impl Backup {
             Ok((brought, folder.database_bytes(), folder.is_on_same_disk()))
         });
         match copied.await {
-            // Another folder was chosen meanwhile, which is due by itself.
+            // The backup directory changed during the run. The new directory gets its own run.
             Err(Trouble::Stopped) => return,
             Err(trouble) => self.fails(trouble),
             Ok((Brought { lacks_until, bytes, .. }, database, is_on_same_disk)) => {
@@ -274,7 +274,7 @@ impl Backup {
         };
         if !is_over {
             self.state().check = Some(found);
-            // On with it, unless there is something to copy.
+            // Continue the check immediately, unless a backup run is due first.
             self.wake.notify_one();
             return;
         }
@@ -290,7 +290,7 @@ impl Backup {
         self.keep(move |record| (record.checked, record.found) = (Some(now), said)).await;
     }
 
-    /// Runs a job on a thread of its own, until it is done or another folder is chosen.
+    /// Runs a job on its own thread until it finishes or the backup directory changes.
     async fn job<T: Send + 'static>(
         &self,
         job: impl FnOnce(&Folder) -> Result<T, Trouble> + Send + 'static,
@@ -353,10 +353,10 @@ impl Backup {
         self.ward.happened(JournalEvent::Backup { step });
     }
 
-    /// Keeps how the backup stands for the next start. A disk that does not take it keeps nothing from being copied.
+    /// Saves the backup status for the next start. A failed write is only logged, so that backups continue.
     async fn keep(&self, change: impl FnOnce(&mut BackupRecord) + Send + 'static) {
         if let Err(error) = self.change(change, None).await {
-            tracing::warn!(%error, "how the backup stands could not be kept");
+            tracing::warn!(%error, "cannot save the backup status");
         }
     }
 
@@ -369,7 +369,7 @@ impl Backup {
         let told = told.map(|step| JournalEvent::Backup { step });
         let noted = told.clone();
         let changed = self.store.write(move |ledger| {
-            let mut record = ledger.backup()?.ok_or_else(|| StoreError::Damaged("no backup".into()))?;
+            let mut record = ledger.backup()?.ok_or_else(|| StoreError::Damaged("the backup settings are missing".into()))?;
             change(&mut record);
             ledger.save_backup(&record)?;
             noted.map_or(Ok(()), |happening| ledger.note(&happening, now))?;
@@ -390,13 +390,13 @@ impl Backup {
         Ok(())
     }
 
-    /// Keeps copies in this folder from now on. Gives the number of the first copy, for [`Self::wait`].
+    /// Sets the backup directory and requests a first run. Returns the request number for [`Self::wait`].
     ///
     /// # Errors
-    /// [`Trouble`] if it is no place for them.
+    /// [`Trouble`] if the directory is unsuitable.
     pub async fn set_up(&self, place: PathBuf, by: &Actor) -> Result<u64, BackupError> {
         let own = Folder::in_place(&place, self.ward.identity().doctor.as_str());
-        // The folder in it may have been named.
+        // Accept the `vitalward-ID` backup directory itself as well as its parent.
         let place = match (place.file_name() == own.file_name(), place.parent()) {
             (true, Some(parent)) => parent.to_owned(),
             _ => place,
@@ -418,7 +418,7 @@ impl Backup {
         self.ask()
     }
 
-    /// Asks for a copy of what is so now; gives its number, for [`Self::wait`].
+    /// Requests an immediate backup. Returns the request number for [`Self::wait`].
     ///
     /// # Errors
     /// [`BackupError::NotSetUp`].
@@ -430,14 +430,15 @@ impl Backup {
         Ok(state.asked)
     }
 
-    /// How the backup stands when this copy was made or tried, or else after `wait`.
+    /// Waits up to `wait` for a backup request to finish, then returns the backup status.
     pub async fn wait(&self, copy: u64, wait: Duration) -> BackupView {
         let mut answered = self.answered.subscribe();
         tokio::time::timeout(wait, answered.wait_for(|answered| *answered >= copy)).await.ok();
         self.view()
     }
 
-    /// The recovery key, which nobody has yet, or a new one; then everything is copied anew.
+    /// Returns the recovery key if it is still stored. With `new`, generates another, which rebuilds the backup
+    /// database.
     ///
     /// # Errors
     /// [`BackupError::KeyForgotten`].
@@ -464,15 +465,15 @@ impl Backup {
         Ok(RecoveryKeyView { qr: words.to_uppercase(), words })
     }
 
-    /// A person has the recovery key: it is forgotten here.
+    /// Deletes the stored recovery key once the administrator has a copy.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub async fn forget_recovery_key(&self) -> Result<(), BackupError> {
         Ok(self.change(|record| record.recovery = None, None).await?)
     }
 
-    /// How the backup stands.
+    /// Returns the backup status.
     #[must_use]
     pub fn view(&self) -> BackupView {
         let now = self.ward.now();
@@ -488,7 +489,7 @@ impl Backup {
         let State { record, bytes, is_on_same_disk, trouble, .. } = &*state;
         let hangs =
             copying.as_ref().is_some_and(|copying| Duration::from_millis(copying.silent_ms) >= SILENCE);
-        let hangs = hangs.then(|| "the backup's disk does not answer".to_owned());
+        let hangs = hangs.then(|| "the backup disk is not responding".to_owned());
         BackupView {
             folder: record.folder.clone(),
             last: record.copied.map(rfc3339),
@@ -506,7 +507,7 @@ impl Backup {
         }
     }
 
-    /// Ends what is being done. A disk that hangs is not waited for.
+    /// Cancels the running backup job, waiting only briefly in case the disk hangs.
     pub async fn stop(&self) {
         let job = self.state().job.take();
         let Some(Job { progress, .. }) = job else { return };
@@ -517,17 +518,17 @@ impl Backup {
             }
         };
         if tokio::time::timeout(FAREWELL, over).await.is_err() {
-            tracing::warn!("the backup's disk does not answer; the copy there is as it was before");
+            tracing::warn!("the backup disk is not responding; the previous backup is unchanged");
         }
     }
 }
 
-/// Does something on a thread of its own, which nobody has to wait for: not the runtime's, whose end would.
+/// Runs a job on a detached thread. On the runtime's blocking pool, a hung job would block shutdown.
 async fn apart<T: Send + 'static>(
     job: impl FnOnce() -> Result<T, Trouble> + Send + 'static,
 ) -> Result<T, Trouble> {
     let (sender, answer) = oneshot::channel();
-    // Whoever asked may have gone on.
+    // The caller may have stopped waiting for the result.
     thread::Builder::new().name("backup".into()).spawn(move || drop(sender.send(job())))?;
-    answer.await.unwrap_or_else(|_| Err(Trouble::Disk("a job of the backup panicked".into())))
+    answer.await.unwrap_or_else(|_| Err(Trouble::Disk("a backup job panicked".into())))
 }

@@ -1,5 +1,5 @@
-//! Makes a gateway out of its backup. All is put together in a folder beside the one that it gets, so that what is cut off leaves nothing
-//! that looks like a gateway.
+//! Restores a gateway from its backup. The data is assembled in a staging directory, so that an interrupted restore
+//! leaves no partial data directory.
 
 use std::{
     fs,
@@ -29,67 +29,68 @@ use sha2::{Digest, Sha256};
 
 use super::folder::{NEXT, SAMPLES, WHOSE, Whose, private};
 
-/// A backup that somebody has found.
+/// A backup located on disk, ready to be restored.
 #[derive(Debug)]
 pub struct Found {
-    /// Where it is.
+    /// The backup's directory.
     pub folder: PathBuf,
-    /// Whose gateway it is of.
+    /// The doctor whose gateway was backed up.
     pub doctor: DoctorId,
 }
 
-/// What came back.
+/// Summary of a completed restore.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Restored {
-    /// Whose gateway it is.
+    /// The doctor id of the restored gateway.
     pub doctor: String,
-    /// Where it is now.
+    /// The restored data directory.
     pub data_dir: String,
-    /// What was so then came back, RFC 3339.
+    /// The time up to which data was restored, RFC 3339.
     pub reaches: Option<String>,
-    /// Samples of an earlier version were not in the backup yet: those that were received until then.
+    /// Samples received up to this time are missing: an earlier release stored them, and they had not been backed up
+    /// yet.
     pub lacks_samples_until: Option<String>,
-    /// Samples that came back.
+    /// Number of samples restored.
     pub samples: u64,
-    /// Files of samples that the backup's disk does not give whole any more; their hours are missing.
+    /// Number of sample files that were missing or damaged in the backup. Their samples are lost.
     pub lost_files: usize,
-    /// Whoever may log in. Who of them was revoked after the backup was made, it does not know.
+    /// Clients that can connect to the restored gateway, including any that were revoked after the backup.
     pub let_in: Vec<LetIn>,
 }
 
-/// A client who may log in.
+/// A paired client that can connect to the restored gateway.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LetIn {
-    /// `patient` or `wearable`.
+    /// The kind of client: `patient` or `wearable`.
     pub kind: String,
-    /// Its id.
+    /// The client's id.
     pub id: String,
     /// A wearable's name.
     pub name: Option<String>,
-    /// Whose it is.
+    /// The patient the client belongs to.
     pub patient: String,
-    /// Since when it is paired, RFC 3339.
+    /// When the client was paired, RFC 3339.
     pub paired: String,
-    /// When it was here last, RFC 3339.
+    /// When the client was last connected, RFC 3339.
     pub last_seen: Option<String>,
 }
 
-/// The backup is fine then, which whoever has only that must hear.
+/// The disk-full error of a restore. It stresses that the backup, possibly the only copy, is intact.
 fn no_room() -> Stop {
     failed(
-        "the disk is full on this machine, and nothing was restored; the backup is as it was. Free space, or choose another disk with --data-dir",
+        "the disk is full on this machine, and nothing was restored; the backup is unchanged. Free space, or choose another disk with --data-dir",
     )
 }
 
 impl Found {
-    /// The backup in this folder, or in one of the folders in it.
+    /// Finds the backup in `place` or one of its direct subdirectories.
     ///
     /// # Errors
-    /// A [`Stop`] that says what is there instead.
+    /// If there is not exactly one readable backup.
     pub fn at(place: &Path) -> Result<Self, Stop> {
         let no_backup = |what: &str| {
             let said = format!(
-                "{} {what}; plug the backup's disk in, and give the folder that `gateway backup` named",
+                "{} {what}; plug in the backup disk, and specify the directory shown by `gateway backup`",
                 place.display()
             );
             usage(said)
@@ -103,7 +104,7 @@ impl Found {
         };
         if let Some(closed) = folders.iter().find(is_closed) {
             let said = format!(
-                "{} belongs to the user that the lost gateway ran as; restore it as root, then give the new folder to whoever runs the gateway: chown -R",
+                "{} is readable only by the original gateway's system user; restore it as root, then make the new gateway's user the owner of the data directory: chown -R",
                 closed.display()
             );
             return Err(configuration(said));
@@ -115,13 +116,13 @@ impl Found {
             _ => {
                 let names: Vec<String> =
                     found.iter().map(|found| found.folder.display().to_string()).collect();
-                let said = format!("there are several backups; give one of them: {}", names.join(", "));
+                let said = format!("there are several backups; specify one of them: {}", names.join(", "));
                 Err(usage(said))
             }
         }
     }
 
-    /// The backup that this folder is. Whose it is stands in a file, and where that is damaged, in the folder's name.
+    /// Identifies the backup in `folder` by its label file, or by the directory name if the label is damaged.
     fn in_folder(folder: PathBuf) -> Option<Self> {
         let whose = fs::read(folder.join(WHOSE)).ok();
         let whose =
@@ -134,10 +135,11 @@ impl Found {
         Some(Self { folder, doctor })
     }
 
-    /// Puts a gateway together in `data_dir`, which must not be there. `said` is told how many bytes of all are done.
+    /// Restores the backup into `data_dir`, which must be absent or empty. The callback receives the bytes copied and
+    /// the total.
     ///
     /// # Errors
-    /// A [`Stop`]; then nothing is left there.
+    /// If the restore fails. No partial data is left behind.
     pub async fn restore(
         &self,
         key: &RecoveryKey,
@@ -149,7 +151,7 @@ impl Found {
         let data_dir = &draft.with_extension("");
         refuse_taken(data_dir)?;
         if draft.exists() {
-            // Clears an abandoned draft. Opening it fails while another restore uses it.
+            // Remove an abandoned staging directory. Opening it fails while another restore is using it.
             drop(DataDir::open(&draft)?);
             fs::remove_dir_all(&draft).map_err(failed)?;
         }
@@ -164,7 +166,8 @@ impl Found {
             let begun = store.write(move |ledger| {
                 ledger.is_restored(&gone)?;
                 if let Some(mut backup) = ledger.backup()? {
-                    // This may be a drill, and the lost gateway not lost: a person says where this one's backup goes.
+                    // This may be a test restore while the original gateway still uses the backup, so the
+                    // administrator must choose a backup directory again.
                     backup.folder = None;
                     ledger.save_backup(&backup)?;
                 }
@@ -185,7 +188,7 @@ impl Found {
         restored
     }
 
-    /// Opens a copy of the backup's database in a new folder, under another key.
+    /// Copies the backup database into `data_dir`, re-encrypts it with `own` and opens it.
     ///
     /// # Errors
     /// If the backup cannot be opened with this key.
@@ -197,17 +200,18 @@ impl Found {
     ) -> Result<Store, Stop> {
         let folder = data_dir.path();
         let database = folder.join(DATABASE);
-        // A disk that was pulled out while the copy was made anew has it under the other name.
+        // If the disk was unplugged during a rebuild, the database still has its temporary name.
         let name =
             [DATABASE, NEXT].into_iter().find(|name| self.folder.join(name).exists()).unwrap_or(DATABASE);
-        // A gateway that runs waits meanwhile, and this for what it is just writing. The lock goes with the first look at the database.
+        // Lock the backup against writes by a running gateway. The lock is released when `copy` closes the database
+        // file.
         let unreadable = |error: io::Error| match error.kind() {
             ErrorKind::StorageFull => no_room(),
             _ => failed(format!("the backup's {name} cannot be read: {error}")),
         };
         let still = File::open(self.folder.join(name)).map_err(unreadable)?;
         fcntl_lock(&still, FlockOperation::LockShared).ok();
-        // What a disk that was pulled out has begun, its journal takes back.
+        // Copy the rollback journal too, so that SQLite can undo a write interrupted by unplugging the disk.
         let journal = format!("{DATABASE}-journal");
         match copy(&self.folder.join(format!("{name}-journal")), &folder.join(journal), |_| ()) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(unreadable(error)),
@@ -220,7 +224,7 @@ impl Found {
                 return Err(StoreError::WrongKey);
             }
             gateway_store::rekey(&database, &copy_key, &own)?;
-            // SQLCipher says that all went well also where it had no room.
+            // SQLCipher reports a successful rekey even when the disk is full.
             if gateway_store::fits(&database, &copy_key)? {
                 return Err(StoreError::Full);
             }
@@ -228,14 +232,14 @@ impl Found {
         });
         opened.await.map_err(failed)?.map_err(|error| match error {
             StoreError::WrongKey => failed(
-                "these words do not open this backup; compare them and their order with the paper. If somebody has made a new recovery key, take the newer words",
+                "these words do not open this backup; check their spelling and order against your written recovery key. If the key has been replaced, use the newest one",
             ),
             StoreError::Full => no_room(),
             error => failed(error),
         })
     }
 
-    /// Copies the files of samples; gives those that are not whole any more.
+    /// Restores the sample files and returns the numbers of those that are missing or damaged.
     async fn bring_samples(
         &self,
         store: &Store,
@@ -263,7 +267,7 @@ impl Found {
         Ok(lost)
     }
 
-    /// What is in a store that was made out of this backup.
+    /// Summarises the contents of a store restored from this backup.
     ///
     /// # Errors
     /// If the restored database cannot be read.
@@ -294,31 +298,31 @@ impl Found {
     }
 }
 
-/// Whose backup a folder is by its name.
+/// Extracts the doctor id from a backup directory's name.
 fn name_of(folder: &Path) -> Option<String> {
     folder.file_name()?.to_str()?.strip_prefix("vitalward-").map(str::to_owned)
 }
 
-/// The folder in which a gateway is put together that shall be in `data_dir`.
+/// Returns the staging directory for a restore into `data_dir`.
 ///
 /// # Errors
-/// If no working directory can be prepared.
+/// If the path cannot be made absolute.
 pub fn draft_of(data_dir: &Path) -> Result<PathBuf, Stop> {
-    // With a slash at its end, it would lie in the folder whose place it takes.
+    // Strip any trailing slash, or the staging directory would be inside the directory it replaces.
     let whole = std::path::absolute(data_dir).map_err(failed)?;
     let mut draft = whole.components().as_path().as_os_str().to_owned();
     draft.push(".restoring");
     Ok(draft.into())
 }
 
-/// Refuses a folder that something is in.
+/// Checks that the restore target is absent or empty.
 ///
 /// # Errors
 /// If the directory is in use.
 pub fn refuse_taken(data_dir: &Path) -> Result<(), Stop> {
     if fs::read_dir(data_dir).is_ok_and(|mut files| files.next().is_some()) {
         let said = format!(
-            "there is something in {0} already. If a gateway was started there by mistake, end it (gateway stop) and move that away: mv {0} {0}.mistake. Or choose another folder with --data-dir",
+            "{0} is not empty. If a gateway was started there by mistake, stop it (gateway stop) and move the directory away: mv {0} {0}.mistake. Or choose another directory with --data-dir",
             data_dir.display()
         );
         return Err(configuration(said));
@@ -326,7 +330,7 @@ pub fn refuse_taken(data_dir: &Path) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Copies a file onto the disk; gives its SHA-256.
+/// Copies a file, syncs it to disk and returns its SHA-256.
 fn copy(from: &Path, to: &Path, done: impl Fn(u64)) -> io::Result<[u8; 32]> {
     let (mut from, mut to) = (File::open(from)?, private(to)?);
     let (mut hash, mut buffer, mut bytes) = (Sha256::new(), vec![0; 1 << 20], 0);

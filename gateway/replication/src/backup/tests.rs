@@ -1,4 +1,4 @@
-//! The backup by a clock that is set by hand, on folders that come and go.
+//! Backup tests, using a manual clock and directories that disappear like unplugged disks.
 
 use std::{fs, sync::atomic::AtomicU64};
 
@@ -18,7 +18,7 @@ use super::{
     *,
 };
 
-/// A clock that somebody sets, in milliseconds.
+/// A manually advanced clock, in milliseconds.
 #[derive(Debug)]
 struct Hand(AtomicU64);
 
@@ -63,7 +63,7 @@ impl Gateway {
         Self { backup, happenings: ward.happenings(), hand, data }
     }
 
-    /// The gateway's database, changed as the store will change it.
+    /// Runs SQL directly on the gateway's database to simulate a change by the store.
     fn by_hand(&self, sql: &str) {
         let db = rusqlite::Connection::open(self.data.path().join(DATABASE)).unwrap();
         db.execute_batch(&format!("PRAGMA key = \"x'{}'\"; {sql}", "01".repeat(32))).unwrap();
@@ -83,7 +83,7 @@ impl Gateway {
         self.backup.state().due(now, gateway, *self.backup.answered.borrow())
     }
 
-    /// Lets time pass, and does all that is due then.
+    /// Advances the clock and runs all backup tasks that are then due.
     async fn after(&self, millis: u64) -> BackupView {
         self.hand.0.fetch_add(millis, Ordering::Relaxed);
         while self.due().is_some() {
@@ -92,7 +92,7 @@ impl Gateway {
         self.backup.view()
     }
 
-    /// What people were told of the backup since this was last asked.
+    /// Returns the backup events published since the last call.
     fn told(&mut self) -> Vec<BackupStep> {
         let mut told = Vec::new();
         while let Ok(happening) = self.happenings.try_recv() {
@@ -110,9 +110,9 @@ impl Gateway {
 }
 
 #[tokio::test]
-async fn it_is_set_up_once_and_then_goes_on_by_itself() {
+async fn backup_runs_automatically_after_setup() {
     let (mut gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
-    assert!(gateway.backup.view().shortly().1, "without one, the header is red");
+    assert!(gateway.backup.view().shortly().1, "the header is red when no backup is set up");
     assert!(matches!(gateway.backup.ask(), Err(BackupError::NotSetUp)));
     gateway.add_samples(1, b"an hour");
     gateway.set_up(stick.path()).await.unwrap();
@@ -121,14 +121,14 @@ async fn it_is_set_up_once_and_then_goes_on_by_itself() {
     assert!(view.same_disk, "both are temporary folders");
     let copied = |file: &str| fs::read(stick.path().join("vitalward-D001/samples").join(file)).unwrap();
     assert_eq!(copied("1"), b"an hour");
-    assert!(view.checked.is_some(), "what was written is read again at once");
+    assert!(view.checked.is_some(), "the first backup is verified immediately");
     assert_eq!(gateway.told().len(), 1);
 
     assert_eq!(gateway.after(4 * MINUTE).await.age_ms, Some(4 * MINUTE));
     gateway.add_samples(2, b"the next");
-    assert_eq!(gateway.after(MINUTE).await.age_ms, Some(0), "samples, every five minutes");
+    assert_eq!(gateway.after(MINUTE).await.age_ms, Some(0), "samples are backed up every five minutes");
     assert_eq!(copied("2"), b"the next");
-    // What must not wait for that.
+    // Urgent changes do not wait for the five-minute interval.
     let (step, by) = (gateway_model::journal::StaffStep::Removed {}, Actor::program("a test"));
     assert!(JournalEvent::Staff { step, who: "Ann".into(), by }.needs_backup_now());
     gateway.backup.has_changed();
@@ -137,7 +137,7 @@ async fn it_is_set_up_once_and_then_goes_on_by_itself() {
 }
 
 #[tokio::test]
-async fn a_disk_that_is_pulled_out_is_told_once_and_found_again() {
+async fn unplugged_disk_is_reported_once_and_backup_resumes() {
     let (mut gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
@@ -147,25 +147,25 @@ async fn a_disk_that_is_pulled_out_is_told_once_and_found_again() {
         fs::rename(&folder, &away).unwrap();
         for _ in 0..3 {
             let view = gateway.after(5 * MINUTE).await;
-            assert!(view.trouble.unwrap().contains("is not there"));
+            assert!(view.trouble.unwrap().contains("is missing"));
             assert!(!folder.exists(), "nothing is written to the bare mount point");
         }
         fs::rename(&away, &folder).unwrap();
         let view = gateway.after(10_000).await;
         assert_eq!((view.trouble, view.age_ms), (None, Some(0)));
     }
-    assert!(matches!(&gateway.told()[..], [BackupStep::Fails { .. }, BackupStep::Works {}]), "no flood");
+    assert!(matches!(&gateway.told()[..], [BackupStep::Fails { .. }, BackupStep::Works {}]), "repeated failures are reported once");
     fs::rename(&folder, &away).unwrap();
     let view = gateway.after(2 * 86_400_000).await;
     assert_eq!(view.shortly(), ("BACKUP 2 d OLD".into(), true));
 }
 
 #[tokio::test]
-async fn a_disk_that_hangs_does_not_keep_another_from_being_used() {
+async fn hung_disk_does_not_block_switching_to_another() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
-    // Whoever reads this waits for ever.
+    // Reading a FIFO blocks forever, like a hung disk.
     let pipe = stick.path().join("vitalward-D001/gateway.json");
     fs::remove_file(&pipe).unwrap();
     mknodat(CWD, &pipe, FileType::Fifo, Mode::RWXU, 0).unwrap();
@@ -176,7 +176,7 @@ async fn a_disk_that_hangs_does_not_keep_another_from_being_used() {
         tokio::task::yield_now().await;
     }
     gateway.hand.0.fetch_add(MINUTE, Ordering::Relaxed);
-    assert!(gateway.backup.view().trouble.unwrap().contains("does not answer"));
+    assert!(gateway.backup.view().trouble.unwrap().contains("is not responding"));
     let other = tempfile::tempdir().unwrap();
     gateway.set_up(other.path()).await.unwrap();
     hanging.await.unwrap();
@@ -185,7 +185,7 @@ async fn a_disk_that_hangs_does_not_keep_another_from_being_used() {
 }
 
 #[tokio::test]
-async fn a_copy_of_another_gateway_or_of_a_later_life_is_left_alone() {
+async fn foreign_or_later_incarnation_backup_is_not_overwritten() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
@@ -194,12 +194,13 @@ async fn a_copy_of_another_gateway_or_of_a_later_life_is_left_alone() {
     let refused =
         async |gateway: &Gateway, place: &Path| gateway.set_up(place).await.unwrap_err().to_string();
     assert!(refused(&other, stick.path()).await.contains("of another gateway"));
-    assert!(refused(&gateway, gateway.data.path()).await.contains("own folder"));
-    assert!(refused(&gateway, &stick.path().join("none")).await.contains("is no folder"));
+    assert!(refused(&gateway, gateway.data.path()).await.contains("inside the gateway's data directory"));
+    assert!(refused(&gateway, &stick.path().join("none")).await.contains("is not a directory"));
     fs::create_dir_all(other.data.path().join("place/vitalward-D001/photos")).unwrap();
-    assert!(refused(&gateway, &other.data.path().join("place")).await.contains("is no backup"));
+    assert!(refused(&gateway, &other.data.path().join("place")).await.contains("is not a backup"));
     assert!(gateway.opens(stick.path(), &key));
-    // The folder itself means the same; a restored gateway goes on with its copy, the one before it does not.
+    // Setup also accepts the backup directory's own path. A restored gateway takes over the backup, and the previous
+    // incarnation is refused.
     gateway.by_hand("UPDATE identity SET life = 5");
     gateway.set_up(&stick.path().join("vitalward-D001")).await.unwrap();
     assert_eq!(gateway.after(0).await.trouble, None);
@@ -208,7 +209,7 @@ async fn a_copy_of_another_gateway_or_of_a_later_life_is_left_alone() {
 }
 
 #[tokio::test]
-async fn old_data_that_was_put_back_does_not_take_the_place_of_a_better_copy() {
+async fn rolled_back_gateway_does_not_overwrite_newer_backup() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     let earlier = earlier(&gateway);
@@ -216,10 +217,10 @@ async fn old_data_that_was_put_back_does_not_take_the_place_of_a_better_copy() {
     gateway.after(0).await;
     let put_back = Gateway::at(earlier).await;
     let view = put_back.after(0).await;
-    assert!(view.trouble.unwrap().contains("knows what this gateway does not"));
+    assert!(view.trouble.unwrap().contains("has data that this gateway lacks"));
 }
 
-/// Puts back what the gateway had when `earlier` was copied from it.
+/// Copies the gateway's database files, for simulating a rollback later.
 fn earlier(gateway: &Gateway) -> TempDir {
     let earlier = tempfile::tempdir().unwrap();
     for file in fs::read_dir(gateway.data.path()).unwrap().map(Result::unwrap) {
@@ -231,7 +232,7 @@ fn earlier(gateway: &Gateway) -> TempDir {
 }
 
 #[tokio::test]
-async fn old_data_that_was_put_back_leaves_a_copy_alone_that_it_cannot_open() {
+async fn rolled_back_gateway_preserves_backup_with_newer_key() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
@@ -240,12 +241,12 @@ async fn old_data_that_was_put_back_leaves_a_copy_alone_that_it_cannot_open() {
     assert_eq!(gateway.after(MINUTE).await.trouble, None);
     let put_back = Gateway::at(earlier).await;
     let view = put_back.after(0).await;
-    assert!(view.trouble.unwrap().contains("knows what this gateway does not"));
+    assert!(view.trouble.unwrap().contains("has data that this gateway lacks"));
     assert!(gateway.opens(stick.path(), &newer.words.parse::<RecoveryKey>().unwrap().copy_key()));
 }
 
 #[tokio::test]
-async fn a_copy_by_a_newer_version_is_left_alone() {
+async fn backup_from_newer_version_is_not_overwritten() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
@@ -262,7 +263,7 @@ async fn a_copy_by_a_newer_version_is_left_alone() {
 }
 
 #[tokio::test]
-async fn a_set_up_that_was_cut_off_is_done_again() {
+async fn interrupted_setup_can_be_repeated() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     let folder = stick.path().join("vitalward-D001");
     fs::create_dir_all(folder.join("samples")).unwrap();
@@ -272,11 +273,11 @@ async fn a_set_up_that_was_cut_off_is_done_again() {
 }
 
 #[tokio::test]
-async fn a_file_of_the_life_before_does_not_pass_for_one_of_this_life() {
+async fn sample_file_from_previous_incarnation_is_replaced() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
-    // The machine was lost while this file was copied, and before the database was.
+    // The server was lost after this sample file was backed up, but before the database was.
     let folder = stick.path().join("vitalward-D001");
     let key = gateway.backup.state().record.copy_key.duplicate();
     let db = rusqlite::Connection::open(folder.join(DATABASE)).unwrap();
@@ -284,14 +285,14 @@ async fn a_file_of_the_life_before_does_not_pass_for_one_of_this_life() {
     db.execute_batch(&format!("PRAGMA key = \"x'{}'\"; {sql}", hex::encode(key.expose()))).unwrap();
     drop(db);
     fs::write(folder.join("samples/1"), "lost").unwrap();
-    // The restored gateway fills a file before it has the disk.
+    // The restored gateway reuses the file number before the backup disk is reconnected.
     gateway.by_hand("UPDATE identity SET life = 5");
     gateway.add_samples(1, b"mine");
     assert_eq!(gateway.after(5 * MINUTE).await.trouble, None);
     assert_eq!(fs::read(folder.join("samples/1")).unwrap(), b"mine");
 }
 
-/// What is restored out of the backup in `place`, and the folder for it as somebody has typed it.
+/// Restores the backup in `place` into `data_dir`, which is passed exactly as a user would type it.
 async fn restored(gateway: &Gateway, place: &Path, data_dir: &str) -> Restored {
     let key =
         gateway.backup.recovery_key(false, &Actor::program("a test")).await.unwrap().words.parse().unwrap();
@@ -299,7 +300,7 @@ async fn restored(gateway: &Gateway, place: &Path, data_dir: &str) -> Restored {
 }
 
 #[tokio::test]
-async fn a_backup_whose_label_is_damaged_is_restored_into_a_folder_with_a_slash() {
+async fn restore_accepts_damaged_label_and_trailing_slash() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
@@ -316,7 +317,7 @@ async fn a_backup_whose_label_is_damaged_is_restored_into_a_folder_with_a_slash(
 }
 
 #[tokio::test]
-async fn a_damaged_backup_is_not_cleared_by_the_gateway_that_came_out_of_it() {
+async fn restored_gateway_does_not_write_to_its_damaged_backup() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.add_samples(1, b"an hour");
     gateway.set_up(stick.path()).await.unwrap();
@@ -333,7 +334,7 @@ async fn a_damaged_backup_is_not_cleared_by_the_gateway_that_came_out_of_it() {
 }
 
 #[tokio::test]
-async fn each_night_all_is_read_again_and_what_is_damaged_is_mended() {
+async fn nightly_check_repairs_damaged_backup() {
     const DAY: u64 = 86_400_000;
     let (mut gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     for file in 1..=9 {
@@ -348,14 +349,14 @@ async fn each_night_all_is_read_again_and_what_is_damaged_is_mended() {
     fs::write(sample("77.new"), "cut off").unwrap();
     gateway.told();
     let view = gateway.after(DAY).await;
-    assert!(view.found.unwrap().starts_with("2 files of samples were damaged and are copied anew"));
+    assert!(view.found.unwrap().starts_with("2 files of samples had to be copied again because of damage"));
     assert!(matches!(&gateway.told()[..], [BackupStep::Damaged { .. }]));
     assert_eq!(
         (fs::read(sample("3")).unwrap(), fs::read(sample("8")).unwrap()),
         (vec![3; 100], vec![8; 100])
     );
     assert!(!sample("77.new").exists());
-    // Its own disk fails: the copy is worth more.
+    // Corruption on the gateway's own disk must not overwrite the backup.
     fs::write(gateway.data.path().join("samples/5"), [0; 100]).unwrap();
     fs::write(sample("6"), [0; 100]).unwrap();
     fs::write(gateway.data.path().join("samples/6"), [0; 100]).unwrap();
@@ -364,7 +365,7 @@ async fn each_night_all_is_read_again_and_what_is_damaged_is_mended() {
     assert_eq!(fs::read(sample("5")).unwrap(), [5; 100]);
 
     let database = folder.join(DATABASE);
-    // A page that is in use, and that a copy of what is new does not come across before the night.
+    // Corrupt a page that is in use but that incremental backups never read, so that only the nightly check finds it.
     let end = {
         let key = hex::encode(gateway.backup.state().record.copy_key.expose());
         let db = rusqlite::Connection::open(&database).unwrap();
@@ -376,12 +377,12 @@ async fn each_night_all_is_read_again_and_what_is_damaged_is_mended() {
     bytes[end - 4_096..end].fill(0);
     fs::write(&database, bytes).unwrap();
     let view = gateway.after(DAY).await;
-    assert!(view.found.unwrap().starts_with("its database was damaged and is copied anew"));
+    assert!(view.found.unwrap().starts_with("the backup database was damaged and has been rebuilt"));
     assert!(view.trouble.is_none() && view.age_ms == Some(0));
 }
 
 #[tokio::test]
-async fn the_recovery_key_is_shown_until_somebody_has_it_and_another_one_locks_the_copy_anew() {
+async fn recovery_key_is_shown_until_confirmed_and_can_be_replaced() {
     let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     let by = Actor::program("a test");
     gateway.add_samples(1, b"an hour");
@@ -402,7 +403,7 @@ async fn the_recovery_key_is_shown_until_somebody_has_it_and_another_one_locks_t
 }
 
 #[test]
-fn the_night_is_the_local_one_and_each_gateway_has_its_own_minute() {
+fn nightly_check_uses_local_time_and_per_gateway_offset() {
     let zone = TimeZone::fixed(jiff::tz::offset(-5));
     let at = |time: &str, last: u8| {
         let now: Timestamp = time.parse().unwrap();
