@@ -1,4 +1,4 @@
-//! Vital signs over a time, drawn as SVG: the same on the page and on paper.
+//! Draws vital sign trends as SVG, for both the web interface and printed pages.
 
 use std::{error::Error, ops::Range};
 
@@ -22,23 +22,23 @@ use plotters::{
 };
 use protocol::time::UnixMillis;
 
-/// Where a panel says what it shows, in pixels.
+/// Horizontal position of a panel's title, in pixels.
 const LABEL: i32 = 52;
-/// A panel of this height has a row for its name above its lines.
+/// Minimum panel height, in pixels, at which the title gets its own row above the plot.
 const ROOMY: u32 = 56;
-/// Between two lines of the time, in minutes: the first that leaves few enough.
+/// Candidate intervals between time-axis ticks, in minutes. The smallest that fits is used.
 const STEPS: [u32; 11] = [1, 5, 15, 30, 60, 180, 360, 720, 1_440, 10_080, 43_200];
-/// How a time of the day is written.
+/// Format for a time of day.
 const CLOCK: &str = "%H:%M";
 
 /// How a vital sign is drawn.
 struct Look {
-    /// As the trend calls it.
+    /// The vital sign's name in the trend data.
     sign: &'static str,
     label: &'static str,
-    /// What its panel shows at least, so that noise does not look like a change.
+    /// Minimum range of the value axis, so that noise does not look like a change.
     span: f32,
-    /// Its colour, as monitors have it, on a dark page and on a light one.
+    /// The sign's conventional monitor colour, for dark and light backgrounds.
     colours: [RGBColor; 2],
 }
 
@@ -56,10 +56,10 @@ const LOOKS: [Look; 5] = [
     Look::new("systolic pressure", "SYS mmHg", 40.0, [RGBColor(255, 255, 255), RGBColor(28, 33, 40)]),
 ];
 
-/// Draws a panel for each sign that was measured; where nothing was, nothing is.
+/// Draws one panel per measured vital sign, leaving gaps where there is no data.
 ///
 /// # Errors
-/// The drawing's, in words.
+/// A message if drawing fails.
 pub fn draw(
     trend: &TrendView,
     alarms: &[AlarmView],
@@ -84,16 +84,16 @@ pub fn draw(
     Ok(drawn)
 }
 
-/// One vital sign.
+/// The chart panel of one vital sign.
 struct Chart<'a> {
     trend: &'a TrendView,
     sign: &'a SignTrend,
     alarms: &'a [AlarmView],
     time: &'a Range<u64>,
-    /// Where lines of the time stand, and how they are written.
+    /// Positions of the time-axis ticks, and the format of their labels.
     ticks: &'a (Vec<f64>, &'a str),
     light: bool,
-    /// Only below the last the times are said.
+    /// Whether this is the bottom panel, the only one with time labels.
     is_last: bool,
 }
 
@@ -110,7 +110,7 @@ impl Chart<'_> {
         let (low, high) = values
             .fold((f32::MAX, f32::MIN), |(low, high), (least, most)| (low.min(*least), high.max(*most)));
         let spare = ((span - (high - low)) / 2.0).max((high - low) * 0.05);
-        #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+        #[expect(clippy::cast_precision_loss, reason = "Unix milliseconds are exact in an f64")]
         let (from, to) = (time.start as f64, time.end as f64);
         let mut chart = ChartBuilder::on(panel)
             .margin(4)
@@ -149,7 +149,7 @@ impl Chart<'_> {
         Ok(())
     }
 
-    /// When an alarm was on in this time, and its colour.
+    /// Returns an alarm's start and end, clipped to the chart, and its colour. Low-priority alarms are not drawn.
     fn alarm(&self, alarm: &AlarmView) -> Option<(f64, f64, RGBAColor)> {
         let at = |time: &str| time.parse::<Timestamp>().ok().map(|time| time.as_millisecond());
         let colour = match alarm.priority {
@@ -160,7 +160,7 @@ impl Chart<'_> {
         let [from, to] = [self.time.start, self.time.end].map(|time| i64::try_from(time).unwrap_or(i64::MAX));
         let since = at(&alarm.since)?;
         let until = alarm.ended.as_deref().and_then(at).unwrap_or(to);
-        #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+        #[expect(clippy::cast_precision_loss, reason = "Unix milliseconds are exact in an f64")]
         let drawn = (since.max(from) as f64, until.min(to) as f64);
         (since < to && until > from).then_some((drawn.0, drawn.1, colour.mix(0.2)))
     }
@@ -168,8 +168,8 @@ impl Chart<'_> {
 
 type Point = (f64, (f32, f32));
 
-/// The stretches in which something was measured all the time. A point alone is drawn as long as it stands for.
-#[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+/// Splits a trend into runs without gaps. A single point is widened to the interval it represents.
+#[expect(clippy::cast_precision_loss, reason = "Unix milliseconds are exact in an f64")]
 fn runs(trend: &TrendView, sign: &SignTrend) -> Vec<Vec<Point>> {
     let (since, step) = (trend.since_ms as f64, trend.step_ms as f64);
     let points =
@@ -186,7 +186,7 @@ fn runs(trend: &TrendView, sign: &SignTrend) -> Vec<Vec<Point>> {
     runs.map(run).collect()
 }
 
-/// The time, with lines where people expect them.
+/// A time axis with ticks at round times.
 struct Times<'a> {
     time: Range<f64>,
     ticks: &'a [f64],
@@ -196,7 +196,7 @@ impl Ranged for Times<'_> {
     type FormatOption = NoDefaultFormatting;
     type ValueType = f64;
 
-    #[expect(clippy::cast_possible_truncation, reason = "a place in a picture")]
+    #[expect(clippy::cast_possible_truncation, reason = "a pixel coordinate fits in an i32")]
     fn map(&self, at: &f64, (left, right): (i32, i32)) -> i32 {
         let part = (at - self.time.start) / (self.time.end - self.time.start);
         left + (f64::from(right - left) * part).round() as i32
@@ -217,7 +217,7 @@ impl ValueFormatter<f64> for Times<'_> {
     }
 }
 
-/// Where lines of the time stand, at full hours or days as people here count them; whether at days.
+/// Returns tick positions at round local times, and whether they are whole days apart.
 fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
     let minutes = u32::try_from((time.end - time.start) / 60_000).unwrap_or(u32::MAX);
     let most = (width / 90).max(2);
@@ -229,7 +229,7 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
     while u64::try_from(at.timestamp().as_millisecond()).is_ok_and(|at| at < time.end) && ticks.len() < 1_000
     {
         if at >= start {
-            #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+            #[expect(clippy::cast_precision_loss, reason = "Unix milliseconds are exact in an f64")]
             ticks.push(at.timestamp().as_millisecond() as f64);
         }
         let next = if are_days { i64::from(step / 1_440).days() } else { i64::from(step).minutes() };
@@ -239,7 +239,7 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
     (ticks, are_days)
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "a time that is drawn")]
+#[expect(clippy::cast_possible_truncation, reason = "a chart timestamp fits in an i64")]
 pub fn said(at: f64, form: &str) -> String {
     let at = Timestamp::from_millisecond(at as i64).map(|at| at.to_zoned(TimeZone::system()));
     at.map_or_else(|_| String::new(), |at| at.strftime(form).to_string())
@@ -250,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_german_chart_has_no_english_months() {
+    fn german_chart_has_no_english_months() {
         const DAY: u64 = 86_400_000;
         let since_ms = time::parsed("2026-12-10T12:00:00Z").unwrap().0;
         let points = vec![Some((70.0, 80.0)); 7];

@@ -1,4 +1,4 @@
-//! Joins the stored batches of an alarm, strips and live signal, into one recording per episode.
+//! Joins an alarm's stored ECG batches, both recorded strips and live signal, into one recording per episode.
 
 use gateway_model::{event::rfc3339, view::EcgView};
 use protocol::{
@@ -6,9 +6,9 @@ use protocol::{
     waveform::{Signal, Waveform},
 };
 
-/// Batches that begin further apart belong to separate recordings.
+/// ECG batches that start further apart than this belong to separate recordings.
 const APART_MS: u64 = 30_000;
-/// The most samples of all recordings together, whatever rates and times a device claims.
+/// Limit on the total ECG samples in an alarm's recordings, regardless of the rates and times a device reports.
 const MOST_SAMPLES: usize = 600_000;
 
 /// Reads the stored ECG of an alarm that began at `began`.
@@ -33,7 +33,7 @@ fn is_strip(batch: &Waveform) -> bool {
     batch.signal == Signal::ECG_STRIPS
 }
 
-/// Where both exist, the live signal replaces a strip, and it sets the rate and scale.
+/// Merges ECG batches into one recording. The live signal overrides an overlapping strip, and sets the rate and scale.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_precision_loss,
@@ -50,7 +50,7 @@ fn join(batches: &[Waveform], onset: Option<UnixMillis>, most: usize) -> Option<
     let mut samples = Vec::new();
     for batch in strips.into_iter().chain(live) {
         let Some(gain) = gain(batch, model) else { continue };
-        // Live batches are dated with jitter, but numbered exactly.
+        // Position live batches by sample index, because their timestamps have jitter.
         let from = if is_strip(batch) {
             position(batch)
         } else {

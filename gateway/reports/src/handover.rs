@@ -1,4 +1,4 @@
-//! What the next shift has to know of each patient, on a page that can be printed.
+//! The printable shift handover report.
 
 mod text;
 
@@ -19,12 +19,12 @@ use protocol::time::{Readable, UnixMillis};
 use self::text::Says;
 use crate::chart;
 
-/// A drawing of a patient's time, in pixels.
+/// Size of a patient's trend chart in pixels.
 const SIZE: (u32, u32) = (900, 360);
-/// So long without a value is a gap that the next shift reads of.
+/// Minimum time without measurements that the handover lists as a gap.
 const GAP: Duration = Duration::from_secs(600);
 
-/// A trend with the words that are drawn into it in somebody's language.
+/// Translates a trend's data source labels into `language`.
 pub fn translated(mut trend: TrendView, language: Language) -> TrendView {
     for origin in trend.signs.iter_mut().filter_map(|sign| sign.origin.as_mut()) {
         *origin = Says { language }.origin(origin);
@@ -32,40 +32,40 @@ pub fn translated(mut trend: TrendView, language: Language) -> TrendView {
     trend
 }
 
-/// All that is said of one patient.
+/// One patient's data for the handover report.
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
 pub struct Bed {
     pub patient: PatientView,
     pub notes: Option<String>,
     pub phone: Option<String>,
     pub limits: Option<LimitsView>,
-    /// The newest first.
+    /// Manual observations, newest first, or the error from loading them.
     pub observed: Result<Vec<ObservedView>, String>,
-    /// Whether the period may have more observations than these.
+    /// Whether the list of observations may have been truncated.
     pub is_observed_cut: bool,
-    /// Since when they are looked at here.
+    /// Start of the reporting period for this patient.
     pub since: UnixMillis,
-    /// How their vital signs went, or why nobody can say.
+    /// The vital sign trend, or the error from loading it.
     pub trend: Result<TrendView, String>,
     pub alarms: Vec<EpisodeView>,
     pub unread: Vec<String>,
 }
 
-/// Somebody who was discharged during the shift.
+/// A patient who was discharged during the shift.
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
 pub struct Left {
     pub person: PersonView,
     pub alarms: Vec<EpisodeView>,
-    /// Whether their last sample was.
+    /// Whether the patient's last sample was simulated.
     pub is_simulated: bool,
 }
 
-/// Where the page's style is.
+/// How a printable page includes its stylesheet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Style {
-    /// Beside it, on the gateway.
+    /// The page links to the stylesheet served by the gateway.
     Linked,
-    /// In it: it is a file of its own.
+    /// The stylesheet is embedded, for a standalone file.
     Within,
 }
 
@@ -90,7 +90,7 @@ impl Style {
     }
 }
 
-/// Of `emergencies` it has those that somebody in these beds has not confirmed.
+/// Renders the handover as HTML. Emergencies are listed only if a patient in `beds` has not confirmed them.
 pub fn write(
     mut beds: Vec<Bed>,
     left: &[Left],
@@ -131,7 +131,7 @@ pub fn write(
     page.into_string()
 }
 
-/// By room, as people walk: 9 comes before 10.
+/// Sort key that orders patients numerically by room, so that 9 comes before 10.
 fn place(patient: &PatientView) -> (bool, u32, String, String) {
     let room = patient.room.clone().unwrap_or_default();
     let digits: String =
@@ -144,7 +144,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     let now = gateway_model::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
     let limits = limits.iter().flat_map(|limits| says.limits(limits)).collect::<Vec<_>>().join("; ");
-    // The score has its own line.
+    // NEWS2 has its own line, so its alarm is not listed with the others.
     let is_score = |need: &AlarmView| need.condition == Condition::Score;
     let drawn = match trend {
         Ok(trend) if trend.signs.is_empty() => html! { p { (says.t("nothing_measured")) } },
@@ -195,7 +195,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     }
 }
 
-/// An emergency, and who of these has not confirmed it, in the order of the beds; nothing if all have.
+/// Renders an emergency broadcast with the patients who have not confirmed it, in bed order. Empty if all have.
 fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) -> Markup {
     let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
     let said = |Bed { patient, phone, .. }: &Bed| {
@@ -221,7 +221,7 @@ fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) 
     }
 }
 
-/// What people observed; nothing if nobody did.
+/// Renders the table of manual observations, if there are any.
 fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Markup {
     html! {
         @if !observed.is_empty() {
@@ -243,7 +243,8 @@ fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Mar
     }
 }
 
-/// Alarms, and who came; nothing if there were none. `dismissed`: the key of what is said of one that did not end by itself.
+/// Renders the table of alarms and who accepted them, if there are any. `dismissed` is the translation key for alarms
+/// that were dismissed.
 fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis) -> Markup {
     let is_dismissal = |step: &StepView| matches!(step.step, Step::Dismissed {});
     html! {
@@ -261,18 +262,18 @@ fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis)
     }
 }
 
-/// Who took an alarm first and how soon, and who had it after them.
+/// Describes who first accepted an alarm and how quickly, and who accepted it later.
 fn taken(episode: &EpisodeView, says: Says) -> Option<String> {
     let (names, after) = episode.takers()?;
     let (first, later) = names.split_first()?;
     let first = format!("{first}, {}", says.fill("taken_after", "{time}", Readable(after)));
     let later = later.iter().map(|name| says.fill("taken_then", "{name}", name));
-    // It called again after it was accepted.
+    // An accepted alarm without an owner has sounded again since it was accepted.
     let open = episode.alarm.owner.is_none().then(|| says.fill("taken_then", "{name}", says.t("nobody")));
     Some([first].into_iter().chain(later).chain(open).collect::<Vec<_>>().join("; "))
 }
 
-/// When nothing was measured for long.
+/// Lists the long periods without any measurement.
 fn gaps(trend: &TrendView, since: UnixMillis, until: UnixMillis) -> Vec<String> {
     let count = trend.signs.iter().map(|sign| sign.points.len()).max().unwrap_or_default();
     let is_measured =

@@ -1,4 +1,5 @@
-//! The sheet that a patient takes home: a code, and all that they need to know. `gateway invite` writes the same.
+//! The printed invitation that a patient takes home, with a pairing code and instructions. Also used by
+//! `gateway invite`.
 
 use gateway_model::{
     errors::ErrorCode,
@@ -10,25 +11,25 @@ use maud::{DOCTYPE, html};
 
 use crate::handover::Style;
 
-/// In the place of a telephone number that the gateway does not know.
+/// Blank line printed when the clinic's telephone number is not configured.
 const TO_FILL_IN: &str = "____________________";
 
-/// Where a computer elsewhere finds the gateway.
+/// Returns the address at which remote patient clients reach the gateway.
 ///
 /// # Errors
 /// If the gateway's address is unusable.
 pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
     status.patients_address.as_deref().ok_or_else(|| {
         let said = format!(
-            "no other computer can reach this gateway: it listens for this machine alone. Type once: gateway --id {} --lan. \
-             For a program on this machine: gateway pair {patient}",
+            "no other computer can reach this gateway: it accepts only local connections. Run once: gateway --id {} --lan. \
+             For a patient app on this machine: gateway pair {patient}",
             status.doctor
         );
         ErrorCode::NotReachable.error(said)
     })
 }
 
-/// All that the patient's program needs, in one line.
+/// Builds the one-line invitation for the patient client: doctor id, address and pairing code.
 ///
 /// # Errors
 /// If the offer cannot be written as an invitation.
@@ -48,16 +49,16 @@ pub fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, style: 
                 main {
                     h1 { @match &clinic.name { Some(name) => (name), None => { "The clinic of " (doctor) } } }
                     p { "For " b { (name) } }
-                    p { "This is how your computer gets messages and emergencies from us:" }
+                    p { "To get messages and emergency alerts from us on your computer:" }
                     ol {
                         li {
                             "Open a terminal window, type this line, and press Enter:"
                             p { code { "patient --invite \"" (line) "\"" } }
-                            "If the program " b { "patient" } " is not there, you get it from us."
+                            "If the program " b { "patient" } " is not installed, ask us for it."
                         }
-                        li { "Leave the window open. Next time, " b { "patient" } " is all that you type." }
+                        li { "Leave the window open. Next time, " b { "patient" } " is all you need to type." }
                     }
-                    p { "While you are at the clinic, it is enough to start " b { "patient" } " and type this code:" }
+                    p { "While you are at the clinic, you can simply start " b { "patient" } " and type this code:" }
                     p class="code" { (offer.code) }
                     p { "Both work until " (time::exactly(&offer.expires)) ", for one computer and " (offer.tries_left) " tries." }
                     p { "If anything does not work, call us: " b class="large" { (clinic.phone.as_deref().unwrap_or(TO_FILL_IN)) } }
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_typed_stays_text_on_the_sheet_and_the_patients_program_finds_its_invitation() {
+    fn invitation_sheet_escapes_input_and_stays_parseable() {
         let clinic = ClinicView { name: Some("<script>North".into()), phone: Some("030 & 1".into()) };
         let status = Status { clinic, patients_address: Some("192.0.2.7:7300".into()), ..fixtures::status() };
         let offer = OfferView {

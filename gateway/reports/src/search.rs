@@ -1,5 +1,5 @@
-//! A page of a FHIR search. Each reads a bounded number of rows, so a page may be short or empty though more follow; the next one
-//! begins below a place, which what comes meanwhile does not move.
+//! Runs FHIR searches. Each page reads a bounded number of rows, so it may be short or empty even if more follow.
+//! Paging uses a cursor that new data does not shift.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -23,17 +23,17 @@ use crate::{
     record::Entry,
 };
 
-/// Rows that are looked at for a page: of samples and the journal, of alerts, and of ECGs, which are some 30 kB each.
+/// Maximum rows scanned per page: for samples and the journal, for alerts, and for ECGs (about 30 kB each).
 const ROWS: u32 = 3_600;
 const ALERTS: u32 = 500;
 const ECGS: u32 = 20;
 
-/// Resources of several sources below a place, on their way into one page.
+/// Merges resources from several sources into one page, starting below the paging cursor.
 struct Merged<'a> {
     query: &'a Query,
     since: UnixMillis,
     below: Place,
-    /// Below this, a source has rows that were not read.
+    /// Results are complete down to this position. Below it, some source has unread rows.
     known: Option<Place>,
     all: Vec<(Place, Value)>,
 }
@@ -49,7 +49,7 @@ impl<'a> Merged<'a> {
         Self { query, since: UnixMillis(since.min(LAST)), below, known: None, all: Vec::new() }
     }
 
-    /// The last row of a source that can have something below.
+    /// Returns the time and number of the newest row of `source` that can be below the paging cursor.
     fn up_to(&self, source: char) -> (UnixMillis, u64) {
         let Place { time, number, .. } = self.below;
         match source.cmp(&self.below.source) {
@@ -59,7 +59,8 @@ impl<'a> Merged<'a> {
         }
     }
 
-    /// Takes rows, each with its time and number, until there is enough for a page. With `limit` of them, there may be more.
+    /// Adds rows, keyed by time and number, until the page is full. Reaching `limit` means that the source may have
+    /// more.
     fn take<T>(
         &mut self,
         source: char,
@@ -88,7 +89,7 @@ impl<'a> Merged<'a> {
     }
 }
 
-/// Rows for a page, if each gives a resource: with the one at which the last page ended, and one that says whether more follow.
+/// Rows needed for a page if each yields a resource, plus the previous page's last row and one to detect a next page.
 fn enough(query: &Query) -> u32 {
     u32::try_from(query.count + 2).unwrap_or(ROWS)
 }
@@ -141,7 +142,7 @@ pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Re
 pub fn communications(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
     let mut merged = Merged::new(query);
     let ids = view.alerts_up_to(merged.since, merged.up_to(id::ALERT).0.min(UnixMillis(LAST)), ALERTS)?;
-    // Of the last millisecond there may be more: the next page has all of it.
+    // The limit may have split the alerts of the last millisecond, so defer all of them to the next page.
     let last = ids.get(ALERTS as usize - 1).map(|id| id.made().0);
     merged.known = last.map(|time| Place::at(time + 1));
     let sent = view.sent_to(patient, &ids)?.into_iter();
@@ -150,7 +151,7 @@ pub fn communications(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> 
     Ok(merged.page())
 }
 
-/// Rows of the journal, the last that was written first.
+/// Returns a page of journal rows as `AuditEvent` resources, newest first.
 ///
 /// # Errors
 /// If the store fails.
@@ -177,7 +178,7 @@ pub fn audit_events(
     Ok(query.paginate(all, end))
 }
 
-/// One patient, or a page of all by their ids, each with the id that says who may see them.
+/// Returns one patient, or a page of all patients ordered by id. Access is checked afterwards.
 ///
 /// # Errors
 /// If the store fails.
@@ -194,7 +195,7 @@ pub fn patients(view: &ReadTx<'_>, patient: Option<&PatientId>, query: &Query) -
     Ok(Listed { all: people.iter().map(listed).collect(), end })
 }
 
-/// Wearables that are or were paired, by their ids. One that is revoked is nobody's.
+/// Lists current and former wearables by id. A revoked wearable has no patient.
 ///
 /// # Errors
 /// If the store fails.
@@ -213,16 +214,16 @@ pub fn devices(view: &ReadTx<'_>, patient: Option<&PatientId>, query: &Query) ->
     Ok(Listed { all: all.collect(), end: None })
 }
 
-/// Resources of several patients, before it is known whom somebody may see.
+/// Resources of several patients, not yet filtered by the caller's access.
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
 pub struct Listed {
-    /// The `_page` after it, whose it is, and what.
+    /// Each resource with the `_page` cursor that follows it and its patient.
     all: Vec<(String, Option<PatientId>, Value)>,
     end: Option<String>,
 }
 
 impl Listed {
-    /// Whom they do not see is left out; a device stays, and does not say who wears it.
+    /// Removes the patients that the caller may not see. Their devices stay listed, without the wearer.
     pub fn seen(self, query: &Query, sees: impl Fn(&PatientId) -> bool) -> FhirPage {
         let all = self.all.into_iter().filter_map(|(after, whose, mut one)| {
             let is_shown =

@@ -5,7 +5,8 @@ use protocol::{
     vitals::{KnownQuantity, Sample},
 };
 
-/// What is drawn, each with what stands in its place where it is missing. The store keeps them by their places: a new one goes last.
+/// The charted vital signs, each with an optional fallback quantity. They are stored by index, so add new ones at the
+/// end.
 pub const SIGNS: [(KnownQuantity, Option<KnownQuantity>); 5] = [
     (KnownQuantity::HEART_RATE, Some(KnownQuantity::PULSE_RATE)),
     (KnownQuantity::SPO2, None),
@@ -14,7 +15,7 @@ pub const SIGNS: [(KnownQuantity, Option<KnownQuantity>); 5] = [
     (KnownQuantity::SYSTOLIC, None),
 ];
 
-/// What a sample has of a sign that can be believed.
+/// Returns a sample's plausible measurement of a vital sign, or of its fallback quantity.
 pub fn value(
     sample: &Sample,
     (sign, stand_in): &(KnownQuantity, Option<KnownQuantity>),

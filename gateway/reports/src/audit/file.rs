@@ -1,5 +1,5 @@
-//! Rows of the journal in a file that is proved without the gateway. It is JSON lines: a beginning with the tree before the first row,
-//! a line for each row, and the signed head of all that. Files of any length are read line by line.
+//! The journal export format, which can be verified without the gateway. It is JSON lines: a header with the Merkle
+//! tree's state before the first row, one line per row, and a signed tree head. Files of any size are streamed.
 
 use std::{
     io,
@@ -20,9 +20,9 @@ use crate::json::write_line;
 
 const FORM: &str = "vitalward audit";
 const VERSION: u32 = 1;
-/// Longest line, in bytes.
+/// Maximum line length in bytes.
 const LONGEST: u64 = 1 << 20;
-/// How the last line begins, and how many bytes at the end have all of it.
+/// The prefix of the file's last line, and how many trailing bytes are read to find that line.
 const END: &str = "{\"head\":";
 const TAIL: u64 = 2_048;
 
@@ -30,7 +30,7 @@ const TAIL: u64 = 2_048;
 struct Begin {
     file: String,
     version: u32,
-    /// The first row is the one after this.
+    /// Number of the journal row preceding the first exported row.
     after: u64,
     #[serde(with = "bytes")]
     frontier: Vec<u8>,
@@ -39,10 +39,10 @@ struct Begin {
 #[derive(Serialize, Deserialize)]
 struct Line {
     n: u64,
-    /// As the tree had it.
+    /// The row's leaf hash as stored in the Merkle tree.
     #[serde(with = "bytes")]
     leaf: Hash,
-    /// Null: it was not on the disk.
+    /// Null if the row was missing from the database.
     row: Option<Row>,
 }
 
@@ -53,68 +53,68 @@ struct End {
     key: [u8; 32],
 }
 
-/// Why a file says nothing.
+/// The reason a journal export cannot be verified.
 #[derive(Debug, Error)]
 pub enum Unfit {
-    /// The disk's.
+    /// The file cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It is something else.
-    #[error("this is no file of `gateway audit export`; one of receipts is for: gateway alerts verify FILE")]
+    /// The file is not a journal export.
+    #[error("this file was not written by `gateway audit export`; to verify a receipts file: gateway alerts verify FILE")]
     Form,
-    /// Of a later release.
-    #[error("it has the form {0}, and this program reads {VERSION}; use a newer one")]
+    /// The file uses the format of a later release.
+    #[error("the file has format version {0}, but this program reads version {VERSION}; use a newer release")]
     Version(u32),
-    /// Its end is missing.
-    #[error("it does not end with a signed head: it was cut off")]
+    /// The file is truncated.
+    #[error("the file does not end with a signed head: it was cut off")]
     CutOff,
-    /// Somebody changed the head.
-    #[error("its head is not signed by the key beside it: it was changed")]
+    /// The tree head's signature is invalid.
+    #[error("the signature on the file's head does not match its key: it was changed")]
     Signature,
     /// A line cannot be read, or is out of order.
-    #[error("the line after row {0} is not a later row under its head: it was changed")]
+    #[error("the line after row {0} is unreadable, out of order or beyond the signed head: it was changed")]
     Line(u64),
 }
 
-/// Writes the first line; `frontier`: of the rows up to `after`.
+/// Writes the export's header. `frontier` is the Merkle frontier of the rows up to `after`.
 ///
 /// # Errors
-/// The disk's.
+/// If the write fails.
 pub fn begin(to: &mut impl Write, after: u64, frontier: Vec<u8>) -> io::Result<()> {
     write_line(to, &Begin { file: FORM.to_owned(), version: VERSION, after, frontier })
 }
 
-/// Writes a row.
+/// Writes one journal row.
 ///
 /// # Errors
-/// The disk's.
+/// If the write fails.
 pub fn row(to: &mut impl Write, AuditSlot { n, hashes, row, .. }: AuditSlot) -> io::Result<()> {
     write_line(to, &Line { n, leaf: hashes.first_chunk().copied().unwrap_or_default(), row })
 }
 
-/// Writes the last line.
+/// Writes the export's last line: the signed tree head and its public key.
 ///
 /// # Errors
-/// The disk's.
+/// If the write fails.
 pub fn end(to: &mut impl Write, head: Head, key: [u8; 32]) -> io::Result<()> {
     write_line(to, &End { head, key })
 }
 
-/// A file whose head is signed by the key that it names.
+/// An open journal export whose tree head is signed by the key named in the file.
 #[derive(Debug)]
 pub struct Export<R> {
-    /// The head.
+    /// The signed tree head from the file's last line.
     pub head: Head,
-    /// That key.
+    /// The public key that verifies the tree head.
     pub key: VerifyingKey,
     before: Frontier,
     lines: R,
-    /// The last row that was read.
+    /// Number of the last row read.
     at: u64,
 }
 
 impl<R: BufRead + Seek> Export<R> {
-    /// Reads its first and its last line.
+    /// Opens a journal export, validating its header and signed tree head.
     ///
     /// # Errors
     /// [`Unfit`].
@@ -139,13 +139,13 @@ impl<R: BufRead + Seek> Export<R> {
         Ok(Self { head, key, before, lines, at: begin.after })
     }
 
-    /// Its rows are those after this one.
+    /// Number of the journal row preceding the first exported row.
     #[must_use]
     pub const fn after(&self) -> u64 {
         self.before.size()
     }
 
-    /// Whether its rows give its head.
+    /// Checks that the exported rows match the signed tree head.
     ///
     /// # Errors
     /// [`Unfit`].
@@ -157,12 +157,12 @@ impl<R: BufRead + Seek> Export<R> {
         Ok(judge.finish())
     }
 
-    /// Who judges its rows by its own head, and by those that others have.
+    /// Creates a verifier that checks the rows against the file's own tree head and against `heads` held by witnesses.
     pub fn judge(&self, heads: Vec<(Head, String)>) -> Verifier {
         Verifier::of_file(self.before.clone(), &self.head, heads)
     }
 
-    /// Its next row, as a judge takes it.
+    /// Reads the next row in the form that the verifier accepts.
     ///
     /// # Errors
     /// If the file is unreadable or malformed.
@@ -173,7 +173,7 @@ impl<R: BufRead + Seek> Export<R> {
         }))
     }
 
-    /// What its next row was. Believe it only of a file that was verified.
+    /// Reads the next row's number and hashes. Trust the result only if the file has been verified.
     ///
     /// # Errors
     /// [`Unfit`].
@@ -183,7 +183,7 @@ impl<R: BufRead + Seek> Export<R> {
         Ok(self.line()?.map(was))
     }
 
-    /// Its next row that `fits`, with the number. Believe it only of a file that was verified.
+    /// Finds the next row matching `fits`, with its number. Trust the result only if the file has been verified.
     ///
     /// # Errors
     /// [`Unfit`].
@@ -198,7 +198,7 @@ impl<R: BufRead + Seek> Export<R> {
 
     fn line(&mut self) -> Result<Option<Line>, Unfit> {
         let text = next_line(&mut self.lines)?;
-        // Nothing may hide behind the head.
+        // The signed head must be the last line, so that appended data is detected.
         if text.starts_with(END.as_bytes()) && next_line(&mut self.lines)?.is_empty() {
             return Ok(None);
         }
@@ -210,7 +210,7 @@ impl<R: BufRead + Seek> Export<R> {
     }
 }
 
-/// With its line break; one that is too long is cut, and so no JSON.
+/// Reads a line including its newline. An overlong line is truncated, so it fails to parse as JSON.
 fn next_line(lines: &mut impl BufRead) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     lines.take(LONGEST).read_until(b'\n', &mut line)?;

@@ -1,5 +1,5 @@
-//! The audit as `gateway audit` needs it. A gateway, running or not, only hands out what lies on its disk ([`answer`]); the `judge`
-//! compares that in the verb's own process with itself and with what was kept elsewhere, in a [`mod@file`].
+//! Journal verification for `gateway audit`. The gateway, running or stopped, only supplies its stored data
+//! ([`answer`]). The command's own process checks that data for consistency and against an exported [`mod@file`].
 
 pub mod file;
 pub mod verify;
@@ -14,18 +14,18 @@ use gateway_store::{self, Store, StoreError};
 use protocol::{id::GatewayId, time::UnixMillis};
 use serde_json::Value;
 
-/// Places in a page; fewer: it is the last one.
+/// Journal rows per page. A shorter page is the last one.
 pub const PAGE: u32 = 1_000;
 
-/// The one of its alert keys with which a gateway has signed a head, if it has.
+/// Returns the gateway's alert key that signed this tree head, if any did.
 pub fn signer<'a>(head: &Head, gateway: GatewayId, keys: &'a [VerifyingKey]) -> Option<&'a VerifyingKey> {
     keys.iter().find(|key| head.gateway == *gateway.as_bytes() && head.is_signed_by(key))
 }
 
-/// Answers a request of `gateway audit` that only reads; any other with null.
+/// Handles a read-only `gateway audit` request. Returns null for any other request.
 ///
 /// # Errors
-/// The store's.
+/// If the store fails.
 pub async fn answer(
     request: Request,
     store: &Store,
@@ -55,7 +55,7 @@ pub async fn answer(
             });
             let (frontier, head, archived, mut disputes) = read.await?;
             let (own, restores) = store.list(|view| Ok((view.alert_keys()?, view.restores()?))).await?;
-            let newest = own.first().ok_or_else(|| StoreError::Damaged("there is no identity".into()))?;
+            let newest = own.first().ok_or_else(|| StoreError::Damaged("the gateway's identity is missing".into()))?;
             let public: Vec<_> = own.iter().map(SigningKey::verifying_key).collect();
             disputes.retain(|dispute| signer(&dispute.head, gateway, &public).is_some());
             let (head, key) = (head.signed(newest), newest.verifying_key().to_bytes());

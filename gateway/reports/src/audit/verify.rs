@@ -1,5 +1,5 @@
-//! Goes through a journal once, number by number, and names all that is not what was written. A row is compared with its leaf, which
-//! a file that was kept elsewhere knows better than the tree beside it; the leaves are compared with signed heads.
+//! Verifies a journal in one pass and reports all tampering. Each row is compared with its leaf hash, preferring an
+//! exported file to the local Merkle tree. The leaves are then compared with signed tree heads.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,62 +14,62 @@ use gateway_model::{
 use protocol::time::UnixMillis;
 use serde::Serialize;
 
-/// What is wrong with some rows.
+/// The kind of discrepancy found in a range of journal rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum What {
-    /// They say something else.
+    /// The rows' content was modified.
     Changed,
-    /// They are not there.
+    /// The rows are missing.
     Removed,
-    /// They have other numbers.
+    /// The rows were renumbered.
     Moved,
-    /// A signed head has them, and the journal ends before them.
+    /// The journal ends before rows that a signed tree head covers.
     CutOff,
-    /// They do not give the root of a signed head: one of them at least is another one, and the tree was made anew.
+    /// The rows do not match a signed tree head: at least one was changed and the Merkle tree was rebuilt.
     Rebuilt,
-    /// The tree does not fit itself there.
+    /// The stored Merkle tree is inconsistent at this row.
     Tree,
-    /// A signed head has them, and the backup from which the gateway was restored since did not.
+    /// A signed tree head covers the rows, but they were lost when the gateway was restored from an older backup.
     Lost,
 }
 
-/// Rows that follow one another, with the same fate.
+/// A range of consecutive journal rows with the same discrepancy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// Which.
+    /// The kind of discrepancy.
     pub what: What,
-    /// From this row.
+    /// The first affected row.
     pub first: u64,
-    /// Up to this one.
+    /// The last affected row.
     pub last: u64,
-    /// Where the first is now, if they were moved.
+    /// The first row's new number, if the rows were moved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<u64>,
-    /// Who has the signed head that says so.
+    /// The holder of the signed tree head that reveals the discrepancy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub witness: Option<String>,
 }
 
-/// What a row was.
+/// The hashes that identify a journal row's content.
 #[derive(Debug, Clone, Copy)]
 pub struct Was {
-    /// Its leaf.
+    /// The row's Merkle leaf hash.
     pub leaf: Hash,
-    /// Its mark.
+    /// A short hash that is independent of the row's number, used to recognise moved rows.
     pub mark: [u8; 8],
 }
 
-/// What came of it.
+/// The result of verifying a journal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Verdict {
-    /// Rows that were read.
+    /// Number of rows read.
     pub rows: u64,
-    /// Rows up to this one have left the disk; their leaves were read.
+    /// Rows up to this number have been archived, so only their leaf hashes were checked.
     pub archived: u64,
-    /// By their first rows.
+    /// Discrepancies, ordered by first row. Those revealed by a witness come last.
     pub findings: Vec<Finding>,
-    /// Rows that tell of a restore, and their times.
+    /// Numbers and times of the rows that record a restore.
     #[serde(serialize_with = "numbers")]
     pub restores: Vec<(u64, UnixMillis)>,
 }
@@ -78,33 +78,34 @@ fn numbers<S: serde::Serializer>(rows: &[(u64, UnixMillis)], to: S) -> Result<S:
     to.collect_seq(rows.iter().map(|(n, _)| n))
 }
 
-/// On its way through a journal.
+/// The state of a journal verification in progress.
 #[derive(Debug)]
 pub struct Verifier {
-    /// Over the leaves as they are stored; `None` after one that nothing tells.
+    /// The Merkle frontier of the stored leaves. `None` after a leaf that is missing entirely.
     frontier: Option<Frontier>,
-    /// Rows that the tree has.
+    /// Number of rows in the stored Merkle tree.
     size: u64,
     life: UnixMillis,
-    /// Heads that are still ahead, the nearest last, each with who has it.
+    /// Signed tree heads not yet reached, each with its holder. The next one is last.
     heads: Vec<(Head, String)>,
-    /// The last number, and the last under which there was anything.
+    /// The last row number processed (`at`), and the last that had a row or leaf (`end`).
     at: u64,
     end: u64,
     was_sound: bool,
-    /// Numbers that do not have their row: its mark, and whether another one is there.
+    /// Row numbers whose original row is missing: its short hash, and whether another row is in its place.
     wanted: BTreeMap<u64, ([u8; 8], bool)>,
-    /// Where rows are that do not belong there, by their marks.
+    /// Current numbers of possibly misplaced rows, keyed by short hash.
     strays: HashMap<[u8; 8], u64>,
-    /// Rows that tell of a restore.
+    /// Numbers and times of the rows that record a restore.
     restores: Vec<(u64, UnixMillis)>,
-    /// Up to where the journal itself says that rows were archived.
+    /// The last archived row according to the journal's own archive events.
     told: u64,
     verdict: Verdict,
 }
 
 impl Verifier {
-    /// For the rows after `before`, of a gateway whose own head this is; `heads`: what others have.
+    /// Creates a verifier for the rows after `before`. `own` is the gateway's tree head, and `heads` are held by
+    /// witnesses.
     #[must_use]
     pub fn new(before: Frontier, own: &Head, mut heads: Vec<(Head, String)>) -> Self {
         heads.retain(|(head, _)| head.size > 0);
@@ -128,13 +129,14 @@ impl Verifier {
         judge
     }
 
-    /// With the rows that told of a restore and have left the disk.
+    /// Supplies the restore events whose journal rows have been archived.
     #[must_use]
     pub fn after(self, restores: Vec<(u64, UnixMillis)>) -> Self {
         Self { restores, ..self }
     }
 
-    /// Takes the next number, which is higher than the last. `kept`: what files say of it, each with the life that it is of.
+    /// Verifies the next row, in ascending order. `kept` holds its hashes from exported files, each with the file's
+    /// incarnation.
     pub fn take(&mut self, place: &AuditSlot, archived: u64, kept: &[(UnixMillis, Was)]) {
         let AuditSlot { n, row, .. } = place;
         let n = *n;
@@ -157,7 +159,7 @@ impl Verifier {
         let kept = kept.iter().find(|(life, _)| self.restored_after(*life).is_none()).map(|(_, was)| *was);
         let is = is.or_else(|| planted.filter(|_| n <= archived));
         let was = kept.or(planted).or(is);
-        // The row before may be why this one does not go on from it.
+        // A broken chain link counts against this row only if the previous row was intact.
         let is_sound = is.is_some_and(|is| was.is_some_and(|was| was.leaf == is.leaf))
             && !place.is_altered
             && !(place.is_unlinked && self.was_sound);
@@ -165,13 +167,13 @@ impl Verifier {
         if !is_sound {
             self.wanted.insert(n, (was.map(|was| was.mark).unwrap_or_default(), is.is_some()));
         }
-        // Beyond all that is known to have been, any row may be one that has gone there.
+        // Any row that no exported file covers may be a missing row that was moved here.
         if let Some(is) = is.filter(|_| !is_sound || kept.is_none() && !self.wanted.is_empty()) {
             self.strays.insert(is.mark, n);
         }
     }
 
-    /// All was taken.
+    /// Returns the result once all rows have been processed.
     #[must_use]
     pub fn finish(mut self) -> Verdict {
         for (head, witness) in std::mem::take(&mut self.heads) {
@@ -190,7 +192,7 @@ impl Verifier {
             let has_own = has_row && !taken.contains_key(&n);
             match moved.get(&n) {
                 Some(to) => self.find(What::Moved, n, n, Some(*to)),
-                // A head says it; or nothing was ever here but a row that has come from elsewhere.
+                // Skip truncation, which a signed head reports, and numbers that only ever held a moved row.
                 None if n > self.end || !has_own && has_row && self.strays.get(&mark) == Some(&n) => {}
                 None => self.find(if has_own { What::Changed } else { What::Removed }, n, n, None),
             }
@@ -199,7 +201,7 @@ impl Verifier {
         Verdict { restores: self.restores, ..self.verdict }
     }
 
-    /// What the journal says of itself.
+    /// Collects restore and archive events from a journal row.
     fn read(&mut self, n: u64, row: &audit::Row) {
         if !["{\"event\":\"restored\"", "{\"event\":\"audit\""].iter().any(|told| row.text.starts_with(told))
         {
@@ -214,7 +216,8 @@ impl Verifier {
         }
     }
 
-    /// The first row that a restore wrote after this life began: from there on, a head of that life has other rows.
+    /// Returns the first restore row after the given incarnation began. From that row on, the incarnation's tree heads
+    /// legitimately differ.
     fn restored_after(&self, life: UnixMillis) -> Option<u64> {
         let mut passed = self.restores.iter().filter(|(n, _)| *n <= self.at);
         passed.find(|(_, time)| life < self.life && *time > life).map(|(n, _)| *n)
@@ -224,7 +227,7 @@ impl Verifier {
         if let (Some(frontier), Some(Was { leaf, .. })) = (&mut self.frontier, leaf) {
             let is_wrong = frontier.push(leaf).as_flattened() != place.hashes;
             let is_checked = place.n <= self.size;
-            // One wrong leaf makes all above it wrong.
+            // Report only the first mismatch, because one wrong leaf invalidates all its ancestors.
             if is_wrong && is_checked {
                 self.size = 0;
                 self.find(What::Tree, place.n, place.n, None);
@@ -265,7 +268,7 @@ impl Verifier {
     }
 }
 
-/// The same for a file, whose lines have the leaves and nothing above them.
+/// Verification of an exported file, which has leaf hashes but no inner tree nodes.
 impl Verifier {
     pub(super) fn of_file(before: Frontier, head: &Head, mut heads: Vec<(Head, String)>) -> Self {
         heads.push((head.clone(), "the file's last line".to_owned()));

@@ -1,4 +1,4 @@
-//! A record as NDJSON, the form of FHIR's bulk data: a resource a line, each after those to which it refers.
+//! Exports a patient record as NDJSON, FHIR's bulk data format: one resource per line, after those it references.
 
 use std::{collections::BTreeMap, io, io::Write};
 
@@ -10,12 +10,12 @@ use crate::{
     record::{Entry, Writer},
 };
 
-/// Writes the resources of a record.
+/// Writes a patient record as FHIR resources.
 #[derive(Debug)]
 pub struct Resources<W> {
     to: W,
     patient: String,
-    /// A device that was paired twice is one resource.
+    /// Device resources by id, so that a device paired twice is written once.
     devices: BTreeMap<String, Value>,
     hours: Hours,
 }
@@ -40,7 +40,7 @@ impl<W: Write> Writer for Resources<W> {
                 line(&resources::patient(person))
             }
             Entry::Device { device: Some(device), name, until, .. } => {
-                // What it is to others now is no part of this record.
+                // Omit the current status and wearer of a device that this patient no longer uses.
                 let is_theirs = until.is_none().then_some(true);
                 let wearer = is_theirs.map(|_| patient.as_str());
                 devices.insert(device.clone(), resources::device(device, name.as_deref(), is_theirs, wearer));

@@ -1,5 +1,5 @@
-//! Samples as SampledData, for each device, sign and hour. SampledData has one period and no times, so a series ends where the next
-//! value would not stand at its time: at another interval, a clock that was set, a device that sends when it likes.
+//! Groups samples into FHIR `SampledData` series by device, vital sign and hour. `SampledData` has a fixed period and
+//! no timestamps, so a series ends when the interval changes, the clock is adjusted or a device sends irregularly.
 
 use std::{collections::BTreeMap, fmt::Write, io};
 
@@ -16,17 +16,19 @@ use super::{
 };
 
 const HOUR: u64 = 3_600_000;
-/// Values that wait for the end of their hour, some 15 MB, and their series. With more, all are written early.
+/// Limits on the values (about 15 MB) and series buffered until their hour ends. Reaching either flushes all series
+/// early.
 const VALUES: usize = 200_000;
 const SERIES: usize = 512;
-/// A value stands at most so many milliseconds from its time, and at most a quarter of the period.
+/// Maximum timing error of a value in a series, in milliseconds. It is also limited to a quarter of the period.
 const OFF: f64 = 1_000.0;
-/// Most places from one value to the next.
+/// Maximum gap between two values of a series, in sampling periods.
 const GAP: f64 = 3_600.0;
-/// The longest sampling interval with its tolerance, in milliseconds. A rhythm is not assumed to last across more.
+/// The longest sampling interval plus tolerance, in milliseconds. A heart rhythm is not assumed to continue across a
+/// longer gap.
 const RHYTHM_GAP: u64 = 301_000;
 
-/// What all values of a series have in common.
+/// The attributes shared by all values of a series.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Series {
     device: DeviceId,
@@ -43,10 +45,10 @@ struct Point {
     cells: Cells,
 }
 
-/// What is given each Observation.
+/// Callback that receives each finished Observation.
 type Each<'a> = &'a mut dyn FnMut(&Value) -> io::Result<()>;
 
-/// The hours that have begun.
+/// Buffers the series whose hour is not yet complete.
 #[derive(Debug, Default)]
 pub(super) struct Hours {
     open: BTreeMap<Series, Vec<Point>>,
@@ -89,7 +91,7 @@ impl Series {
         points.sort_by_key(|point| point.time);
         let mut rest = points.as_slice();
         while let Some(&Point { time, cursor, part, cells }) = rest.first() {
-            // SampledData holds only numbers: a rhythm is one Observation for as long as it lasts without a gap.
+            // SampledData holds only numbers, so each uninterrupted run of a heart rhythm becomes one Observation.
             let is_rhythm = self.sign.is_rhythm();
             let same = is_rhythm.then(|| rest.chunk_by(|a, b| a.cells == b.cells).next()).flatten();
             let (period, mut places) = grid(same.unwrap_or(rest));
@@ -157,8 +159,9 @@ impl Series {
     }
 }
 
-/// A period in milliseconds, and the places of as many of the first points as stand at their times with it: at least one.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a step is 1 to GAP")]
+/// Fits as many leading points as possible (at least one) to a regular grid. Returns the period in milliseconds and
+/// each point's grid index.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "each step is between 1 and GAP")]
 fn grid(points: &[Point]) -> (f64, Vec<usize>) {
     let since = |first: usize, at: usize| Some((points.get(at)?.time - points.get(first)?.time) as f64);
     let gap = |at: usize| since(at - 1, at);
@@ -166,13 +169,13 @@ fn grid(points: &[Point]) -> (f64, Vec<usize>) {
     gaps.sort_by(f64::total_cmp);
     let usual = gaps.get(gaps.len().saturating_sub(1) / 2).copied().unwrap_or_default().max(1.0);
     let off = OFF.min(usual / 4.0);
-    // The periods with which all so far stand at their times.
+    // `low..=high` is the range of periods that fits all points so far.
     let (mut places, mut place, mut low, mut high) = (vec![0], 0.0_f64, 0.0_f64, f64::MAX);
     while let Some((last, time)) = gap(places.len()).zip(since(0, places.len())) {
         let period = if places.len() > gaps.len() { (time - last) / place } else { usual };
         let (next, step) = ((last / period).round(), |at| Some((gap(at)? / period).round()));
         let is_other_interval = next > 1.0 && (1..=2).all(|on| step(places.len() + on) == Some(next));
-        // A clock that was set is no lost sample, though some other period would fit.
+        // Do not mistake a clock adjustment for lost samples, even if another period would fit.
         let is_off_beat = (last - next * period).abs() > off * (1.0 + next / place.max(1.0));
         place += next;
         let (from, to) = (low.max((time - off) / place), high.min((time + off) / place));

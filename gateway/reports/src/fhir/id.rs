@@ -1,15 +1,18 @@
-//! Ids: at most 64 letters, digits, `-` and `.`. That of an Observation or a Communication says whose it is and where it lies, so
-//! that who may read it is known before it is looked for. They are a promise: other systems keep them.
+//! FHIR resource ids: at most 64 letters, digits, `-` and `.`. An Observation or Communication id encodes its patient
+//! and position, so access can be checked before the lookup. The format must stay stable, because other systems store
+//! these ids.
 
 use std::fmt;
 
 use protocol::id::PatientId;
 use serde_json::{Value, json};
 
-/// What a patient's id may have between letters and digits. FHIR knows no `_`, and `.` separates here.
+/// Punctuation allowed in patient ids. It needs encoding, because FHIR forbids `_` and resource ids use `.` as a
+/// separator.
 const MARKS: [char; 3] = ['-', '_', '.'];
 
-/// `P001` stays. Each mark is written as `-`; if one was another, a number behind a `.` says which: `patient_1` is `patient-1.1`.
+/// Converts a patient id to a FHIR id. All punctuation becomes `-`, and a suffix encodes the original characters if
+/// they differ: `P001` is unchanged, and `patient_1` becomes `patient-1.1`.
 pub(crate) fn of_patient(patient: &str) -> String {
     let marks = patient.chars().rev().filter_map(|letter| MARKS.iter().position(|mark| *mark == letter));
     match marks.fold(0_u64, |which, mark| which.wrapping_mul(3).wrapping_add(mark as u64)) {
@@ -18,7 +21,7 @@ pub(crate) fn of_patient(patient: &str) -> String {
     }
 }
 
-/// Whose id that is.
+/// Converts a FHIR id back to the patient id.
 pub(crate) fn patient(id: &str) -> Option<PatientId> {
     let (plain, which) = id.split_once('.').unwrap_or((id, "0"));
     let mut which = u64::from_str_radix(which, 36).ok()?;
@@ -37,27 +40,27 @@ pub(crate) fn reference(patient: &str) -> Value {
     json!({ "reference": format!("Patient/{}", of_patient(patient)) })
 }
 
-/// What a resource is made of: a letter of its id.
+/// Letters that identify the kind of source data in a resource id.
 pub const ALERT: char = 'a';
 pub const ECG: char = 'e';
 pub(super) const HOUR: char = 'h';
 pub const SAMPLE: char = 's';
 pub const TYPED: char = 't';
 
-/// Where a resource stands among those of its patient. Pages go from the highest down; nothing that is stored changes its place.
+/// A resource's stable sort position among its patient's resources. Search results are paged in descending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// In milliseconds since 1970.
+    /// The resource's time in Unix milliseconds.
     pub time: u64,
     pub source: char,
-    /// Of the sample, the row or the alarm.
+    /// Number of the source sample, row or alarm.
     pub number: u64,
-    /// Which of the resources that are made of it.
+    /// Index among the resources derived from the same source.
     pub part: u64,
 }
 
 impl Place {
-    /// Above all of earlier times, and below all of this one.
+    /// The position after all earlier resources and before all resources at `time`.
     pub const fn at(time: u64) -> Self {
         Self { time, source: '0', number: 0, part: 0 }
     }
@@ -74,7 +77,7 @@ impl Place {
         (source.is_ascii_alphanumeric() && place.to_string() == text).then_some(place)
     }
 
-    /// Whose, and where.
+    /// Parses a resource id into its patient and position.
     pub fn of_id(id: &str) -> Option<(PatientId, Self)> {
         let (whose, place) = id.rsplit_once('.')?;
         Some((patient(whose)?, Self::read(place)?))
@@ -87,7 +90,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// A number to the base 36.
+/// Displays a number in base 36.
 struct Short(u64);
 
 impl fmt::Display for Short {

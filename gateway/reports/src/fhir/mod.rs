@@ -1,13 +1,13 @@
-//! What the gateway knows, as resources of FHIR R4: values for `web::fhir`, which serves them, and for an export. It knows neither
-//! tables nor sockets.
+//! Converts gateway data to FHIR R4 resources, for `web::fhir` and for exports. It accesses neither the database nor
+//! the network.
 //!
-//! | for | file |
+//! | topic | module |
 //! |---|---|
-//! | ids, and the order of pages | `id` |
+//! | ids and paging order | `id` |
 //! | Observation | `observation` |
 //! | Patient, Device, Communication, AuditEvent, OperationOutcome | `resources` |
-//! | what can be searched for, and the CapabilityStatement that says so | `query` |
-//! | an export; its samples by the hour | `file`, `hours` |
+//! | search parameters and the CapabilityStatement | `query` |
+//! | exports, with samples grouped by hour | `file`, `hours` |
 
 mod file;
 mod hours;
@@ -22,28 +22,28 @@ use serde_json::{Value, json};
 
 pub use self::file::Resources;
 
-/// Systems of codes.
+/// URIs of the coding systems used in resources.
 const LOINC: &str = "http://loinc.org";
 const MDC: &str = "urn:iso:std:iso:11073:10101";
 const OWN: &str = "urn:vitalward:code";
-/// The last millisecond that is written as a date: 9999-12-30.
+/// The latest Unix time, in milliseconds, that is formatted as a date: 9999-12-30.
 pub const LAST: u64 = 253_402_128_000_000;
 
 fn instant(ms: u64) -> String {
     rfc3339(UnixMillis(ms.min(LAST)))
 }
 
-/// Of a time in RFC 3339.
+/// Parses an RFC 3339 time into Unix milliseconds.
 fn millis(time: &str) -> Option<u64> {
     gateway_model::time::parsed(time).map(|time| time.0)
 }
 
-/// A code of one of HL7's own systems.
+/// Builds a Coding from one of HL7's own code systems.
 fn hl7(system: &str, code: &str) -> Value {
     json!({ "system": format!("http://terminology.hl7.org/CodeSystem/{system}"), "code": code })
 }
 
-/// Without what FHIR forbids: null, whatever is empty, and control characters.
+/// Removes what FHIR forbids from a resource: nulls, empty values and control characters.
 fn tidy(mut resource: Value) -> Value {
     fn is_kept(value: &mut Value) -> bool {
         match value {
@@ -70,7 +70,7 @@ fn tidy(mut resource: Value) -> Value {
     resource
 }
 
-/// The fields of both objects.
+/// Merges the fields of two JSON objects.
 fn joined(mut one: Value, other: Value) -> Value {
     if let (Value::Object(one), Value::Object(other)) = (&mut one, other) {
         one.extend(other);

@@ -1,4 +1,4 @@
-//! Observations: what a device measured, what somebody typed, and the ECG of an alarm.
+//! FHIR Observations for device measurements, manually entered observations and alarm ECGs.
 
 use gateway_model::{news2::Consciousness, observation::Observation, view::EcgView};
 use gateway_store::vitals::StoredSample;
@@ -11,14 +11,15 @@ use serde_json::{Value, json};
 
 use super::{LAST, LOINC, MDC, OWN, hl7, id, id::Place, instant, joined, millis, tidy};
 
-/// MDC_PRESS_BLD_NONINV, and its components with their LOINC codes. The profile wants the first two.
+/// Blood pressure (`MDC_PRESS_BLD_NONINV`) and its components' LOINC codes. The FHIR profile requires systolic and
+/// diastolic.
 const PRESSURE: Code = Code::Mdc(150_020);
 const PRESSURES: [(KnownQuantity, &str); 3] = [
     (KnownQuantity::SYSTOLIC, "8480-6"),
     (KnownQuantity::DIASTOLIC, "8462-4"),
     (KnownQuantity::MEAN_PRESSURE, "8478-0"),
 ];
-/// Vital signs that have a profile, with the LOINC code that it wants first.
+/// Vital signs that have a FHIR profile, with their LOINC codes. The code that the profile requires comes first.
 const PROFILES: [(KnownQuantity, &str, &[&str]); 5] = [
     (KnownQuantity::HEART_RATE, "heartrate", &["8867-4"]),
     (KnownQuantity::PULSE_RATE, "heartrate", &["8867-4"]),
@@ -28,21 +29,21 @@ const PROFILES: [(KnownQuantity, &str, &[&str]); 5] = [
 ];
 /// LOINC: heart rate rhythm.
 const RHYTHM: &[&str] = &["8884-9"];
-/// MDC_ECG_ELEC_POTL: devices do not say which lead it is.
+/// `MDC_ECG_ELEC_POTL`, the generic ECG code, because devices do not report the lead.
 const ECG: &str = "131328";
-/// Level of responsiveness.
+/// LOINC: level of responsiveness.
 const AWAKE: &str = "67775-7";
-/// Codes and categories that no sample has.
+/// Codes and categories that never occur in device samples, so a search for them can skip samples.
 pub(super) const OF_NO_SAMPLE: [&str; 6] = [ECG, AWAKE, "NEWS2", "on-oxygen", "survey", "procedure"];
 
-/// What an Observation is of: a quantity, or the blood pressure.
+/// The quantity that an Observation measures. Blood pressure combines three quantities.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sign {
     code: Code,
     unit: String,
 }
 
-/// What a sample has of a sign; only the blood pressure uses more than the first.
+/// A sample's values for one vital sign. Only blood pressure uses more than the first.
 pub(super) type Cells = [Option<Cell>; 3];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +58,7 @@ impl Cell {
     fn of(quantity: &Quantity) -> Self {
         if let Some(rhythm) = Rhythm::of(std::slice::from_ref(quantity)) {
             return match rhythm {
-                // This marks an unconfirmed heartbeat, and says nothing about perfusion.
+                // For a rhythm, this reason code means an unconfirmed heartbeat, not low perfusion.
                 Err(Reason::LOW_PERFUSION) => Self::Missing(Reason::LOW_QUALITY),
                 other => other.map_or_else(Self::Missing, Self::Rhythm),
             };
@@ -84,7 +85,7 @@ impl Cell {
     }
 }
 
-/// A rhythm by name, and in SNOMED CT where that has a matching concept.
+/// Codes a heart rhythm by name, and in SNOMED CT where a matching concept exists.
 fn finding(rhythm: Rhythm) -> Value {
     let snomed = match rhythm {
         Rhythm::ATRIAL_FIBRILLATION => Some("49436004"),
@@ -100,7 +101,7 @@ fn finding(rhythm: Rhythm) -> Value {
     json!({ "coding": [{ "system": "urn:vitalward:rhythm", "code": name.replace(' ', "-") }, snomed], "text": name })
 }
 
-/// The signs of a sample, each with the place of its first quantity.
+/// Groups a sample's quantities into vital signs, each with the index of its first quantity.
 pub(super) fn signs(quantities: &[Quantity]) -> Vec<(u64, Sign, Cells)> {
     let (mut signs, mut pressure) = (Vec::with_capacity(quantities.len()), None::<(u64, Cells)>);
     for (part, quantity) in (0..).zip(quantities) {
@@ -130,14 +131,15 @@ impl Sign {
         &self.unit
     }
 
-    /// In another unit than its own, a quantity is no vital sign of the profiles.
+    /// Returns the sign's FHIR profile and LOINC codes. A quantity in a non-standard unit has no profile.
     fn profile(&self) -> Option<(&'static str, &'static [&'static str])> {
         let found = PROFILES.iter().find(|(known, ..)| self.code == known.code && self.unit == known.unit);
         let found = found.map(|(_, profile, codes)| (*profile, *codes));
         found.or_else(|| (*self == Self::pressure()).then_some(("bp", &["85354-9"])))
     }
 
-    /// Its `code` and `category`. What a person typed has none of the codes that name a device's method.
+    /// Builds an Observation's `code` and `category`. Manual entries omit codes that imply a device's measurement
+    /// method.
     pub fn head(&self, is_typed: bool) -> Value {
         let (profile, loinc) = self.profile().unzip();
         let name = match KnownQuantity::of(&self.code) {
@@ -155,7 +157,8 @@ impl Sign {
         json!({ "code": { "coding": coding, "text": name }, "category": profile.map(|_| category("vital-signs")) })
     }
 
-    /// Its head with its values. The profile of a single sign has no room for a series.
+    /// Builds an Observation with its values. A series uses the generic `vitalsigns` profile, because the specific
+    /// profiles allow only single values.
     pub(super) fn body(&self, values: [Option<Value>; 3], origin: &Origin<'_>) -> Value {
         let is_typed = origin.place.source == id::TYPED;
         let profile = self.profile().map(|(profile, _)| {
@@ -189,12 +192,12 @@ impl Sign {
     }
 }
 
-/// Whose an Observation is, of when, and from where.
+/// An Observation's patient, time and source.
 #[derive(Debug, Clone)]
 pub(super) struct Origin<'a> {
     pub(super) patient: &'a str,
     pub(super) place: Place,
-    /// When it was taken; of a series, its first and last value.
+    /// The measurement time. For a series, the times of its first and last values.
     pub(super) time: (u64, Option<u64>),
     pub(super) device: Option<String>,
     pub(super) is_simulated: bool,
@@ -215,7 +218,7 @@ impl<'a> Origin<'a> {
 
     fn frame(&self, profile: Option<String>) -> Value {
         let tag = |is: bool, code| is.then(|| json!({ "system": "urn:vitalward:tag", "code": code }));
-        // Not a period: R4's rule vs-1 is written so that validators refuse one.
+        // Use an extension instead of `effectivePeriod`, which validators reject under R4's rule vs-1.
         let last =
             self.time.1.map(|last| json!({ "url": "urn:vitalward:last", "valueDateTime": instant(last) }));
         json!({
@@ -234,12 +237,12 @@ impl<'a> Origin<'a> {
     }
 }
 
-/// When a sample was taken; when it came, if its device says a time that no calendar has.
+/// Returns a sample's measurement time, or its arrival time if the device's timestamp is out of range.
 pub(super) fn taken(stored: &StoredSample) -> u64 {
     Some(stored.taken().0).filter(|taken| *taken <= LAST).unwrap_or(stored.received.0)
 }
 
-/// The Observations of a sample that are wanted.
+/// Converts the signs of a sample that match `is_wanted` into Observations.
 pub fn of_sample(stored: &StoredSample, mut is_wanted: impl FnMut(&Sign) -> bool) -> Vec<(Place, Value)> {
     let wanted = signs(&stored.sample.quantities).into_iter().filter(|(_, sign, _)| is_wanted(sign));
     let made = wanted.map(|(part, sign, cells)| {
@@ -256,7 +259,7 @@ pub fn of_sample(stored: &StoredSample, mut is_wanted: impl FnMut(&Sign) -> bool
     made.collect()
 }
 
-/// What somebody typed, and the score that it gave.
+/// Converts manually entered observations and their NEWS2 score into FHIR Observations.
 pub fn typed(
     patient: &str,
     (time, number): (u64, u64),
@@ -282,10 +285,10 @@ pub fn typed(
         [typed.systolic, typed.diastolic, None].map(|one| value(one, KnownQuantity::SYSTOLIC.unit));
     let awake = Consciousness::ALL.iter().find(|(known, ..)| Some(*known) == typed.consciousness);
     let score = news2.map_or_else(
-        || absent("unknown", "a sign was missing, or the patient is a child"),
+        || absent("unknown", "a vital sign was missing, or the patient is a child"),
         |points| json!({ "valueQuantity": quantity(points.into(), "{score}") }),
     );
-    // A place in this list is a part of an id.
+    // Do not reorder this list: each index is part of a resource id.
     let all = [
         Some(survey(0, OWN, "NEWS2", "NEWS2", score)),
         vital(1, KnownQuantity::RESPIRATION, typed.respiration),
@@ -319,17 +322,17 @@ fn episode(patient: &str, place: Place, ecg: &EcgView) -> (Place, Value) {
     let value = if ecg.rate_hz > 0.0 {
         sampled(&ecg.unit, 1_000.0 / ecg.rate_hz, Some(ecg.scale), &data.collect::<Vec<_>>().join(" "))
     } else {
-        absent("error", "the device did not say how often it measured")
+        absent("error", "the device did not report its sampling rate")
     };
     let head = ecg_head();
     let wave = json!({
-        "note": [{ "text": format!("asked for when alarm {} {event}", place.number) }],
+        "note": [{ "text": format!("requested when alarm {} {event}", place.number) }],
         "component": [joined(json!({ "code": head.get("code") }), value)],
     });
     (place, tidy(joined(joined(origin.frame(None), head), wave)))
 }
 
-/// Its `code` and `category`.
+/// Builds the `code` and `category` of an ECG Observation.
 pub fn ecg_head() -> Value {
     json!({ "code": { "coding": [{ "system": MDC, "code": ECG }], "text": "ECG" }, "category": category("procedure") })
 }
@@ -347,7 +350,8 @@ fn category(code: &str) -> Value {
     json!([{ "coding": [hl7("observation-category", code)] }])
 }
 
-/// A device may send any text as its unit; only what can be one is said to be UCUM.
+/// Builds a FHIR Quantity. Devices may send any text as a unit, so only printable ASCII without spaces is labelled as
+/// UCUM.
 fn quantity(value: f64, unit: &str) -> Value {
     let (system, code) = is_code(unit).then_some(("http://unitsofmeasure.org", unit)).unzip();
     json!({ "value": number(value), "unit": unit, "system": system, "code": code })
@@ -357,7 +361,7 @@ fn is_code(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|letter| letter.is_ascii_graphic())
 }
 
-/// `72`, not `72.0`: in FHIR a digit says how exact a value is.
+/// Writes whole numbers as `72`, not `72.0`, because FHIR treats trailing digits as precision.
 fn number(value: f64) -> Value {
     value.to_string().parse::<i64>().map_or_else(|_| value.into(), Value::from)
 }

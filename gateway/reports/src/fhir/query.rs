@@ -1,4 +1,4 @@
-//! What can be searched for: one table of parameters, by which a search is read and the CapabilityStatement is written.
+//! FHIR search parameters. One table drives both query parsing and the `CapabilityStatement`.
 
 use std::ops::Range;
 
@@ -9,41 +9,41 @@ use serde_json::{Value, json};
 
 use super::{id, id::Place, observation::OF_NO_SAMPLE, resources::PATIENTS};
 
-/// Resources of a page, if nobody says; and at most.
+/// Default and maximum number of resources per page.
 const COUNT: usize = 100;
 const MOST: usize = 1_000;
-/// Parameters of a search, and the bytes of each.
+/// Maximum number of search parameters, and maximum bytes per parameter.
 const PARAMETERS: usize = 32;
 const LONGEST: usize = 1_000;
 
-/// A search.
+/// A parsed FHIR search.
 #[derive(Debug, Clone)]
 pub struct Query {
-    /// Whom it is about, by the gateway's id.
+    /// The gateway's id of the patient to search for.
     pub patient: Option<String>,
     pub id: Option<String>,
-    /// In milliseconds since 1970. It is empty if nothing can fit.
+    /// The time range to search, in Unix milliseconds. Empty if nothing can match.
     pub span: Range<u64>,
-    /// Of each of these fields, one of the tokens must be there.
+    /// Token filters: each named field must match at least one of its tokens.
     tokens: Vec<(String, Vec<String>)>,
-    /// `device:missing`: whether only what names no device is wanted, or only what does.
+    /// The `device:missing` filter: true selects resources without a device, false those with one.
     no_device: Option<bool>,
     pub count: usize,
-    /// Where the last page ended.
+    /// Paging cursor: where the previous page ended.
     pub page: Option<String>,
-    /// The parameters that count, and the names of those that are unknown.
+    /// The search parameters that were applied. `ignored` names the unknown ones.
     pub used: Vec<(String, String)>,
     pub ignored: Vec<String>,
 }
 
 impl Query {
-    /// The error is a sentence for who asked.
+    /// Parses the parameters of a FHIR search.
     ///
     /// # Errors
-    /// If a search parameter is invalid.
+    /// A message for the client if a parameter is invalid.
     pub fn read(kind: Kind, parameters: &[(String, String)]) -> Result<Self, String> {
         if parameters.len() > PARAMETERS || parameters.iter().any(|(a, b)| a.len() + b.len() > LONGEST) {
-            return Err(format!("a search has at most {PARAMETERS} parameters of {LONGEST} bytes"));
+            return Err(format!("a search may have at most {PARAMETERS} parameters of {LONGEST} bytes each"));
         }
         let mut query = Self {
             patient: None,
@@ -66,14 +66,14 @@ impl Query {
         Ok(query)
     }
 
-    /// Whether the parameter is known.
+    /// Applies one search parameter, and returns whether it is supported.
     fn take(&mut self, kind: Kind, name: &str, value: &str) -> Result<bool, String> {
         let of_kind = |name| kind.parameters().iter().find(|(known, _)| *known == name).map(|(_, is)| *is);
         let one = || if value.contains(',') { Err(format!("{name} takes one value")) } else { Ok(value) };
         match (name, of_kind(name)) {
             ("_format", _) => {}
             ("_count", _) => {
-                let count: usize = value.parse().map_err(|_| format!("_count is a number up to {MOST}"))?;
+                let count: usize = value.parse().map_err(|_| format!("_count must be a number up to {MOST}"))?;
                 self.count = count.min(MOST);
             }
             ("_page", _) => self.page = Some(value.into()),
@@ -92,7 +92,7 @@ impl Query {
                 }
             }
             ("device:missing", _) if kind == Kind::Observation => {
-                self.no_device = Some(value.parse().map_err(|_| "device:missing is true or false")?);
+                self.no_device = Some(value.parse().map_err(|_| "device:missing must be true or false")?);
             }
             ("identifier", Some(_)) => {
                 let (system, id) = one()?.split_once('|').unwrap_or((PATIENTS, value));
@@ -103,20 +103,20 @@ impl Query {
             (_, Some("token")) => self.tokens.push((name.into(), value.split(',').map(Into::into).collect())),
             (_, Some(_)) => {
                 let span = span(value).ok_or_else(|| {
-                    format!("{name} is one date such as ge2026-12-20 or lt2026-12-20T14:00:00Z, after eq, ge, gt, le, lt, sa or eb")
+                    format!("{name} must be one date, such as ge2026-12-20 or lt2026-12-20T14:00:00Z; the supported prefixes are eq, ge, gt, le, lt, sa and eb")
                 })?;
                 self.span = self.span.start.max(span.start)..self.span.end.min(span.end);
             }
-            // To ignore these would give more than was asked for, and FHIR forbids it.
+            // Ignoring modifiers or chains would return more than was requested, which FHIR forbids.
             _ if name
                 .split_once([':', '.'])
                 .is_some_and(|(bare, _)| bare == "_id" || of_kind(bare).is_some()) =>
             {
                 return Err(format!("{name}: modifiers and chains are not supported; leave it out"));
             }
-            // Who looks for a name and gets everybody may take the wrong one.
+            // Ignoring a name filter would return all patients, and the client might pick the wrong one.
             _ if kind == Kind::Patient && !name.starts_with('_') => {
-                return Err(format!("a patient is not found by {name}; search by identifier or _id"));
+                return Err(format!("patients cannot be searched by {name}; search by identifier or _id"));
             }
             _ => return Ok(false),
         }
@@ -125,11 +125,11 @@ impl Query {
 
     fn refer(&mut self, reference: &str) {
         let id = reference.rsplit_once("Patient/").map_or(reference, |(_, id)| id);
-        // People also type the id that the gateway shows.
+        // Accept the gateway's own patient id as well as the FHIR id.
         self.about(id::patient(id).or_else(|| id.parse().ok()));
     }
 
-    /// Nothing is of nobody, or of two patients.
+    /// Restricts the search to one patient. An invalid id, or two different patients, matches nothing.
     fn about(&mut self, patient: Option<PatientId>) {
         let patient = patient.map(|id| id.to_string());
         if patient.is_none() || self.patient.is_some() && self.patient != patient {
@@ -138,7 +138,7 @@ impl Query {
         self.patient = self.patient.take().or(patient);
     }
 
-    /// Whether a resource has the codes that are asked for.
+    /// Whether a resource matches all token filters.
     pub fn has_codes(&self, resource: &Value) -> bool {
         self.tokens.iter().all(|(field, tokens)| {
             resource.get(field).is_some_and(|coded| tokens.iter().any(|token| has(coded, token)))
@@ -151,12 +151,12 @@ impl Query {
             && self.id.as_deref().is_none_or(|id| resource.get("id").is_some_and(|its| its == id))
     }
 
-    /// Whether it asks for some codes only.
+    /// Whether the search filters by code or another token.
     pub const fn is_narrow(&self) -> bool {
         !self.tokens.is_empty()
     }
 
-    /// Whether samples need be looked at.
+    /// Whether device samples can match this search.
     pub fn wants_samples(&self) -> bool {
         let is_other =
             |token: &String| token.rsplit('|').next().is_some_and(|code| OF_NO_SAMPLE.contains(&code));
@@ -164,7 +164,7 @@ impl Query {
     }
 }
 
-/// Whether codings, or concepts of them, have `code`, `system|code` or `system|`.
+/// Whether any coding in `coded` matches a token of the form `code`, `system|code` or `system|`.
 fn has(coded: &Value, token: &str) -> bool {
     if let Some(all) = coded.get("coding").unwrap_or(coded).as_array() {
         return all.iter().any(|one| has(one, token));
@@ -176,12 +176,12 @@ fn has(coded: &Value, token: &str) -> bool {
     }
 }
 
-/// The times that a date with its prefix allows. A date stands for all of its year, month, day, minute or second; without a zone, in the
-/// gateway's.
+/// Parses a FHIR date parameter into a time range. A date covers its whole year, month, day, minute or second, and
+/// defaults to the gateway's time zone.
 fn span(value: &str) -> Option<Range<u64>> {
     let has_prefix = value.starts_with(|letter: char| letter.is_ascii_lowercase());
     let (prefix, date) = if has_prefix { value.split_at_checked(2)? } else { ("eq", value) };
-    // A `+` that was not escaped has become a blank.
+    // URL decoding turns an unescaped `+` in the zone offset into a space.
     let date = date.replace(' ', "+");
     let zone = date.get(10..).and_then(|time| time.find(['Z', '+', '-'])).map(|at| at + 10);
     let (rest, length) = match zone.unwrap_or(date.len()) {
@@ -211,7 +211,7 @@ fn span(value: &str) -> Option<Range<u64>> {
     })
 }
 
-/// The CapabilityStatement of the gateway at this address. It says nothing of the ward.
+/// Builds the `CapabilityStatement` for the gateway at `base`. It contains no ward data.
 pub fn capabilities(base: &str) -> Value {
     let resources = Kind::ALL.map(|kind| {
         let parameters = [("_id", "token")].iter().chain(kind.parameters());
@@ -223,7 +223,7 @@ pub fn capabilities(base: &str) -> Value {
             "searchParam": parameters.map(|(name, is)| json!({ "name": name, "type": is })).collect::<Vec<_>>(),
         })
     });
-    let security = "Authorization: Bearer, with a token of: gateway token create --role nurse --expires 30d";
+    let security = "Send a token as Authorization: Bearer. To create one: gateway token create --role nurse --expires 30d";
     json!({
         "resourceType": "CapabilityStatement",
         "status": "active",
@@ -238,7 +238,8 @@ pub fn capabilities(base: &str) -> Value {
 }
 
 impl Query {
-    /// The first of these, each of which has the `_page` that goes on after it; `end`: the one that goes on after all.
+    /// Returns the first page of matching resources. Each comes with the `_page` cursor that resumes after it; `end`
+    /// resumes after all of them.
     pub fn paginate(&self, all: impl Iterator<Item = (String, Value)>, end: Option<String>) -> FhirPage {
         let mut page: Vec<_> = all.filter(|(_, one)| self.fits(one)).take(self.count + 1).collect();
         let has_more = page.len() > self.count;

@@ -1,4 +1,4 @@
-//! Patient, Device, Communication, AuditEvent and OperationOutcome.
+//! Builds the FHIR resources `Patient`, `Device`, `Communication`, `AuditEvent` and `OperationOutcome`.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{hl7, id, id::Place, instant, tidy};
 use crate::record::Entry;
 
-/// The system of a patient's id as the gateway writes it.
+/// The FHIR identifier system for the gateway's own patient ids.
 pub(super) const PATIENTS: &str = "urn:vitalward:patient";
 const URI: &str = "urn:ietf:rfc:3986";
 
@@ -25,7 +25,7 @@ pub fn patient(person: &PersonView) -> Value {
     }))
 }
 
-/// `is_paired`: `None` if that is not known.
+/// Builds a FHIR Device. `is_paired` is `None` if the pairing status is unknown.
 pub fn device(uuid: &str, name: Option<&str>, is_paired: Option<bool>, wearer: Option<&str>) -> Value {
     tidy(json!({
         "resourceType": "Device",
@@ -37,12 +37,13 @@ pub fn device(uuid: &str, name: Option<&str>, is_paired: Option<bool>, wearer: O
     }))
 }
 
-/// Of an [`Entry::Alert`], as it went to this patient. It is completed when their computer has signed that it is there.
+/// Converts an [`Entry::Alert`] into a Communication to this patient. It is `completed` once the patient client has
+/// signed a receipt.
 pub fn communication(patient: &str, entry: &Entry) -> Option<(Place, Value)> {
     let Entry::Alert { alert, time, emergency, text, cancels, delivered, read, .. } = entry else {
         return None;
     };
-    // Of two in one millisecond, the drawn ends of their ids differ.
+    // The random suffix of the id distinguishes alerts created in the same millisecond.
     let place = |alert: &str| {
         let number = u64::from_str_radix(alert.get(alert.len().checked_sub(8)?..)?, 16).ok()?;
         Some(Place { time: alert.parse::<AlertId>().ok()?.made().0, source: id::ALERT, number, part: 0 })
@@ -70,17 +71,18 @@ pub fn communication(patient: &str, entry: &Entry) -> Option<(Place, Value)> {
     Some((place, tidy(communication)))
 }
 
-/// A row of the journal. It goes by the names of fields, so that it also holds for happenings that are added later.
+/// Converts a journal row into an `AuditEvent`. Fields are looked up by name, so that new event types need no change
+/// here.
 pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
     let told = serde_json::to_value(&row.happening).unwrap_or_default();
     let text = |pointer| told.pointer(pointer).and_then(Value::as_str);
     let (event, step) = (text("/event").unwrap_or("unknown"), text("/step"));
     let gateway = json!({ "display": format!("Vitalward gateway {doctor}") });
-    // DICOM's "Application".
+    // DICOM code for the role "Application".
     let application =
         json!({ "coding": [{ "system": "http://dicom.nema.org/resources/ontology/DCM", "code": "110150" }] });
     let person = text("/by/person").or_else(|| text("/by")).or_else(|| text("/standing/by"));
-    // Such as the rota.
+    // An automatic actor, such as the rota, is not reported as a person.
     let (itself, person) = if text("/by/via") == Some("program") { (person, None) } else { (None, person) };
     let (browser, process) = (text("/by/via/browser"), told.pointer("/by/via/process"));
     let program = match (browser, process, itself.or_else(|| text("/client"))) {
@@ -123,7 +125,7 @@ pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
     }))
 }
 
-/// `issue`: a code of FHIR's issue types; `code`: the gateway's own.
+/// Builds an `OperationOutcome`. `issue` is a FHIR issue type, and `code` is the gateway's error code.
 pub fn outcome(issue: &str, said: &str, code: Option<&str>) -> Value {
     let coding = code.map(|code| json!({ "system": "urn:vitalward:refusal", "code": code }));
     let issue =

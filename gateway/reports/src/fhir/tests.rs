@@ -1,4 +1,4 @@
-//! Ids, dates, and series of samples that do not come as they should.
+//! Tests of FHIR ids, date searches and irregular sample series.
 
 use gateway_model::arguments::Kind;
 use gateway_store::vitals::StoredSample;
@@ -39,7 +39,7 @@ fn written(samples: impl IntoIterator<Item = StoredSample>) -> Vec<Value> {
     all
 }
 
-/// Of each series its period and how many places it has; of a single value `(0, 1)`.
+/// Returns the period and length of each exported series, or `(0, 1)` for a single value.
 fn shapes(times: impl IntoIterator<Item = u64>) -> Vec<(u64, usize)> {
     let shape = |one: &Value| {
         let data = &one["valueSampledData"];
@@ -49,7 +49,7 @@ fn shapes(times: impl IntoIterator<Item = u64>) -> Vec<(u64, usize)> {
 }
 
 #[test]
-fn a_series_ends_with_its_hour_its_interval_and_where_a_value_would_not_stand_at_its_time() {
+fn series_splits_on_hour_interval_change_or_clock_step() {
     assert_eq!(shapes((0..7_200).map(|at| at * 1_000 + at % 5 * 30)), [(1_000, 3_600); 2]);
     assert_eq!(shapes((0..3_000).map(|at| at * 1_001)), [(1_001, 3_000)]);
     let changing = (0..60).chain((60..600).step_by(60)).chain(600..660);
@@ -60,7 +60,7 @@ fn a_series_ends_with_its_hour_its_interval_and_where_a_value_would_not_stand_at
 }
 
 #[test]
-fn what_is_missing_is_an_e_with_its_reason_and_devices_do_not_mix() {
+fn missing_values_are_marked_with_reasons_per_device() {
     let known = KnownQuantity::SPO2;
     let readings = [(0, 975), (1, 0), (2, 1_400), (3, 980), (6, 990), (7, 990)].map(|(second, tenths)| {
         let reading =
@@ -78,7 +78,7 @@ fn what_is_missing_is_an_e_with_its_reason_and_devices_do_not_mix() {
 }
 
 #[test]
-fn a_wrong_unit_is_no_vital_sign_and_a_wild_time_is_no_date() {
+fn wrong_unit_and_out_of_range_time_are_not_trusted() {
     let rate = Quantity { unit: "Hz".into(), ..KnownQuantity::HEART_RATE.measured(72, 0) };
     let [(_, one)] = &observation::of_sample(&sample(u64::MAX, 1, vec![rate]), |_| true)[..] else {
         panic!()
@@ -88,7 +88,7 @@ fn a_wrong_unit_is_no_vital_sign_and_a_wild_time_is_no_date() {
 }
 
 #[test]
-fn an_id_is_one_of_fhir_and_says_whose_it_is() {
+fn ids_are_valid_fhir_and_encode_the_patient() {
     let place = Place { time: NOON, source: id::SAMPLE, number: 9_999_999_999, part: 31 };
     assert_eq!(place.id("patient_1"), "patient-1.1.smxx839c0-4ldqpdr-v");
     for patient in ["P001", "a-b", "a_b", "a.b", "a-b.1", "_-.", &format!("a{}", ".".repeat(31))] {
@@ -102,7 +102,7 @@ fn an_id_is_one_of_fhir_and_says_whose_it_is() {
 }
 
 #[test]
-fn a_date_stands_for_all_of_its_time() {
+fn search_date_covers_its_whole_period() {
     let span = |dates: &[&str]| {
         let dates: Vec<_> = dates.iter().map(|date| ("date".into(), (*date).into())).collect();
         Query::read(Kind::Observation, &dates).ok().map(|query| query.span)
@@ -123,7 +123,7 @@ fn a_date_stands_for_all_of_its_time() {
 }
 
 #[test]
-fn a_rhythm_is_one_coded_observation_until_it_changes_or_samples_are_missing() {
+fn rhythm_is_one_observation_until_change_or_gap() {
     use protocol::rhythm::Rhythm;
     let rhythm = |second| match second {
         0..10 => Rhythm::NO_FINDING.quantity(),

@@ -1,4 +1,4 @@
-//! The handover's sentences, made of the pages' words in English or German.
+//! Builds the handover's text from the web interface's English or German translations.
 
 use std::fmt::Display;
 
@@ -14,7 +14,7 @@ use gateway_model::{
 };
 use protocol::time::UnixMillis;
 
-/// Says things in somebody's language.
+/// Formats handover text in the reader's language.
 #[derive(Clone, Copy)]
 pub(super) struct Says {
     pub(super) language: Language,
@@ -39,14 +39,15 @@ impl Says {
         time::parsed(time).map_or_else(String::new, |time| time::moment_in(time, now, self.language))
     }
 
-    /// `Anna Berg, room 12`.
+    /// Formats a patient's name and room: `Anna Berg, room 12`.
     pub(super) fn who(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
         let room = room.map(|room| format!(", {}", self.fill("room", "{room}", room)));
         format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
     }
 
-    /// `HR 72 /min · SpO2 -- · RESP 14 /min · TEMP 36.8 °C (skin) · measured 14:03:22`; nothing if nothing ever was. An age
-    /// would be wrong by the time that the page is read.
+    /// Formats the latest vital signs, if any:
+    /// `HR 72 /min · SpO2 -- · RESP 14 /min · TEMP 36.8 °C (skin) · measured 14:03:22`. It gives the time, because an
+    /// age would be wrong when the page is read.
     pub(super) fn numbers(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Option<String> {
         let taken = UnixMillis(now.0.saturating_sub(u64::try_from(bed.age()?.as_millis()).ok()?));
         let taken = self.fill("measured.at", "{time}", time::moment_in(taken, now, self.language));
@@ -64,7 +65,8 @@ impl Says {
         Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([taken]).collect::<Vec<_>>().join(" · "))
     }
 
-    /// The rhythm, an earlier cuff pressure with its time, and the signs that are not monitored.
+    /// Describes the heart rhythm, an earlier cuff blood pressure with its time, and the vital signs that are not
+    /// monitored.
     pub(super) fn monitoring(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Vec<String> {
         let monitoring = &bed.patient.monitoring;
         let cuff = monitoring.spot.iter().find(|spot| spot.sign.is_pressure() && spot.by.is_none());
@@ -84,7 +86,7 @@ impl Says {
         self.named("rhythm", rhythm.status).replace("{finding}", finding) + &per_minute(rhythm.rate)
     }
 
-    /// `blood pressure 95/60, A: alert, on oxygen, 38.4 °C`.
+    /// Formats a manual observation: `blood pressure 95/60, A: alert, on oxygen, 38.4 °C`.
     pub(super) fn observation(self, observation: &Observation) -> String {
         let Observation { respiration, spo2, oxygen, systolic, diastolic, pulse, consciousness, temperature } =
             observation;
@@ -105,7 +107,7 @@ impl Says {
         said.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
 
-    /// The score, what it calls for, and what it lacks.
+    /// Describes a NEWS2 score, its risk level, missing parameters and when observations are next due.
     pub(super) fn score(self, score: &News2View, now: UnixMillis) -> String {
         let points = match score.total {
             Some(_) => format!("NEWS2: {}", score.short().trim_end()),
@@ -127,7 +129,7 @@ impl Says {
         said.into_iter().flatten().collect::<Vec<_>>().join(" ")
     }
 
-    /// Why somebody has not read an alert: `computer off since 14:03:22`.
+    /// Explains why a patient has not read an alert: `computer off since 14:03:22`.
     pub(super) fn why(self, said: &str, since: Option<&str>, now: UnixMillis) -> String {
         let key = format!("unread.{said}");
         let said = self.language.get(&key).unwrap_or(said);
@@ -135,7 +137,7 @@ impl Says {
         format!("{said}{}", since.unwrap_or_default())
     }
 
-    /// The worst value or rhythm of an episode.
+    /// Describes the worst value or heart rhythm during an alarm.
     pub(super) fn worst(self, alarm: &AlarmView) -> String {
         if alarm.condition == Condition::NoHeartbeat && alarm.course.latched_by.is_none() {
             return format!(" ({})", self.t("finding.asystole"));
@@ -183,7 +185,8 @@ impl Says {
             .replace("{rate}", &per_minute(alarm.value))
     }
 
-    /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
+    /// Formats an alarm's duration, recurrences and latch reason as a suffix, such as ` for 25 s, reported late` or
+    /// ` (3 times)`.
     fn course(self, course: &AlarmCourse) -> String {
         let lasted = course.lasted_ms.map(duration);
         let parts = [
@@ -195,7 +198,7 @@ impl Says {
         parts.into_iter().flatten().collect()
     }
 
-    /// An open alarm, with its advice or doubt.
+    /// Describes an open alarm, including any advice or note of uncertainty.
     pub(super) fn need(self, need: &AlarmView, now: UnixMillis) -> String {
         let text = self.alarm(need);
         let mut text = need
@@ -209,7 +212,7 @@ impl Says {
         if need.course.reminder { format!("{}: {text}", self.t("alarm.reminder")) } else { text }
     }
 
-    /// `SpO₂ % below 82 (urgent below 77)`, of each sign whose limits somebody has changed.
+    /// Describes each customised alarm limit: `SpO₂ % below 82 (urgent below 77)`.
     pub(super) fn limits(self, limits: &LimitsView) -> Vec<String> {
         let beyond = |range: alarms::Range| {
             let low = range.low.map(|low| self.fill("limits.below", "{low}", low));
@@ -225,7 +228,7 @@ impl Says {
         limits.limits.iter().filter(|(_, rule)| rule.own).map(said).chain(profile).collect()
     }
 
-    /// What the pages call a value, by its name in JSON.
+    /// Translates an enum value, using its JSON name in the translation key.
     pub(super) fn named(self, kind: &str, value: impl serde::Serialize) -> String {
         self.t(&format!("{kind}.{}", variant_name(value))).to_owned()
     }
@@ -243,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_stand_with_their_time_and_those_that_are_too_old_do_not() {
+    fn vitals_show_their_time_and_omit_stale_values() {
         let reading = |name, text, current| Reading {
             tile: None,
             device: String::new(),
@@ -292,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_course_of_an_alarm_is_translated() {
+    fn alarm_course_is_translated() {
         for (condition, course, text) in [
             ("heart_rate_low", r#"{"count": 3, "settling": true}"#, "HR 28 < 50 (3-mal), vorerst behoben"),
             ("heart_rate_low", r#"{"reminder": true}"#, "Erinnerung: HR 28 < 50"),

@@ -1,12 +1,14 @@
-//! A file that proves who received an alert, to somebody who has nothing of the gateway but the fingerprint of its key. Its lines:
+//! The receipts file, which proves who received an alert. Verifying it requires only the fingerprint of the gateway's
+//! key. Each line has this form:
 //!
 //! ```text
 //! {"content":{..},"signature":"128 hexadecimal digits"}
 //! ```
 //!
-//! The gateway's alert key signs the exact text of each content. The first line has the alert and the list of its recipients; one
-//! follows for each of them, in that order. Every line says which alert, which export and which of how many lines it is, so that none
-//! can be taken out, added or moved elsewhere, and each is judged without the others. Knows no store and no socket.
+//! The gateway's alert key signs the exact text of each `content`. The first line holds the alert and its recipient
+//! list, followed by one line per recipient in that order. Every line names its alert, export, line number and the
+//! recipient count, so it can be verified alone and cannot be removed, added or moved undetected. This module accesses
+//! neither the store nor the network.
 
 #[cfg(test)]
 mod tests;
@@ -25,31 +27,31 @@ pub use self::{
     write::{Entry, Proved, write},
 };
 
-/// Longest file, in bytes: that of 50 000 recipients.
+/// Maximum size of a receipts file in bytes, enough for 50 000 recipients.
 pub const MAX_FILE: usize = 64 * 1024 * 1024;
-/// What the first line says it is.
+/// The format name in the file's first line.
 const FORM: &str = "vitalward receipts";
 const VERSION: u32 = 1;
-/// What the gateway's signatures are for.
+/// Domain separation label for the gateway's signatures in a receipts file.
 const PURPOSE: &str = "proof";
 const BEGIN: &str = "{\"content\":";
 const MIDDLE: &str = ",\"signature\":\"";
 const END: &str = "\"}";
 
-/// Where a line belongs.
+/// Binds a line to its position in one export of one alert.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Place {
     /// The alert's id.
     alert: String,
-    /// When the file was made, RFC 3339.
+    /// When the file was exported, RFC 3339.
     exported: String,
-    /// 0: the first line.
+    /// The line number, starting at 0 for the header.
     line: usize,
     /// How many recipients there are.
     of: usize,
 }
 
-/// Content of the first line.
+/// The header of a receipts file: the alert and its recipients.
 #[derive(Debug, Serialize, Deserialize)]
 struct Head {
     file: String,
@@ -58,49 +60,49 @@ struct Head {
     place: Place,
     /// The gateway's public alert key, in hexadecimal.
     gateway_key: String,
-    /// For people: what the signed alert says.
+    /// A human-readable copy of the signed alert's text.
     text: String,
     created: String,
     expires: String,
-    /// The alert as patients got it.
+    /// The signed alert as sent to patients, in hexadecimal.
     signed: String,
     recipients: Vec<String>,
 }
 
-/// Content of a recipient's line: the gateway states with it that these were the patient's keys.
+/// One recipient's line. By signing it, the gateway attests that the receipt keys belonged to this patient.
 #[derive(Debug, Serialize, Deserialize)]
 struct Recipient {
     #[serde(flatten)]
     place: Place,
     patient: String,
     receipts: Vec<Signed>,
-    /// Why nobody has confirmed to have read it.
+    /// The reason the patient has not confirmed reading the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     missing: Option<String>,
 }
 
-/// A receipt.
+/// A patient's signed receipt, with the key needed to verify it.
 #[derive(Debug, Serialize, Deserialize)]
 struct Signed {
-    /// How far the alert had come, and when by the patient's clock: what the signed receipt says.
+    /// The delivery stage and its time by the patient's clock, copied from the signed receipt.
     stage: String,
     time: String,
-    /// The receipt as the patient's program signed it.
+    /// The receipt as signed by the patient client, in hexadecimal.
     signed: String,
-    /// The key that it was signed with, and since when it was the patient's.
+    /// The patient's public key, and when it was enrolled.
     key: String,
     enrolled: String,
-    /// The gateway's key that it names, if that is not the first line's.
+    /// The gateway key named in the receipt, if it differs from the key in the header.
     #[serde(skip_serializing_if = "Option::is_none")]
     gateway_key: Option<String>,
 }
 
-/// What tells a gateway's alert key from others, short enough to be read out.
+/// A fingerprint of a gateway's alert key, short enough to read aloud.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fingerprint(KeyId);
 
 impl Fingerprint {
-    /// That of a key.
+    /// Computes the fingerprint of a key.
     #[must_use]
     pub fn of(key: &VerifyingKey) -> Self {
         Self(alert::key_id(key))
@@ -122,9 +124,9 @@ impl fmt::Display for Fingerprint {
     }
 }
 
-/// What was typed is no fingerprint.
+/// The input is not a valid key fingerprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a key's fingerprint has 32 digits and letters from a to f; gateway keys list alert shows it")]
+#[error("a key's fingerprint must have 32 hexadecimal digits; gateway keys list alert shows it")]
 pub struct NoFingerprint;
 
 impl FromStr for Fingerprint {

@@ -1,4 +1,4 @@
-//! What nobody but the gateway and its patients wrote is refused, and whom it concerns is named.
+//! Tests that tampering with a receipts file is detected and the affected patients are named.
 
 use crypto::{Secret, identity::SigningKey};
 use proptest::prelude::*;
@@ -31,7 +31,7 @@ fn alert(id: u8) -> Alert {
     draft.sign(&key(1)).unwrap()
 }
 
-/// The first two have read it, the third and the fourth have got it, the last has no computer.
+/// Builds a receipts file in which two patients read the alert, two only received it and one has no client.
 fn file_of(id: u8, exported: UnixMillis) -> String {
     let (alert, gateway) = (alert(id), key(1).verifying_key());
     let entry = |(n, patient): (u8, &&str)| {
@@ -44,7 +44,7 @@ fn file_of(id: u8, exported: UnixMillis) -> String {
         };
         let mut receipts = vec![receipt(Stage::Decrypted, key(10 + n))];
         if n < 2 {
-            // The computer was replaced in between.
+            // The patient's computer, and so its key, was replaced between the two receipts.
             receipts.push(receipt(Stage::Acknowledged, key(20 + n)));
         }
         receipts.truncate(if n < 4 { 2 } else { 0 });
@@ -57,7 +57,7 @@ fn file() -> String {
     file_of(7, NOW)
 }
 
-/// Whom a file that is not genuine concerns; `None`: it is genuine.
+/// Returns the patients affected by tampering, or `None` if the file is genuine.
 fn concerned(file: &str) -> Option<Vec<String>> {
     match verify(file, None) {
         Ok(Verdict { wrong, .. }) if wrong.is_empty() => None,
@@ -68,7 +68,7 @@ fn concerned(file: &str) -> Option<Vec<String>> {
 }
 
 #[test]
-fn whoever_has_the_fingerprint_alone_learns_who_has_read_it_and_who_has_not() {
+fn fingerprint_alone_verifies_who_read_the_alert() {
     let fingerprint = Fingerprint::of(&key(1).verifying_key());
     let Verdict { text, recipients, decrypted, acknowledged, missing, wrong, .. } =
         verify(&file(), Some(fingerprint)).unwrap();
@@ -81,7 +81,7 @@ fn whoever_has_the_fingerprint_alone_learns_who_has_read_it_and_who_has_not() {
 }
 
 #[test]
-fn a_fingerprint_is_read_as_people_write_it() {
+fn fingerprint_parsing_ignores_case_and_separators() {
     let fingerprint = Fingerprint::of(&key(1).verifying_key());
     let shown = fingerprint.to_string();
     for typed in
@@ -93,7 +93,7 @@ fn a_fingerprint_is_read_as_people_write_it() {
 }
 
 #[test]
-fn a_file_reads_the_same_however_it_was_saved() {
+fn verification_ignores_encoding_and_line_endings() {
     for saved in [
         format!("\u{feff}{}", file()).into_bytes(),
         file().replace('\n', "\r\n").into_bytes(),
@@ -106,7 +106,7 @@ fn a_file_reads_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn a_line_that_is_taken_out_doubled_moved_or_from_another_file_is_named() {
+fn removed_duplicated_moved_or_foreign_line_is_reported() {
     let file = file();
     let lines: Vec<&str> = file.lines().collect();
     let joined = |lines: &[&str]| lines.join("\n");
@@ -126,7 +126,7 @@ fn a_line_that_is_taken_out_doubled_moved_or_from_another_file_is_named() {
             named.sort();
             assert_eq!(named, both, "swapped");
         }
-        // The same patient's line of another alert, and of a later export of this one.
+        // Substitute the patient's line from another alert, and from a later export of this alert.
         for foreign in [file_of(8, NOW), file_of(7, UnixMillis(NOW.0 + 1))] {
             let foreign: Vec<&str> = foreign.lines().collect();
             let mut mixed = lines.clone();
@@ -136,11 +136,11 @@ fn a_line_that_is_taken_out_doubled_moved_or_from_another_file_is_named() {
     }
     assert_eq!(concerned(&joined(&lines[1..])), Some(Vec::new()), "without its first line");
     let added = [&lines[..], &["{\"content\":{}}"]].concat();
-    assert_eq!(concerned(&joined(&added)), Some(Vec::new()), "a line that nobody wrote");
+    assert_eq!(concerned(&joined(&added)), Some(Vec::new()), "an unsigned line was added");
 }
 
 #[test]
-fn who_is_struck_off_the_list_in_the_first_line_is_named() {
+fn recipient_removed_from_header_is_reported() {
     let changed = file().replacen("\"P003\"", "\"P093\"", 1);
     assert_eq!(concerned(&changed), Some(vec!["P003".into()]));
     let torn = file().replacen("\"P004\"", "\"P004", 1);
@@ -149,16 +149,16 @@ fn who_is_struck_off_the_list_in_the_first_line_is_named() {
 
 proptest! {
     #[test]
-    fn no_byte_may_differ_and_the_patient_whose_it_is_is_named(at: prop::sample::Index, other: u8) {
+    fn any_changed_byte_is_detected_and_names_its_patient(at: prop::sample::Index, other: u8) {
         let mut bytes = file().into_bytes();
-        // The end of the last line is nobody's.
+        // Skip the final newline, which belongs to no recipient.
         let at = at.index(bytes.len() - 1);
         prop_assume!(bytes[at] != other);
         let line = bytes[..at].iter().filter(|byte| **byte == b'\n').count();
         let ends = bytes[at] == b'\n';
         bytes[at] = other;
         let Ok(text) = host::file::text(&bytes) else { return Ok(()) };
-        // Another system's end of a line is one.
+        // A carriage return is also a valid line ending.
         prop_assume!(!(ends && other == b'\r'));
         let concerned = concerned(&text);
         prop_assert!(concerned.is_some(), "byte {at} as {other}");
@@ -168,7 +168,7 @@ proptest! {
     }
 
     #[test]
-    fn anything_else_is_refused_without_a_panic(text: String, line: String) {
+    fn arbitrary_input_is_rejected_without_panic(text: String, line: String) {
         prop_assert!(verify(&text, None).is_err());
         let first = file().lines().next().unwrap().to_owned();
         let changed = [&*first, &*line].join("\n");

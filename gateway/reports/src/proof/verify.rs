@@ -1,4 +1,4 @@
-//! Judges a file that may have passed through anybody's hands.
+//! Verifies an untrusted receipts file.
 
 use std::{collections::BTreeSet, num::NonZero, panic::resume_unwind, thread};
 
@@ -16,85 +16,85 @@ use thiserror::Error;
 
 use super::{BEGIN, END, FORM, Fingerprint, Head, MIDDLE, PURPOSE, Place, Recipient, Signed, VERSION};
 
-/// Far more than a clinic has patients.
+/// Line limit for a receipts file, far above any clinic's number of patients.
 const MOST_LINES: usize = 100_000;
 
-/// What a file says of an alert, and whether that is proved.
+/// The contents of a receipts file and the result of verifying it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Verdict {
     /// The alert's id.
     pub alert: String,
-    /// What patients read.
+    /// The alert's text as shown to patients.
     pub text: String,
-    /// When it was raised, RFC 3339.
+    /// When the alert was created, RFC 3339.
     pub created: String,
-    /// When the file was made, RFC 3339.
+    /// When the file was exported, RFC 3339.
     pub exported: String,
-    /// Whether it was a drill, which nobody reads.
+    /// Whether the alert was a test broadcast, which patients do not read.
     pub drill: bool,
     /// The fingerprint of the gateway's key.
     pub gateway_key: String,
-    /// Whether that is the key that was asked for. If none was, anybody may have made up the file.
+    /// Whether the key was checked against an expected fingerprint. If not, the whole file could be forged.
     pub gateway_known: bool,
-    /// Whom it concerned.
+    /// Number of recipients.
     pub recipients: usize,
-    /// Whether it was an emergency or a message.
+    /// Whether the alert was an emergency or an announcement.
     pub kind: AlertKind,
-    /// Those whose devices signed that they opened it or that somebody has read it, and when by their clocks.
+    /// Recipients with a valid receipt, each with the furthest delivery stage and its time.
     pub received: Vec<Received>,
-    /// Those whose device opened it.
+    /// Number of recipients whose device decrypted the alert.
     pub decrypted: usize,
-    /// Those who confirmed having read it.
+    /// Number of recipients who confirmed reading the alert.
     pub acknowledged: usize,
-    /// Those who did not, or in a drill whose device did not open it, and why.
+    /// Recipients who did not confirm the alert (or, for a test broadcast, did not receive it), with reasons.
     pub missing: Vec<Missing>,
-    /// What is not as the gateway wrote it. Nothing: all is proved.
+    /// Evidence of tampering. Empty if the whole file is verified.
     pub wrong: Vec<Wrong>,
 }
 
-/// How far an alert has come with somebody.
+/// The furthest delivery stage of an alert for one patient.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Received {
-    /// Who.
+    /// The patient's id.
     pub patient: String,
-    /// `acknowledged` once it was read.
+    /// The delivery stage: `decrypted`, or `acknowledged` once the alert was read.
     pub stage: String,
-    /// When, RFC 3339.
+    /// When the stage was reached, by the patient's clock, RFC 3339.
     pub time: String,
 }
 
-/// Something that is not as the gateway wrote it.
+/// A part of a receipts file that failed verification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wrong {
-    /// Whom it concerns; null: nobody on the list.
+    /// The affected patient, or null if the problem concerns no listed recipient.
     pub patient: Option<String>,
-    /// What it is.
+    /// The reason verification failed.
     pub reason: String,
 }
 
-/// Why a file proves nothing at all.
+/// The reason a whole receipts file is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NotProved {
-    /// It is none.
+    /// The file is not a receipts file.
     #[error(
-        "this is no file of receipts as `gateway alerts export` writes it: {0}. One of the journal is for: gateway audit verify FILE"
+        "this is not a receipts file from `gateway alerts export`: {0}. To verify a journal export: gateway audit verify FILE"
     )]
     NoProof(&'static str),
-    /// It is of a form that this program does not know.
-    #[error("a later version made this file (form {0}); verify it with that version")]
+    /// The file's format version is unsupported.
+    #[error("a later version made this file (format {0}); verify it with that version")]
     Version(u32),
-    /// Another key signed it.
+    /// The file names a different gateway key than expected.
     #[error(
-        "NOT PROVED: the file names the gateway whose key is {found}, not {expected}. If it is older than that key, `gateway keys list alert` shows the earlier ones"
+        "NOT PROVED: the file names the gateway key {found}, not {expected}. If the file predates a key rotation, `gateway keys list alert` shows the earlier keys"
     )]
     OtherGateway {
-        /// The file's.
+        /// The fingerprint of the key in the file.
         found: Fingerprint,
-        /// The one that was asked for.
+        /// The fingerprint that the caller expected.
         expected: Fingerprint,
     },
-    /// Its first line is not what the gateway wrote; these patients are not on its list any more.
-    #[error("NOT PROVED: the first line was changed, which says what was sent and to whom{}", struck_out(.0))]
+    /// The file's header was modified. Lists the patients who were removed from its recipient list.
+    #[error("NOT PROVED: the first line was changed, which holds the alert and its recipients{}", struck_out(.0))]
     Head(Vec<String>),
 }
 
@@ -108,14 +108,14 @@ fn struck_out(patients: &[String]) -> String {
 /// A recipient's line that the gateway signed.
 struct Found {
     line: Recipient,
-    /// How far the alert has come, as the patient's signatures say.
+    /// The furthest delivery stage proved by the patient's signatures.
     progress: Result<Option<Stage>, &'static str>,
 }
 
-/// Judges a file on all cores. `expected` is what the gateway's key must be, if that is known.
+/// Verifies a receipts file using all cores. `expected` is the gateway's key fingerprint, if known.
 ///
 /// # Errors
-/// [`NotProved`] if not even its first line can be believed.
+/// [`NotProved`] if the file's header cannot be verified.
 pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotProved> {
     let mut lines = file.lines().map(str::trim).filter(|line| !line.is_empty());
     let first = lines.next().ok_or(NotProved::NoProof("it is empty"))?;
@@ -123,7 +123,7 @@ pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotP
     if lines.len() > MOST_LINES {
         return Err(NotProved::NoProof("it has too many lines"));
     }
-    let key = gateway_key(first).ok_or(NotProved::NoProof("its first line names no gateway's key"))?;
+    let key = gateway_key(first).ok_or(NotProved::NoProof("its first line contains no gateway key"))?;
     let fingerprint = Fingerprint::of(&key);
     if let Some(expected) = expected.filter(|expected| *expected != fingerprint) {
         return Err(NotProved::OtherGateway { found: fingerprint, expected });
@@ -136,7 +136,7 @@ pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotP
         return Err(NotProved::Head(lacks));
     };
     if head.file != FORM {
-        return Err(NotProved::NoProof("it says that it is something else"));
+        return Err(NotProved::NoProof("its first line names a different format"));
     }
     if head.version != VERSION {
         return Err(NotProved::Version(head.version));
@@ -152,7 +152,8 @@ pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotP
     Ok(Verdict { gateway_known: expected.is_some(), ..verdict(head, &alert, found, fingerprint.to_string()) })
 }
 
-/// The key that the first line names, also if the rest of it is damaged. In texts, quotes are escaped.
+/// Extracts the gateway key from a possibly damaged header. Alert text cannot imitate the field, because its quotes are
+/// escaped.
 fn gateway_key(first: &str) -> Option<VerifyingKey> {
     let (_, digits) = first.split_once("\"gateway_key\":\"")?;
     parse_key(digits.get(..64)?)
@@ -162,7 +163,7 @@ fn parse_key(digits: &str) -> Option<VerifyingKey> {
     VerifyingKey::from_bytes(&hex::decode(digits).ok()?).ok()
 }
 
-/// The content of a line, if the gateway signed it to the letter.
+/// Parses a line's content if the gateway's signature over its exact text is valid.
 fn opened<T: DeserializeOwned>(line: &str, gateway: &VerifyingKey) -> Option<T> {
     let (content, digits) = line.strip_prefix(BEGIN)?.strip_suffix(END)?.rsplit_once(MIDDLE)?;
     let bytes = hex::decode(digits).ok().filter(|bytes| hex::encode(bytes) == digits)?;
@@ -171,13 +172,13 @@ fn opened<T: DeserializeOwned>(line: &str, gateway: &VerifyingKey) -> Option<T> 
     serde_json::from_str(content).ok()
 }
 
-/// How far the alert has come by a patient's own signatures.
+/// Verifies a patient's receipts and returns the furthest delivery stage.
 fn progress(
     Recipient { patient, receipts, .. }: &Recipient,
     alert: &Alert,
     gateway: &VerifyingKey,
 ) -> Result<Option<Stage>, &'static str> {
-    let patient: PatientId = patient.parse().map_err(|_| "this is no patient's id")?;
+    let patient: PatientId = patient.parse().map_err(|_| "the patient id is invalid")?;
     let mut furthest = None;
     for Signed { stage, time, signed, key, gateway_key, .. } in receipts {
         let (key, named) = (parse_key(key), gateway_key.as_deref().and_then(parse_key));
@@ -187,17 +188,17 @@ fn progress(
             receipt.zip(key).and_then(|(receipt, key)| receipt.verify(&patient, &key, gateway).ok());
         let receipt = receipt.ok_or("a receipt is not signed by the patient's computer")?;
         if receipt.alert() != alert.id() || receipt.content_hash() != alert.content_hash() {
-            return Err("a receipt is of another alert");
+            return Err("a receipt belongs to another alert");
         }
         if (stage, time) != (&receipt.stage().to_string(), &rfc3339(receipt.time())) {
-            return Err("a receipt says something else than stands beside it");
+            return Err("the stated stage or time differs from the signed receipt");
         }
         furthest = furthest.max(Some(receipt.stage()));
     }
     Ok(furthest)
 }
 
-/// Puts together what was found, line by line.
+/// Combines the per-line results into the result for the whole file.
 fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: String) -> Verdict {
     let Head { place, recipients, text, created, .. } = head;
     let drill = alert.audience() == Audience::Drill;
@@ -214,14 +215,14 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
         let Recipient { place: said, patient, .. } = &found.line;
         let is_of_this = *said == Place { line: said.line, ..place.clone() };
         match said.line.checked_sub(1).and_then(|line| lines.get_mut(line)).filter(|_| is_of_this) {
-            Some(Some(_)) => wrong.push(because(patient, "the line is there twice")),
+            Some(Some(_)) => wrong.push(because(patient, "the line is duplicated")),
             Some(line) => {
                 if is_whole && said.line != at {
                     moved.push(because(patient, "the line was moved"));
                 }
                 *line = Some(found);
             }
-            None => wrong.push(because(patient, "the line is of another file")),
+            None => wrong.push(because(patient, "the line comes from another file")),
         }
     }
     let (mut decrypted, mut acknowledged, mut missing, mut received) = (0, 0, Vec::new(), Vec::new());
@@ -243,7 +244,7 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
                     time: time.clone(),
                 }));
                 if stage < Some(if drill { Stage::Decrypted } else { Stage::Acknowledged }) {
-                    let usual = stage.map_or("there is no receipt", |_| "it arrived, and nobody answered");
+                    let usual = stage.map_or("there is no receipt", |_| "delivered, but not confirmed");
                     let reason = line.missing.unwrap_or_else(|| usual.into());
                     missing.push(Missing { patient: line.patient, reason, cause: None });
                 }
@@ -275,7 +276,7 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
     }
 }
 
-/// Judges all lines, in their order.
+/// Applies a check to all lines in parallel, and returns the results in order.
 fn each<T: Send>(lines: &[&str], judge: impl Fn(&str) -> Option<T> + Sync) -> Vec<Option<T>> {
     let threads = thread::available_parallelism().map_or(1, NonZero::get);
     let judge = &judge;
@@ -284,7 +285,7 @@ fn each<T: Send>(lines: &[&str], judge: impl Fn(&str) -> Option<T> + Sync) -> Ve
         let shares = shares.map(|share| {
             scope.spawn(move || share.iter().map(|line| judge(line)).collect::<Vec<Option<T>>>())
         });
-        // All begin before the first is waited for.
+        // Collect first, so that all threads start before any is joined.
         let shares: Vec<_> = shares.collect();
         shares
             .into_iter()

@@ -1,4 +1,4 @@
-//! Makes the file.
+//! Writes the signed receipts file of an alert.
 
 use crypto::identity::{SigningKey, VerifyingKey};
 use gateway_model::event::rfc3339;
@@ -11,31 +11,31 @@ use serde::Serialize;
 
 use super::{BEGIN, END, FORM, Head, MIDDLE, PURPOSE, Place, Recipient, Signed, VERSION};
 
-/// A receipt whose key is known.
+/// A receipt with the patient key that verifies it.
 #[derive(Debug, Clone)]
 pub struct Proved {
-    /// As the patient's program signed it.
+    /// The receipt as signed by the patient client.
     pub receipt: Receipt,
-    /// The key that verifies it.
+    /// The patient's public key that verifies the receipt.
     pub key: VerifyingKey,
-    /// Since when that was the patient's.
+    /// When the patient's key was enrolled.
     pub enrolled: UnixMillis,
-    /// The gateway's key that it names, if that is not the alert's: the computer had an earlier or a later one.
+    /// The gateway key named in the receipt, if the client had an earlier or later key than the alert's.
     pub gateway: Option<VerifyingKey>,
 }
 
-/// How far an alert has come with one of its recipients.
+/// An alert's delivery status for one recipient.
 #[derive(Debug, Clone)]
 pub struct Entry {
-    /// Who.
+    /// The recipient's patient id.
     pub patient: PatientId,
-    /// None: it has not arrived.
+    /// The patient's receipts. Empty if the alert was not delivered.
     pub receipts: Vec<Proved>,
-    /// Why it was not read, if so.
+    /// The reason the alert is unread, if it is.
     pub missing: Option<String>,
 }
 
-/// The whole file: lines of JSON.
+/// Returns the complete receipts file as JSON lines.
 #[must_use]
 pub fn write(alert: &Alert, entries: &[Entry], exported: UnixMillis, key: &SigningKey) -> String {
     let place =
@@ -73,7 +73,7 @@ pub fn write(alert: &Alert, entries: &[Entry], exported: UnixMillis, key: &Signi
 }
 
 fn signed(content: &impl Serialize, key: &SigningKey) -> String {
-    // Texts and numbers always have a JSON form.
+    // Serialising strings and numbers cannot fail.
     let content = serde_json::to_string(content).unwrap_or_default();
     let signature = hex::encode(key.sign(PURPOSE, &[content.as_bytes()]).to_bytes());
     format!("{BEGIN}{content}{MIDDLE}{signature}{END}\n")

@@ -1,12 +1,14 @@
-//! A patient's record as it leaves the gateway: one stream of [`Entry`], which comes in [`Part`]s, and a [`Writer`] for each format.
-//! It knows neither the store's tables nor sockets; `ward::export` reads, `cli::export` asks.
+//! Patient record export: a stream of [`Entry`] values, transferred in [`Part`]s, and a [`Writer`] per format. This
+//! module accesses neither the database nor the network: `ward::export` reads the data and `cli::export` requests it.
 //!
-//! | format | file |
+//! | format | module |
 //! |---|---|
 //! | JSON lines | here |
 //! | FHIR | [`fhir`](crate::fhir) |
-//! | CSV | `table`; of samples alone, `samples` |
-//! | HTML | `paper`, with `summary`; what both say in words: `words` |
+//! | CSV | `table`, or `samples` for samples only |
+//! | HTML | `paper` and `summary` |
+//!
+//! `words` produces the text for both CSV and HTML.
 
 mod paper;
 pub mod samples;
@@ -33,26 +35,26 @@ pub use self::{
 };
 use crate::json::write_line;
 
-/// Something in a record. Entries of a kind follow one another, in this order. Serialised, it is a line of the export, and its names
-/// are a promise. Times are RFC 3339.
+/// One item of an exported patient record. Entries are grouped by kind, in declaration order. Each serialises to one
+/// line of the export, so its field names must stay stable. Times are RFC 3339.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "entry", rename_all = "snake_case")]
 pub enum Entry {
-    /// What this is.
+    /// The export's header.
     Record(Head),
-    /// Whose.
+    /// The patient's details.
     Patient(PersonView),
-    /// As they are now.
+    /// The patient's current alarm limits.
     Limits(LimitsView),
-    /// A wearable, or with no `device` a computer, and while it was theirs.
+    /// A wearable (or, without `device`, a computer) and the period for which it was assigned to the patient.
     Device { device: Option<String>, name: Option<String>, since: String, until: Option<String> },
-    /// Of the journal: a stay, a change of limits, samples that were lost.
+    /// A journal event, such as an admission, a change of limits or lost samples.
     Event {
         time: String,
         #[serde(flatten)]
         happening: JournalEvent,
     },
-    /// What somebody observed, and the score that it gave.
+    /// A manual observation and its NEWS2 score.
     Observation {
         number: u64,
         time: String,
@@ -62,9 +64,9 @@ pub enum Entry {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         withdrawn_by: Option<String>,
     },
-    /// With all that became of it.
+    /// An alarm with its full history.
     Alarm(EpisodeView),
-    /// An emergency or an announcement; `delivered` and `read` say when its receipts came.
+    /// An emergency broadcast or announcement. `delivered` and `read` are the arrival times of its receipts.
     Alert {
         alert: String,
         time: String,
@@ -75,29 +77,29 @@ pub enum Entry {
         delivered: Option<String>,
         read: Option<String>,
     },
-    /// Of the conversation.
+    /// A message in the conversation between the patient and staff.
     Message(MessageView),
-    /// The next piece of the file of the message before, in base64. Joined, the pieces are the file in base64.
+    /// The next chunk of the preceding message's attachment. Concatenated, the chunks are the file in base64.
     File { message: u64, offset: u32, data: String },
-    /// What a device measured.
+    /// A sample measured by a device.
     #[serde(skip_deserializing, serialize_with = "sample")]
     Sample(StoredSample),
-    /// What should be here and is not. It may come anywhere.
+    /// Reports data omitted from the export. It may appear at any position.
     LeftOut { what: String, why: String, damaged: bool },
-    /// Nothing was cut off.
+    /// End marker showing that the export is not truncated.
     End {},
 }
 
-/// What a record says of itself.
+/// The header of an exported patient record.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Head {
     pub patient: String,
     pub doctor: String,
     pub clinic: Option<String>,
-    /// When it was exported, and by whom.
+    /// When the record was exported, and by whom.
     pub time: String,
     pub by: String,
-    /// Of which time it is; null: without that bound.
+    /// The period that the export covers. A null bound is open.
     pub since: Option<String>,
     pub until: Option<String>,
 }
@@ -116,17 +118,17 @@ fn sample<S: Serializer>(stored: &StoredSample, serializer: S) -> Result<S::Ok, 
     Line { view: SampleView { cursor: Some(*cursor), ..view }, boot, since_boot_ms }.serialize(serializer)
 }
 
-/// Some entries on their way from the gateway.
+/// One batch of record entries sent by the gateway.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Part {
-    /// The number by which the next part is asked for; null: this is the last.
+    /// The export id for requesting the next part, or null in the last part.
     pub export: Option<u64>,
     entries: Vec<Entry>,
-    /// Those that follow the entries, in postcard and base64: as JSON they would take ten times as long.
+    /// Samples that follow the entries, encoded in postcard and base64. JSON would take ten times as long.
     samples: String,
 }
 
-// By hand: what is confidential must not reach a log.
+// `Debug` is implemented manually to keep patient data out of logs.
 impl fmt::Debug for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Entry(..)")
@@ -140,26 +142,26 @@ impl fmt::Debug for Part {
 }
 
 impl Part {
-    /// `samples`: as [`Self::pack`] wrote them.
+    /// Creates a part from entries and from `samples` encoded by [`Self::pack`].
     #[must_use]
     pub fn new(entries: Vec<Entry>, samples: &[u8]) -> Self {
         Self { export: None, entries, samples: STANDARD.encode(samples) }
     }
 
-    /// Adds a sample to those of a part.
+    /// Appends an encoded sample to a part's sample buffer.
     pub fn pack(
         StoredSample { cursor, device, received, dated, sample, .. }: &StoredSample,
         to: &mut Vec<u8>,
     ) {
-        // Memory takes it.
+        // Writing to a `Vec` cannot fail.
         let packed = postcard::to_extend(&(cursor, device, received, dated, sample), std::mem::take(to));
         *to = packed.unwrap_or_default();
     }
 
-    /// Gives `each` its entries in order, and after those of the last part [`Entry::End`].
+    /// Passes the part's entries to `each` in order, followed by [`Entry::End`] if it is the last part.
     ///
     /// # Errors
-    /// Those of `each`; one for samples that cannot be read.
+    /// If `each` fails or the samples cannot be decoded.
     pub fn unpack(
         self,
         patient: &PatientId,
@@ -179,14 +181,14 @@ impl Part {
     }
 }
 
-/// Makes a file of entries. When it has had [`Entry::End`], all is written.
+/// Writes record entries in one file format. The output is complete after [`Entry::End`].
 pub trait Writer {
     /// # Errors
-    /// The file's.
+    /// If the write fails.
     fn write(&mut self, entry: &Entry) -> io::Result<()>;
 }
 
-/// JSON lines: each entry as it is.
+/// Writes each record entry as one line of JSON.
 #[derive(Debug)]
 pub struct Lines<W>(pub W);
 

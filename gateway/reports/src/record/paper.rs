@@ -1,6 +1,8 @@
-//! A record as one page of HTML that prints: no script, nothing from elsewhere, charts and summaries in the place of samples.
+//! Exports a patient record as one printable HTML page, without scripts or external resources. Samples appear as charts
+//! and summaries.
 //!
-//! Samples come last and stand first. So the lists, which may be long and have pictures, wait in a file without a name.
+//! Samples arrive last but are shown first, so the lists, which may be long and contain images, are buffered in an
+//! unnamed temporary file.
 
 use std::{
     fs::File,
@@ -27,21 +29,21 @@ use crate::chart;
 
 const STYLE: &str = include_str!("paper.css");
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
-/// Above the columns of the summary, in the order of its signs, and the digits behind their points.
+/// Heading and number of decimal places for each vital sign column of the summary.
 const SIGNS: [(&str, usize); 5] =
     [("HR /min", 0), ("SpO2 %", 0), ("RESP /min", 0), ("TEMP °C", 1), ("SYS mmHg", 0)];
-/// Charts that are drawn, and alarms that are drawn into them; the lists have all.
+/// Maximum number of charts, and of alarms shaded in them. The lists are not limited.
 const CHARTS: usize = 24;
 const ALARMS: usize = 2_000;
 
-/// Writes the page.
+/// Writes a patient record as printable HTML.
 #[derive(Debug)]
 pub struct Paper<W> {
     to: W,
     lists: BufWriter<File>,
-    /// The heading of the list that is open.
+    /// Heading of the list currently being written.
     list: Option<&'static str>,
-    /// The file of the last message, and what closes its row once it has begun.
+    /// The last message's attachment, and the markup that closes its row once it has been started.
     file: Option<AttachmentView>,
     closing: &'static str,
     words: Words,
@@ -53,7 +55,7 @@ pub struct Paper<W> {
 }
 
 impl<W: Write> Paper<W> {
-    /// `lists`: an empty file, which is written and read.
+    /// Creates the HTML writer. `lists` must be an empty temporary file, open for reading and writing.
     pub fn new(to: W, lists: File) -> Self {
         let (words, head, facts, left_out, alarms) = Default::default();
         let (lists, summary) = (BufWriter::new(lists), Summary::new());
@@ -86,7 +88,8 @@ impl<W: Write> Paper<W> {
         self.list.take().map_or(Ok(()), |_| writeln!(self.lists, "</table>"))
     }
 
-    /// A picture is shown, any other file can be saved. Its name and its bytes, in base64, have nothing that HTML reads.
+    /// Writes one chunk of an attachment, as an inline image or a download link. The name is escaped, and base64 needs
+    /// no escaping.
     fn piece(&mut self, data: &str) -> io::Result<()> {
         if let Some(AttachmentView { name, kind, .. }) = self.file.take() {
             let (name, media) = (html! { (name) }.into_string(), kind.media_type());
@@ -173,15 +176,15 @@ impl<W: Write> Paper<W> {
                 @if !trend.signs.is_empty() {
                     figure {
                         (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true, Language::English).unwrap_or_default()))
-                        figcaption { (said(period.start)) " to " (said(period.end)) ". A band in a line's colour: lowest to highest. Shaded from top to bottom: an alarm. Empty: no value. Observations are not drawn." }
+                        figcaption { (said(period.start)) " to " (said(period.end)) ". Coloured bands span the lowest to the highest value. Full-height shading marks an alarm. Gaps mean no data. Manual observations are not shown." }
                     }
                 }
             }
             @if periods.len() > CHARTS { p { "Only the last " (CHARTS) " periods are drawn." } }
             p {
-                "The mean, and behind it the lowest and the highest value. Implausible values do not count. "
-                "Where there is no heart rate the pulse stands in its place, and the skin's temperature for the body's."
-                @if *undated > 0 { " Of " (undated) " samples the time is unknown: they count in the last row alone." }
+                "Each cell shows the mean, followed by the lowest and highest values. Implausible values are excluded. "
+                "Pulse rate is used where heart rate is missing, and skin temperature where body temperature is missing."
+                @if *undated > 0 { " The time of " (undated) " samples is unknown; they are counted only in the last row." }
             }
             table class="summary" {
                 thead { tr { th { (by) } th { "Samples" } @for (_, (name, _)) in &signs { th { (name) } } } }
@@ -211,7 +214,7 @@ impl<W: Write> Writer for Paper<W> {
                 if episode.alarm.priority > Priority::Low && self.alarms.len() < ALARMS {
                     self.alarms.push(episode.alarm.clone());
                 }
-                self.list("Alarms, and who took them", rows)?;
+                self.list("Alarms and who accepted them", rows)?;
             }
             Entry::Message(message) => {
                 self.file.clone_from(&message.attachment);
@@ -237,7 +240,7 @@ fn lines(text: &str) -> String {
     text.lines().map(harmless).collect::<Vec<_>>().join("\n")
 }
 
-/// A text in a style, with nothing in it that ends either.
+/// Quotes text as a CSS string, escaping anything that could end the string or the `style` element.
 fn quoted(text: &str) -> String {
     let letter = |c: char| if c.is_alphanumeric() { c.into() } else { format!("\\{:06x} ", u32::from(c)) };
     format!("\"{}\"", text.chars().map(letter).collect::<String>())

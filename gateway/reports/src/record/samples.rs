@@ -1,4 +1,4 @@
-//! Samples alone, as `gateway vitals --csv` prints them and the pages hand them out.
+//! CSV export of samples only, for `gateway vitals --csv` and downloads from the web interface.
 
 use gateway_model::{
     event::{QuantityView, SampleView},
@@ -6,9 +6,10 @@ use gateway_model::{
 };
 use protocol::vitals::KnownQuantity;
 
-/// Rows for a spreadsheet: a column for each quantity that has a name, empty where there is no value; the first part has the head.
+/// Formats samples as CSV with one column per known quantity, leaving missing values empty. `is_first` adds the header
+/// row.
 pub fn csv(samples: &[SampleView], is_first: bool) -> String {
-    // Newer quantities follow `origin`, so that every column is where scripts know it.
+    // Newer quantities follow `origin`, so that existing columns keep the positions that scripts rely on.
     let row = |first: &str, origin: &str, cell: &dyn Fn(&KnownQuantity) -> String| {
         let mut row = first.to_owned();
         for known in KnownQuantity::ALL {
@@ -19,7 +20,7 @@ pub fn csv(samples: &[SampleView], is_first: bool) -> String {
         }
         row + "\n"
     };
-    // A unit that lists its values has commas.
+    // Omit units that enumerate their values, because they contain commas.
     let title = |KnownQuantity { name, unit, .. }: &KnownQuantity| {
         if unit.starts_with('{') || *name == KnownQuantity::RHYTHM.name {
             (*name).to_owned()

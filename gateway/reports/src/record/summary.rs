@@ -1,4 +1,4 @@
-//! Any number of samples as what fits on paper: the least, the mean and the greatest value of each vital sign, by stretches of time.
+//! Summarises any number of samples for printing: the minimum, mean and maximum of each vital sign per time bucket.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -10,16 +10,16 @@ use protocol::{reading::Method, time::UnixMillis};
 use crate::signs::{SIGNS, value};
 
 const HOUR: u64 = 3_600_000;
-/// Stretches that are kept, some 10 MB: nine years in hours. Beyond that they grow.
+/// Maximum number of time buckets (about 10 MB, or nine years of hours). Beyond it, the buckets are widened.
 const MOST: usize = 80_000;
-/// Points of a chart.
+/// Number of points per chart.
 const POINTS: u64 = 500;
-/// After so long without a sample another chart begins: another stay, or a clock that was wrong.
+/// A gap of this length starts a new chart, because it suggests another stay or a wrong clock.
 const PAUSE: u64 = 7 * 24 * HOUR;
-/// Up to so many hours have a row each; else days have.
+/// Maximum number of hourly rows. Longer records get one row per day.
 const HOURS: usize = 72;
 
-/// The values of a sign.
+/// Running minimum, maximum and mean of one vital sign.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Values {
     pub(super) range: Option<(f32, f32)>,
@@ -39,7 +39,7 @@ impl Values {
     }
 }
 
-/// What was measured in some time.
+/// Statistics of the samples in one time bucket.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Stretch {
     pub(super) samples: u64,
@@ -55,14 +55,14 @@ impl Stretch {
 
 #[derive(Debug)]
 pub(super) struct Summary {
-    /// How long a stretch is, and each by its beginning, in milliseconds.
+    /// The bucket width in milliseconds. `stretches` holds the buckets by start time.
     step: u64,
     stretches: BTreeMap<u64, Stretch>,
     pub(super) all: Stretch,
-    /// Samples of which nobody knows when they were taken. They are in `all` alone.
+    /// Number of samples with an unknown measurement time. They count only towards `all`.
     pub(super) undated: u64,
     pub(super) simulated: u64,
-    /// Of which signs a value came over an insecure link.
+    /// For each vital sign, whether any value arrived over an insecure link.
     insecure: [bool; SIGNS.len()],
 }
 
@@ -72,7 +72,7 @@ impl Summary {
         Self { step: 1_000, stretches, all, undated: 0, simulated: 0, insecure }
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "it is drawn")]
+    #[expect(clippy::cast_possible_truncation, reason = "f32 is precise enough for a chart")]
     pub(super) fn take(&mut self, StoredSample { dated, sample, .. }: &StoredSample) {
         let mut one = Stretch { samples: 1, ..Stretch::default() };
         for ((values, sign), insecure) in one.signs.iter_mut().zip(&SIGNS).zip(&mut self.insecure) {
@@ -84,14 +84,14 @@ impl Summary {
         }
         self.all.join(&one);
         self.simulated += u64::from(sample.simulated);
-        // A device may say any time, also one that no calendar has.
+        // A device may report a timestamp outside the range of valid dates.
         let Some(UnixMillis(time)) = sample.taken.wall.or(*dated).filter(|time| time.0 < 1 << 47) else {
             self.undated += 1;
             return;
         };
         self.stretches.entry(time - time % self.step).or_default().join(&one);
         while self.stretches.len() > MOST {
-            // Hours begin at a quarter of one in every zone.
+            // Time zone offsets are multiples of 15 minutes, so buckets up to that width align with local hours.
             let longer = [15_000, 60_000, 300_000, 900_000, HOUR].into_iter().find(|step| *step > self.step);
             self.step = longer.unwrap_or(self.step * 24);
             for (time, stretch) in std::mem::take(&mut self.stretches) {
@@ -100,7 +100,7 @@ impl Summary {
         }
     }
 
-    /// Times in which something was measured, without long pauses.
+    /// Returns the periods that contain measurements, split at long gaps.
     pub(super) fn periods(&self) -> Vec<Range<u64>> {
         let mut periods: Vec<Range<u64>> = Vec::new();
         for time in self.stretches.keys() {
@@ -112,7 +112,7 @@ impl Summary {
         periods
     }
 
-    /// One of them, to be drawn.
+    /// Returns the chart data for one period.
     pub(super) fn trend(&self, period: &Range<u64>) -> TrendView {
         let step_ms = (period.end - period.start).div_ceil(POINTS).next_multiple_of(self.step);
         let mut points = vec![Stretch::default(); usize::try_from(POINTS).unwrap_or_default()];
@@ -131,7 +131,8 @@ impl Summary {
         TrendView { since_ms: period.start, step_ms, damaged: false, signs }
     }
 
-    /// Each hour in which something was measured or, if they are many, each day; and which of both.
+    /// Returns the summary's heading (`Hour` or `Day`) and rows: one per hour with data, or one per day if there are
+    /// too many.
     pub(super) fn rows(&self) -> (&'static str, Vec<(String, Stretch)>) {
         let by = |form: &str| {
             let mut rows: Vec<(String, Stretch)> = Vec::new();

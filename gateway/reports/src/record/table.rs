@@ -1,7 +1,8 @@
-//! A record as a table that spreadsheets of any language open right: a row for each entry, a column for each known quantity.
+//! Exports a patient record as a table that spreadsheets read correctly in any locale, with one row per entry and one
+//! column per known quantity.
 //!
-//! Lists are separated by commas in some languages and by semicolons in others, but a file in UTF-16 by tabs in all. A decimal point
-//! makes 12.5 a day in May where people write a comma, but `125E-1` is the same number everywhere.
+//! The CSV separator is a comma or semicolon depending on locale, but UTF-16 files always use tabs. Locales with a
+//! decimal comma read 12.5 as 12 May, but `125E-1` is the same number everywhere.
 
 use std::{fmt::Write as _, io, io::Write};
 
@@ -25,24 +26,25 @@ use super::{
     words::{Row, Words},
 };
 
-/// The quantities before `sample number`. Newer columns go at the end, so that released ones keep their positions.
+/// Number of quantities with columns before `sample number`. Newer columns go at the end, so that released ones keep
+/// their positions.
 const KNOWN: usize = 28;
-/// No longer text is taken for a date.
+/// Maximum length of text that a spreadsheet might mistake for a date.
 const DATE: usize = 32;
 
-/// How a number that is not whole is written.
+/// The notation for decimal numbers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Decimals {
-    /// 366E-1, which is 36.6 in every language.
+    /// Exponent notation (366E-1), read as 36.6 in every locale.
     #[default]
     Any,
-    /// 36.6
+    /// Decimal point (36.6).
     Point,
-    /// 36,6
+    /// Decimal comma (36,6).
     Comma,
 }
 
-/// Writes the table.
+/// Writes a patient record as a spreadsheet table.
 #[derive(Debug)]
 pub struct Table<W> {
     to: W,
@@ -50,16 +52,16 @@ pub struct Table<W> {
     words: Words,
     line: String,
     bytes: Vec<u8>,
-    /// Of the row before, since the next has mostly the same: the minute and the device, as cells.
+    /// The previous row's formatted minute and device, cached because they rarely change between rows.
     minute: Option<(u64, String)>,
     device: Option<(DeviceId, String)>,
 }
 
 impl<W: Write> Table<W> {
-    /// Begins with the names of the columns.
+    /// Creates the table writer and writes the header row.
     ///
     /// # Errors
-    /// The file's.
+    /// If the write fails.
     pub fn new(to: W, decimals: Decimals) -> io::Result<Self> {
         let mut line = "\u{feff}time\tentry\twho\ttext\toutcome\tsimulated\tNEWS2".to_owned();
         for KnownQuantity { name, unit, .. } in KnownQuantity::ALL.iter().take(KNOWN) {
@@ -93,7 +95,7 @@ impl<W: Write> Table<W> {
         self.to.write_all(&self.bytes)
     }
 
-    /// The first cell: local, to the second.
+    /// Writes a row's first cell: the local time, to the second.
     fn time(&mut self, time: Option<UnixMillis>) {
         let Some(time) = time else { return };
         let minute = time.0 / 60_000;
@@ -105,7 +107,7 @@ impl<W: Write> Table<W> {
         }
     }
 
-    /// The cells from the first value on.
+    /// Writes a row's numeric cells: values, qualities, sample number and timestamp.
     fn numbers(
         &mut self,
         values: &[Option<(Decimal, Option<u8>)>; KNOWN],
@@ -142,7 +144,7 @@ impl<W: Write> Table<W> {
                 (_, Ok(measured)) if *code == KnownQuantity::RHYTHM_RATE.code && column.is_some() => {
                     rate = Some(measured.value);
                 }
-                // With its reason, or that it cannot be believed.
+                // Describe missing, implausible and unknown values in the text column.
                 _ => notes.push(QuantityView::new(quantity).said()),
             }
         }
@@ -187,7 +189,7 @@ impl<W: Write> Writer for Table<W> {
     }
 }
 
-/// What people observed, in the columns of what devices measure.
+/// Maps a manual observation to the same columns as device measurements.
 fn observed(observation: &Observation) -> [Option<(Decimal, Option<u8>)>; KNOWN] {
     let typed = [
         (KnownQuantity::RESPIRATION, observation.respiration),
@@ -225,12 +227,13 @@ fn number(line: &mut String, value: Decimal, decimals: Decimals) {
     .ok();
 }
 
-/// A cell of this program's words, which may begin with somebody else's. No formula and no number begins with a letter.
+/// Escapes generated text, which may start with user input. Text that starts with a letter cannot be read as a formula
+/// or number.
 fn own(text: &str) -> String {
     cell(text, false)
 }
 
-/// A cell of what somebody typed. `May 5` begins with a letter, too.
+/// Escapes user-entered text, including text such as `May 5` that a spreadsheet would convert to a date.
 fn typed(text: &str) -> String {
     let has_month = text.chars().take(3).all(char::is_alphabetic) && text.contains(char::is_numeric);
     cell(text, has_month && text.chars().count() <= DATE)

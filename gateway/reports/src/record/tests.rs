@@ -1,4 +1,4 @@
-//! The writers, with what people and devices should not send and do.
+//! Tests of the record writers with hostile and malformed input.
 
 use protocol::{
     id::{BootId, DeviceId, Seq},
@@ -28,7 +28,7 @@ fn named(name: &str) -> Entry {
     Entry::Patient(PersonView { id: "P001".into(), name: Some(name.into()), ..PersonView::default() })
 }
 
-/// The cell of each row under this name.
+/// Exports the entries as a table and returns the cells of the named column.
 fn column(entries: &[Entry], decimals: Decimals, name: &str) -> Vec<String> {
     let mut file = Vec::new();
     let mut table = Table::new(&mut file, decimals).unwrap();
@@ -48,7 +48,7 @@ fn page(entries: impl IntoIterator<Item = Entry>) -> String {
 }
 
 #[test]
-fn what_a_spreadsheet_would_calculate_or_convert_is_marked_as_text() {
+fn formulas_and_date_like_text_are_escaped() {
     for marked in ["=1+1", "+49 30 1", "-1", "@A1", "007", "1.2", "May 5", "MAR1", "'t Hart", " =1"] {
         assert_eq!(column(&[named(marked)], Decimals::Any, "text")[1], format!("\"'{marked}\""));
     }
@@ -60,7 +60,7 @@ fn what_a_spreadsheet_would_calculate_or_convert_is_marked_as_text() {
 }
 
 #[test]
-fn a_number_has_no_decimal_sign_unless_one_is_asked_for() {
+fn decimals_default_to_exponent_notation() {
     let values = [(366, -1), (3_700, -2), (4, 1)];
     let values = values.map(|(value, exponent)| KnownQuantity::BODY_TEMPERATURE.measured(value, exponent));
     let entries = values.map(|value| sample(Some(NOON), vec![value]));
@@ -74,7 +74,7 @@ fn a_number_has_no_decimal_sign_unless_one_is_asked_for() {
 }
 
 #[test]
-fn what_has_no_place_among_the_numbers_is_said_beside_them() {
+fn unusable_values_are_described_in_the_text_column() {
     let rate = KnownQuantity::HEART_RATE.measured(72, 0);
     let quantities = vec![
         Quantity { unit: "Hz".into(), ..rate.clone() },
@@ -91,16 +91,16 @@ fn what_has_no_place_among_the_numbers_is_said_beside_them() {
 }
 
 #[test]
-fn a_name_ends_neither_the_style_nor_the_page() {
+fn patient_name_cannot_inject_css_or_html() {
     let page = page([named("\"} </style><script>alert(1)</script> \\")]);
     assert_eq!((page.matches("</style>").count(), page.matches("<script").count()), (1, 0));
     assert!(page.contains("&lt;script&gt;alert(1)"));
 }
 
 #[test]
-fn a_year_is_a_row_a_day_and_a_wrong_clock_gets_a_chart_of_its_own() {
+fn year_has_daily_rows_and_wrong_clock_gets_separate_chart() {
     let rate = |time, rate| sample(time, vec![KnownQuantity::HEART_RATE.measured(rate, 0)]);
-    // More than are kept one by one.
+    // Use more samples than the summary has buckets.
     let year = (0..105_000_u32)
         .map(|n| rate(Some(NOON + u64::from(n) * HOUR / 12), 60 + 20 * i32::from(n % 2 == 0)));
     let page = page(year.chain([rate(Some(HOUR), 70), rate(Some(u64::MAX), 70), rate(None, 70)]));
@@ -108,13 +108,13 @@ fn a_year_is_a_row_a_day_and_a_wrong_clock_gets_a_chart_of_its_own() {
     assert_eq!(page.matches("<svg").count(), 2);
     assert!(
         page.contains("<td>all</td><td>105003</td><td>70 <small>60–80</small>")
-            && page.contains("Of 2 samples")
+            && page.contains("The time of 2 samples")
     );
     assert!(page.len() < 100_000, "{}", page.len());
 }
 
 #[test]
-fn a_part_gives_its_samples_back_as_they_were() {
+fn samples_round_trip_through_a_part() {
     let Entry::Sample(stored) = sample(Some(NOON), vec![KnownQuantity::SDNN.measured(-405, -1)]) else {
         panic!()
     };
@@ -131,7 +131,7 @@ fn a_part_gives_its_samples_back_as_they_were() {
 }
 
 #[test]
-fn the_rhythm_is_named_after_the_released_columns() {
+fn rhythm_columns_follow_the_released_columns() {
     let rhythm = protocol::rhythm::Rhythm::BRADYCARDIA.quantity();
     let rates = [KnownQuantity::HEART_RATE, KnownQuantity::RHYTHM_RATE].map(|known| known.measured(28, 0));
     let entries = [sample(Some(NOON), [&rates[..], &[rhythm]].concat())];

@@ -1,4 +1,4 @@
-//! Entries in the words of people, for a table and for paper.
+//! Formats record entries as readable text for the CSV and HTML exports.
 
 use std::collections::BTreeMap;
 
@@ -13,20 +13,20 @@ use protocol::time::Readable;
 
 use super::{Entry, Head};
 
-/// An entry as a row.
+/// A record entry formatted as a table row.
 #[derive(Debug, Default)]
 pub(super) struct Row {
     pub(super) kind: &'static str,
-    /// RFC 3339.
+    /// The entry's time, RFC 3339.
     pub(super) time: Option<String>,
-    /// A person or a device.
+    /// The person or device that the entry is attributed to.
     pub(super) who: String,
     pub(super) text: String,
-    /// What became of it.
+    /// The entry's result, such as its delivery status or score.
     pub(super) outcome: String,
 }
 
-/// Says entries, and knows what the devices among them are called.
+/// Formats record entries, remembering device names from earlier entries.
 #[derive(Debug, Default)]
 pub(super) struct Words(BTreeMap<String, String>);
 
@@ -35,7 +35,7 @@ impl Words {
         self.0.get(id).cloned().unwrap_or_else(|| id.to_owned())
     }
 
-    /// None for samples and files.
+    /// Formats an entry as table rows. Samples and attachment chunks produce none.
     pub(super) fn rows(&mut self, entry: &Entry) -> Vec<Row> {
         let fact = |kind, text: &str| Row { kind, text: text.to_owned(), ..Row::default() };
         let row = |kind, time: &str, who: &str, text, outcome| {
@@ -74,7 +74,7 @@ impl Words {
                 row("event", time, "", dated(&said), String::new())
             }
             Entry::Observation { time, by, observation, news2, withdrawn_by, .. } => {
-                let withdrawn = withdrawn_by.as_ref().map(|name| format!("A MISTAKE, withdrawn by {name}"));
+                let withdrawn = withdrawn_by.as_ref().map(|name| format!("ENTERED IN ERROR, withdrawn by {name}"));
                 let outcome = withdrawn.or_else(|| news2.map(|points| format!("NEWS2 {points}")));
                 row("observation", time, by, observation.to_string(), outcome.unwrap_or_default())
             }
@@ -95,7 +95,7 @@ impl Words {
                     (None, Some(delivered)) => format!("arrived {}, not read", exactly(delivered)),
                     (None, None) => "no receipt".into(),
                 };
-                let calls_off = if cancels.is_some() { "calls off an earlier one; " } else { "" };
+                let calls_off = if cancels.is_some() { "cancels an earlier alert; " } else { "" };
                 let kind = if *emergency { "emergency" } else { "announcement" };
                 row(kind, time, "", text.clone(), format!("{calls_off}{receipt}"))
             }
@@ -135,31 +135,31 @@ pub(super) fn about(head: &Head) -> String {
     let zone = parsed(&head.time).and_then(local);
     let zone = zone.as_ref().and_then(|now| now.time_zone().iana_name()).unwrap_or("the gateway's machine");
     let clinic = head.clinic.as_ref().unwrap_or(&head.doctor);
-    format!("Record{span} at {clinic}. Times are those of {zone}. Not a medical device.")
+    format!("Record{span} at {clinic}. Times are local to {zone}. Not a medical device.")
 }
 
-/// Who had an alarm, and how it went.
+/// Returns the staff who accepted an alarm, and a description of its outcome.
 fn answered(episode @ EpisodeView { alarm, ecg, .. }: &EpisodeView) -> (String, String) {
     let (names, after) = episode.takers().unzip();
     let lasted = duration(alarm.for_ms);
     let outcome = [
-        Some(after.map_or_else(|| "not taken".into(), |after| format!("taken after {}", Readable(after)))),
-        Some(if alarm.ended.is_some() { format!("lasted {lasted}") } else { "not over".into() }),
+        Some(after.map_or_else(|| "not accepted".into(), |after| format!("accepted after {}", Readable(after)))),
+        Some(if alarm.ended.is_some() { format!("lasted {lasted}") } else { "still active".into() }),
         alarm.worst.map(|worst| format!("worst {worst}")),
-        ecg.as_ref().map(|_| format!("its ECG is kept as alarm {}", alarm.alarm)),
+        ecg.as_ref().map(|_| format!("ECG stored with alarm {}", alarm.alarm)),
     ];
     (names.unwrap_or_default().join(", then "), outcome.into_iter().flatten().collect::<Vec<_>>().join("; "))
 }
 
 fn became_of(message: &MessageView) -> String {
     let state = match (message.state, &message.read_by) {
-        (MessageState::Waiting, _) => "not arrived".into(),
+        (MessageState::Waiting, _) => "not delivered".into(),
         (MessageState::Delivered, _) => format!("arrived {}", exactly(&message.state_since)),
         (MessageState::Read, Some(who)) => format!("read by {who} {}", exactly(&message.state_since)),
         (state, _) => format!("{} {}", variant_name(state), exactly(&message.state_since)),
     };
     let file = message.attachment.as_ref().map(|file| {
-        let lacks = if file.received == Some(file.size) { "" } else { ", did not arrive whole" };
+        let lacks = if file.received == Some(file.size) { "" } else { ", incomplete" };
         format!("; file {} ({}{lacks})", file.name, bytes(file.size.into()))
     });
     let written = message.written.as_ref().map(|time| format!("written {}; ", exactly(time)));
