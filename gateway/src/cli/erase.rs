@@ -56,7 +56,7 @@ impl EraseArgs {
             line(&said(&after, &backup))?;
             if lagging.is_some() {
                 line(
-                    "replica     STILL HAS the record, unless it has synced since; it erases it when it catches up",
+                    "second      STILL HAS the record, unless it has synced since; it erases it when it catches up",
                 )?;
             }
         }

@@ -1,4 +1,4 @@
-//! `gateway --help`: the verbs by what they are for, each group with an example; and which gateway is meant, typed before the verb.
+//! The output of `gateway -h` and `gateway --help`, and the alternative spellings of a command line.
 
 use std::{any::TypeId, ffi::OsString, time::Duration};
 
@@ -8,19 +8,37 @@ use protocol::{id::PatientId, time::UnixMillis};
 
 use super::{Cli, moment::Moment};
 
-/// A heading, its verbs, and what one types.
+/// The body of `gateway -h`, which must fit a screen of 80 by 24.
+const QUICK_START: &str = "\
+Quick start:
+  gateway --id D001                    Start the gateway and its console
+  gateway admit \"NAME\" --room 12       Admit a patient
+  gateway pair P001                    Get a pairing code (or: --wearable)
+  patient --id P001 --doctor_id D001   Connect the patient's app
+  wearable --pair CODE                 Connect a SIMULATED wearable
+
+Everyday commands:
+  gateway web                          Open the web interface
+  gateway patients                     Show current vitals
+  gateway alarms                       List active alarms (for staff)
+  gateway broadcast \"TEXT\"             Send an emergency to all patients
+  gateway status                       Check the gateway itself
+
+`gateway --help` lists all commands and options.";
+
+/// The sections of `gateway --help`: heading, commands and an example.
 const GROUPS: [(&str, &[&str], &str); 11] = [
-    ("The ward", &["console", "web", "patients", "vitals", "handover"], "gateway vitals P001 --since 8h"),
+    ("Monitoring", &["console", "web", "patients", "vitals", "handover"], "gateway vitals P001 --since 8h"),
     ("Alarms", &["alarms", "alarm", "silence", "limits", "observe", "news2"], "gateway alarm accept 7"),
     (
-        "Writing to patients",
+        "Broadcasts and messages",
         &["alert", "message", "messages", "alerts", "drill", "clinic"],
-        "gateway alert \"Leave by the west stairs\"",
+        "gateway broadcast \"Use the west stairs\"",
     ),
     (
         "Patients and their records",
         &["patient", "export", "hold", "erase"],
-        "gateway patient add \"NAME\" --room 12",
+        "gateway admit \"NAME\" --room 12",
     ),
     (
         "Staff",
@@ -28,63 +46,71 @@ const GROUPS: [(&str, &[&str], &str); 11] = [
         "gateway staff add \"NAME\" --role nurse",
     ),
     (
-        "Connecting computers and devices",
+        "Pairing apps and devices",
         &["pair", "invite", "provision", "legacy", "broker", "revoke", "refusals", "disconnect-all"],
         "gateway pair P001",
     ),
     (
-        "Looking after devices",
+        "Device management",
         &["wearables", "settings", "waveform", "firmware", "set-clock", "cert", "check-device"],
         "gateway wearables --wide",
     ),
     (
-        "The gateway itself",
+        "Administration",
         &["status", "install", "uninstall", "stop", "hotspot", "label", "compact"],
         "gateway status",
     ),
     (
-        "Its copies",
+        "Backup and replication",
         &["backup", "recovery-key", "restore", "second", "take-over"],
         "gateway backup /media/stick",
     ),
     ("Keys", &["keys", "database-key", "rotate-database-key", "selftest"], "gateway keys list"),
     (
-        "Auditors and other systems",
+        "Audit and integrations",
         &["journal", "audit", "follow", "token"],
         "gateway audit list --patient P001",
     ),
 ];
-/// Verbs that are lists already.
+/// Subcommands of `gateway patient` that have a top-level alias.
+const PATIENT_ALIASES: [(&str, &str); 2] = [("admit", "add"), ("discharge", "discharge")];
+/// Commands that accept and ignore a `list` subcommand.
 const LISTS: [&str; 6] = ["patients", "wearables", "devices", "alarms", "alerts", "refusals"];
-/// Words that are no verbs, and what to type: the verb that is spelt most alike does something else, such as `erase`.
-const NO_VERBS: [(&str, &str); 2] = [
+/// Hints for likely guesses, where clap would suggest an unrelated command such as `erase`.
+const HINTS: [(&str, &str); 2] = [
     (
         "replace",
-        "for a wearable: gateway revoke W001 (--lost if it is), then: gateway pair --wearable P001 (docs/wearables.md); for a computer: gateway pair P001 --replace",
+        "for a wearable: gateway revoke W001 (add --lost if it is lost), then: gateway pair --wearable P001 (docs/wearables.md); for a patient app: gateway pair P001 --replace",
     ),
     (
         "labels",
         "for devices: gateway provision label W001 --out FILE.html; for the gateway itself: gateway label",
     ),
 ];
-/// Columns before what a verb does.
-const VERB: usize = 23;
+/// The column at which a command's description starts.
+const INDENT: usize = 26;
 
-/// The command line with its help.
+/// Builds the gateway's command line, including its help.
 #[must_use]
 pub fn command() -> Command {
     let command = alike(Cli::command());
     // Wider lines are harder to read.
     let groups = grouped(&command, plain::width().unwrap_or(80).min(100));
-    let template = format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n{groups}\n`gateway VERB --help` says more of each.\n\nTo run a gateway:\n{{options}}"
+    let options = command.clone().help_template("{options}").render_help();
+    let all = format!(
+        "{}\n`gateway COMMAND --help` describes a command.\n\nOptions for starting a gateway:\n{options}",
+        groups.trim_start()
     );
-    // Also whoever tries `gateway start` reads this.
-    let usage = "gateway [OPTIONS]    starts the gateway\n       gateway <COMMAND>    asks the one that runs";
-    command.help_template(template).override_usage(usage)
+    // The usage is also shown for an unknown command, such as `gateway start`.
+    let usage = "gateway [OPTIONS]    starts the gateway\n       gateway <COMMAND>    controls the running gateway";
+    command
+        .help_template("{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}")
+        .override_usage(usage)
+        .before_help(QUICK_START)
+        .before_long_help(all)
 }
 
-/// A kind of value has one name in the help of all verbs, and is refused in one way.
+/// Gives each type of argument the same placeholder and the same error in all commands.
 fn alike(command: Command) -> Command {
     let named = |flag: Arg| {
         let kind = flag.get_value_parser().type_id();
@@ -102,9 +128,9 @@ fn alike(command: Command) -> Command {
     command.mut_args(named).mut_subcommands(alike)
 }
 
-/// Patients are admitted by name, so people type that.
+/// Parses a patient id. Staff often type a name instead, so the error says where to find the id.
 fn patient(typed: &str) -> Result<PatientId, String> {
-    typed.parse().map_err(|error| format!("{error}; `gateway patient list` has the id of each name"))
+    typed.parse().map_err(|error| format!("{error}; `gateway patient list` shows each patient's id"))
 }
 
 fn grouped(command: &Command, width: usize) -> String {
@@ -114,15 +140,16 @@ fn grouped(command: &Command, width: usize) -> String {
         for verb in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
             let does = about.split_once(". ").map_or(&*about, |(first, _)| first);
-            let does = wrap(does.trim_end_matches('.'), width.saturating_sub(VERB).max(20));
+            let does = wrap(does.trim_end_matches('.'), width.saturating_sub(INDENT).max(20));
             text +=
-                &format!("  {:<2$}{}\n", verb.get_name(), does.join(&format!("\n{:VERB$}", "")), VERB - 2);
+                &format!("  {:<2$}{}\n", verb.get_name_and_visible_aliases().join(", "), does.join(&format!("\n{:INDENT$}", "")), INDENT - 2);
         }
     }
     text
 }
 
-/// `gateway --id D001 status` is `gateway status --id D001`; and as others have a `list`, `gateway alarms list` is `gateway alarms`.
+/// Normalises arguments for clap: moves common flags after the command, expands `admit` and `discharge`, and drops a
+/// redundant `list`.
 #[must_use]
 pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
@@ -138,22 +165,26 @@ pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let is_verb = words.get(at).is_some_and(|word| !word.to_string_lossy().starts_with('-'));
     if at > 1 && is_verb {
         let which: Vec<OsString> = words.drain(1..at).collect();
-        // Behind `--` everything is text.
+        // Arguments after `--` are not parsed as flags.
         let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
         words.splice(end..end, which);
     }
     if matches!(&*words, [_, verb, word, ..] if word == "list" && LISTS.iter().any(|list| verb == *list)) {
         words.remove(2);
     }
+    let at = if words.get(1).is_some_and(|word| word == "help") { 2 } else { 1 };
+    if let Some((_, name)) = PATIENT_ALIASES.iter().find(|(alias, _)| words.get(at).is_some_and(|word| word == alias)) {
+        words.splice(at..=at, ["patient", name].map(OsString::from));
+    }
     words
 }
 
-/// What to type instead, if these [`arranged`] words begin with one that people take for a verb.
+/// Returns a hint if the [`arranged`] arguments start with a likely guess that is not a command.
 #[must_use]
 pub fn instead(words: &[OsString]) -> Option<String> {
     let typed = words.get(1)?;
-    let (word, tip) = NO_VERBS.iter().find(|(word, _)| typed == *word)?;
-    Some(format!("there is no verb {word}; {tip}"))
+    let (word, tip) = HINTS.iter().find(|(word, _)| typed == *word)?;
+    Some(format!("there is no command {word}; {tip}"))
 }
 
 #[cfg(test)]
@@ -161,17 +192,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_wants_to_replace_is_not_told_to_erase() {
+    fn replace_does_not_suggest_erase() {
         let said = instead(&["gateway", "replace", "W001"].map(OsString::from)).unwrap();
         assert!(said.contains("gateway revoke") && !said.contains("erase"), "{said}");
-        assert!(NO_VERBS.iter().all(|(word, _)| Cli::command().find_subcommand(word).is_none()));
+        assert!(HINTS.iter().all(|(word, _)| Cli::command().find_subcommand(word).is_none()));
     }
 
     #[test]
-    fn every_verb_has_its_place_in_the_help_and_the_lines_fit() {
+    fn short_help_fits_one_screen_and_shows_how_to_start() {
+        let help = |flag| command().term_width(80).try_get_matches_from(["gateway", flag]).unwrap_err().to_string();
+        let (short, long) = (help("-h"), help("--help"));
+        assert!(short.lines().count() < 24 && short.contains(QUICK_START), "{short}");
+        assert!(long.contains("take-over, failover") && long.contains("--keep-vitals"), "{long}");
+    }
+
+    #[test]
+    fn standard_names_are_aliases() {
+        for (line, name) in [("broadcast Fire", "alert"), ("admit NAME", "patient"), ("discharge P001", "patient"), ("replica", "second"), ("failover", "take-over")] {
+            let words = arranged(format!("gateway {line}").split(' ').map(OsString::from));
+            assert_eq!(command().try_get_matches_from(words).unwrap().subcommand_name(), Some(name));
+        }
+    }
+
+    #[test]
+    fn long_help_lists_every_command_within_80_columns() {
         let said = grouped(&Cli::command(), 80);
         for verb in Cli::command().get_subcommands() {
-            assert!(said.contains(&format!("\n  {} ", verb.get_name())), "{} in\n{said}", verb.get_name());
+            assert!(said.contains(&format!("\n  {} ", verb.get_name_and_visible_aliases().join(", "))), "{} in\n{said}", verb.get_name());
         }
         for (_, names, _) in GROUPS {
             assert!(names.iter().all(|name| Cli::command().find_subcommand(name).is_some()), "{names:?}");
@@ -180,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_of_value_has_one_name() {
+    fn placeholders_are_consistent() {
         let mut command = command();
         command.clone().debug_assert();
         for (verb, flag) in [
@@ -196,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn which_gateway_is_meant_may_stand_before_the_verb() {
+    fn alternative_spellings_are_normalised() {
         let arranged = |line: &str| {
             let words = arranged(line.split(' ').map(OsString::from));
             words.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
@@ -210,6 +257,9 @@ mod tests {
             ("gateway --id", "gateway --id"),
             ("gateway --json status", "gateway status --json"),
             ("gateway --json wearables list", "gateway wearables --json"),
+            ("gateway --json admit NAME", "gateway patient add NAME --json"),
+            ("gateway help admit", "gateway help patient add"),
+            ("gateway alert admit", "gateway alert admit"),
             ("gateway alert list", "gateway alert list"),
             ("gateway status --id D001", "gateway status --id D001"),
         ] {

@@ -79,7 +79,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
         said += &format!("\nsecond      {}: {}", second.address, time::localised(&second.said(), now));
     }
     said.extend(status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said())));
-    said.extend(status.central.iter().map(|one| format!("\ncentral     {}", one.said())));
+    said.extend(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
     let servers = status.channels.iter().filter(|channel| channel.who.is_none());
     said.extend(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
 
@@ -89,7 +89,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     if status.to_take_over > 0 {
         let samples = several(status.to_take_over, "sample");
         said += &format!(
-            "\nmigrating   data from the previous version: {samples} left; monitoring continues meanwhile"
+            "\ntaking over data from the previous version: {samples} left; monitoring continues meanwhile"
         );
     }
     for worry in status.all_worries() {

@@ -101,6 +101,7 @@ pub enum Verb {
     /// Set quiet hours for an off-duty staff member's phone. Lists them by default.
     Quiet(HoursArgs),
     /// Manage alarm notifications by Telegram, ntfy or email. Lists the channels by default.
+    #[command(visible_alias = "notifications")]
     Channel(ChannelArgs),
     /// Put a staff member on or off duty. Applies to the ward or to one patient.
     Duty {
@@ -128,7 +129,7 @@ pub enum Verb {
         wide: bool,
     },
     /// List devices with connection, battery and last data.
-    #[command(alias = "devices")]
+    #[command(visible_alias = "devices")]
     Wearables {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -313,6 +314,7 @@ pub enum Verb {
     /// Set how often a wearable measures and sends: 1s (live), or 30s to 5m.
     ///
     /// To see the current intervals: gateway wearables --wide
+    #[command(visible_alias = "intervals")]
     Settings {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -376,6 +378,7 @@ pub enum Verb {
     /// Patients without a paired app are listed, and staff must contact them directly. They affect the exit status only
     /// with --to: an alert to all can exit with 0 without reaching them. With --json they are in the field
     /// `no_computer`.
+    #[command(visible_alias = "broadcast")]
     Alert {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -500,7 +503,7 @@ pub enum Verb {
     /// Revoke a paired or provisioned patient app or device.
     Revoke(super::revoke::Typed),
     /// Show replication status, or set up a replica. Exits with status 3 if the replica is out of sync.
-    #[command(args_conflicts_with_subcommands = true)]
+    #[command(args_conflicts_with_subcommands = true, visible_alias = "replica")]
     Second {
         /// An optional subcommand, run instead of showing the replication status.
         #[command(subcommand)]
@@ -510,6 +513,7 @@ pub enum Verb {
         common: Common,
     },
     /// Fail over: make this machine the primary. Run it on the replica or on a superseded primary.
+    #[command(visible_alias = "failover")]
     TakeOver {
         /// Gateway selection, login and output options.
         #[command(flatten)]
