@@ -11,12 +11,18 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CentralSettings {
+    /// The name under which the central server has registered this clinic.
     pub(crate) clinic: String,
+    /// The NATS URLs of the clinic's leaf node, or of the central server's nodes.
     pub(crate) nats: Vec<String>,
+    /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     pub(crate) allow_plain: bool,
+    /// A PEM file with the server's CA certificate. Default: the system's trusted CAs.
     pub(crate) ca: Option<PathBuf>,
+    /// A PEM file with the gateway's client certificate.
     pub(crate) certificate: Option<PathBuf>,
+    /// A PEM file with the client certificate's private key, without a passphrase.
     pub(crate) certificate_key: Option<PathBuf>,
 }
 

@@ -10,11 +10,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TelegramSettings {
+    /// A file with the bot's token. Each gateway needs its own bot.
     pub token_file: PathBuf,
+    /// The URL of another Bot API server. Default: Telegram's.
     pub(crate) api: Option<Url>,
+    /// A PEM file with the server's CA certificate. Default: the system's trusted CAs.
     pub ca: Option<PathBuf>,
+    /// An outgoing proxy for an `https://` server: `http://[USER:PASSWORD@]HOST:PORT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) proxy: Option<Url>,
+    /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     pub(crate) allow_plain: bool,
 }
@@ -23,11 +28,16 @@ pub struct TelegramSettings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NtfySettings {
+    /// The ntfy server's URL.
     pub(crate) server: Url,
+    /// A file with an access token. The `production` profile requires one.
     pub token_file: Option<PathBuf>,
+    /// A PEM file with the server's CA certificate. Default: the system's trusted CAs.
     pub ca: Option<PathBuf>,
+    /// An outgoing proxy for an `https://` server: `http://[USER:PASSWORD@]HOST:PORT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) proxy: Option<Url>,
+    /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     pub(crate) allow_plain: bool,
 }
@@ -36,11 +46,17 @@ pub struct NtfySettings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MailSettings {
+    /// The mail server: `smtp+starttls://HOST` (port 587), `smtps://HOST` (465) or `smtp://HOST` (25, no TLS).
     pub(crate) server: Url,
+    /// The sender's email address.
     pub(crate) from: String,
+    /// The user name for signing in to the server. Requires `password_file`.
     pub(crate) user: Option<String>,
+    /// A file that contains the user's password.
     pub password_file: Option<PathBuf>,
+    /// A PEM file with the server's CA certificate. Default: the system's trusted CAs.
     pub ca: Option<PathBuf>,
+    /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     pub(crate) allow_plain: bool,
 }
@@ -49,13 +65,20 @@ pub struct MailSettings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WebhookSettings {
+    /// The webhook's name in the status and the journal.
     pub(crate) name: String,
+    /// The URL to which events are posted.
     pub(crate) url: Url,
+    /// A file with the signing secret, which starts with `whsec_`.
     pub secret_file: PathBuf,
+    /// The journal events to post, such as `["alarm", "duty"]`, or `["*"]` for all.
     pub(crate) events: Vec<String>,
+    /// A PEM file with the server's CA certificate. Default: the system's trusted CAs.
     pub ca: Option<PathBuf>,
+    /// An outgoing proxy for an `https://` server: `http://[USER:PASSWORD@]HOST:PORT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) proxy: Option<Url>,
+    /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     pub(crate) allow_plain: bool,
 }

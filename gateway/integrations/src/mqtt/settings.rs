@@ -25,25 +25,39 @@ const MAX_FILTER: usize = 200;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MqttSettings {
+    /// The broker's URL: `mqtts://HOST` (port 8883) or `mqtt://HOST` (port 1883).
     broker: String,
+    /// The topic layout to publish: `"pico"`, `"ward"` or `"home-assistant"`.
     topics: Option<Topics>,
+    /// The topic filter for receiving from MQTT monitors, such as `"hospital/+/ward/+/patient/+"`.
     subscribe: Option<String>,
+    /// A file with the monitors' keys. It is imported at startup if the database has no such keys yet.
     keys: Option<PathBuf>,
+    /// How often the monitors send, up to `"5m"`. Default: `"1s"`.
     #[serde(default, deserialize_with = "gateway_model::settings::length")]
     interval: Option<String>,
+    /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     allow_plain: bool,
+    /// Confirm that the broker may read published vitals. The `production` profile requires this for `topics`.
     #[serde(default)]
     broker_may_read: bool,
+    /// A PEM file with the server's CA certificate. Default: the system's trusted CAs.
     ca: Option<PathBuf>,
+    /// The user name for signing in to the broker.
     user: Option<String>,
+    /// A file that contains the user's password.
     password_file: Option<PathBuf>,
     /// Whether `password` is set. The key is parsed only to reject it with advice to use `password_file`.
     #[serde(default, rename = "password", deserialize_with = "is_there", skip_serializing)]
     has_password: bool,
+    /// A PEM file with the gateway's client certificate.
     certificate: Option<PathBuf>,
+    /// A PEM file with the client certificate's private key, without a passphrase.
     certificate_key: Option<PathBuf>,
+    /// In the `pico` layout, put two slashes before `Internal_Device_Data`. Default: `false`.
     double_slash: Option<bool>,
+    /// In the `pico` layout, also publish IP addresses and ports. Default: `true`.
     addresses: Option<bool>,
 }
 
