@@ -38,7 +38,7 @@ impl Alarms {
         self.ended.retain(|key, _| !is_affected(key));
     }
 
-    /// `reason` applies unless [`Self::administer`] has set one.
+    /// Interrupts one alarm. It is latched with `reason`, unless [`Self::administer`] has set another reason.
     pub(crate) fn interrupt(&mut self, key: &Key, reason: Latch, now: Now) {
         // An alarm whose cause is gone is latched already.
         if self.active.get(key).is_none_or(|alarm| alarm.gone.is_some()) {

@@ -1,4 +1,4 @@
-//! One alarm: what was found, how it stands, and what became of it.
+//! A single alarm: its finding, state and history.
 
 use std::time::Duration;
 
@@ -10,89 +10,89 @@ use serde::{Deserialize, Serialize};
 
 use super::{Call, Condition, Level, Moment, Priority, Standing, deterioration::Baseline};
 
-/// Steps that are kept with an alarm; the journal has all.
+/// Maximum number of steps in an alarm's history. The journal records every step.
 pub(crate) const HISTORY: usize = 200;
-/// So soon after something was entered, the disk has it and its alarm is there.
+/// Time within which an entered observation is stored and has raised its alarm.
 pub const ENTERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Something that was found to be so.
+/// Evidence that an alarm condition is present.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Finding {
-    /// How urgent it is.
+    /// The priority that the finding warrants.
     pub priority: Priority,
-    /// The value that says so, if one does.
+    /// The measured value behind the finding, if any.
     pub value: Option<Level>,
-    /// The limit that it passed.
+    /// The alarm limit that the value crossed.
     pub limit: Option<Level>,
-    /// The device that told.
+    /// The device that reported the finding.
     pub device: Option<DeviceId>,
-    /// Which of a device's ECG, oximeter and thermometer have worked, and fail.
+    /// Which of the device's sensors (ECG, oximeter, thermometer) worked earlier and are now failing.
     pub failing: [bool; 3],
-    /// For how long it has been so, if longer than since now.
+    /// How long the condition has already been present; `None` if it has just started.
     pub since: Option<Duration>,
 }
 
 impl Finding {
-    /// Without a value.
+    /// Creates a finding that has only a priority.
     #[must_use]
     pub const fn of(priority: Priority) -> Self {
         Self { priority, value: None, limit: None, device: None, failing: [false; 3], since: None }
     }
 }
 
-/// An alarm, from when it began to its end.
+/// An alarm with its current state and history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
-    /// Its number.
+    /// The unique alarm number.
     pub number: u64,
-    /// Whose; absent: the gateway's own.
+    /// The patient; `None` for an alarm about the gateway itself.
     pub patient: Option<PatientId>,
-    /// What it tells of.
+    /// The condition that raised the alarm.
     pub condition: Condition,
-    /// How urgent it is, at its worst.
+    /// The highest priority that the alarm has reached.
     pub priority: Priority,
-    /// When it began.
+    /// When the condition began.
     pub began: Moment,
-    /// When what it tells of was over.
+    /// When the condition ended.
     pub gone: Option<Moment>,
-    /// Since when it has not been so, and the value now, while it [lingers](Condition::lingers).
+    /// The time of recovery and the current value, while the alarm [lingers](Condition::lingers) after a recovery.
     #[serde(skip)]
     pub better: Option<(Moment, Level)>,
     /// The last value beyond its limit.
     pub value: Option<Level>,
-    /// The worst.
+    /// The worst value during the alarm.
     pub worst: Option<Level>,
-    /// The limit.
+    /// The alarm limit that was crossed.
     pub limit: Option<Level>,
-    /// The device that told of it.
+    /// The device that reported the condition.
     pub device: Option<DeviceId>,
-    /// As in [`Finding`].
+    /// Which of the device's sensors are failing; see [`Finding`].
     #[serde(default)]
     pub failing: [bool; 3],
-    /// Who was asked, and what they said.
+    /// The alarm's escalation to staff, and their responses.
     pub call: Call,
-    /// With whom it was when that was last told.
+    /// The escalation stage that was last published.
     pub(crate) told: Option<Standing>,
-    /// What became of it, and when.
+    /// The alarm's steps with their times, oldest first.
     pub history: Vec<(UnixMillis, Step)>,
     /// How often the condition has returned.
     #[serde(default)]
     pub recurrences: u32,
-    /// When it last returned.
+    /// When the condition last returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) returned: Option<Moment>,
     /// Since when a recurring condition has been absent while its alarm is kept open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) absent: Option<Moment>,
-    /// Why it no longer follows live readings, if that is not a recovery.
+    /// Why the alarm no longer follows live readings, if the reason is not a recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latch: Option<Latch>,
-    /// Whether it was raised from readings that arrived late.
+    /// Whether the alarm was raised from readings that arrived late.
     #[serde(default)]
     pub is_late: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) baseline: Option<Baseline>,
-    /// The value of `began` when it was raised.
+    /// The value of `began` when the alarm was raised. Late data can move `began` afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first_began: Option<UnixMillis>,
     /// The priority of the latest finding.
@@ -105,9 +105,9 @@ pub struct Alarm {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Latch {
-    /// Its readings arrived late.
+    /// The alarm's readings arrived late.
     Late,
-    /// They arrived late, and the device did not know the time.
+    /// The alarm's readings arrived late and had no timestamps.
     Undated,
     /// The patient was put on standby.
     Standby,
@@ -141,40 +141,40 @@ impl std::fmt::Display for Latch {
     }
 }
 
-/// The four words for how an alarm is.
+/// The state of an alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// It is so, and nobody has taken it.
+    /// The condition is present and the alarm has not been accepted.
     On,
-    /// It was so, and nobody has seen it.
+    /// The condition has ended, but the alarm stays open until it is accepted.
     Latched,
-    /// Somebody has taken it, and it is so.
+    /// The alarm has been accepted and the condition is still present.
     Ack,
-    /// It is over.
+    /// The alarm is resolved.
     Off,
 }
 
 impl Alarm {
-    /// Whether its condition is present, as far as is known.
+    /// Whether the alarm's condition is still present, as far as is known.
     #[must_use]
     pub const fn is_ongoing(&self) -> bool {
         self.gone.is_none() && self.absent.is_none()
     }
 
-    /// A time that identifies it together with its number. `began` does not, because late data can move it.
+    /// A stable timestamp that identifies the alarm together with its number. Unlike `began`, late data cannot move it.
     #[must_use]
     pub fn stamp(&self) -> UnixMillis {
         self.first_began.unwrap_or(self.began.wall)
     }
 
-    /// When the latest occurrence of its condition began.
+    /// When the latest occurrence of the alarm's condition began.
     #[must_use]
     pub fn onset(&self) -> Moment {
         self.returned.unwrap_or(self.began)
     }
 
-    /// Who made the administrative change that interrupted it.
+    /// Who made the administrative change that interrupted the alarm.
     #[must_use]
     pub fn interrupted_by(&self) -> Option<&str> {
         self.history.iter().rev().find_map(|(_, step)| match step {
@@ -183,25 +183,25 @@ impl Alarm {
         })
     }
 
-    /// Whether a person has accepted it at its present severity.
+    /// Whether a staff member has accepted the alarm at its present severity.
     #[must_use]
     pub fn is_seen(&self) -> bool {
         self.call.owner().or_else(|| self.call.reminded()).is_some()
     }
 
-    /// Whether a person must see it even after a recovery.
+    /// Whether the alarm must be accepted even after the patient has recovered.
     pub(crate) fn latches(&self) -> bool {
         self.is_critical() || matches!(self.condition, Condition::Rhythm(_))
     }
 
-    /// Whether every return of its condition calls again.
+    /// Whether every recurrence of the alarm's condition calls staff again.
     pub(crate) fn is_critical(&self) -> bool {
         self.condition.is_physiological()
             && (self.priority == Priority::High || self.is_late && self.is_called())
             || self.condition == Condition::HeartbeatUnconfirmed
     }
 
-    /// Restores its timers from their wall-clock times.
+    /// Restores the alarm's timers from their wall-clock times after a restart.
     pub(crate) fn resume(&mut self, now: Now) {
         let optional = [&mut self.gone, &mut self.returned, &mut self.absent].into_iter().flatten();
         optional.chain([&mut self.began]).for_each(|moment| moment.resume(now));
@@ -209,14 +209,14 @@ impl Alarm {
         self.baseline = self.baseline.or_else(|| Baseline::of(self));
     }
 
-    /// When it got the urgency that it has.
+    /// When the alarm reached its current severity.
     #[must_use]
     pub fn raised(&self) -> UnixMillis {
         let worse = self.history.iter().rfind(|(_, step)| matches!(step, Step::Worse {}));
         worse.map_or(self.began.wall, |(at, _)| *at)
     }
 
-    /// Whether it got that from something that was entered then.
+    /// Whether an observation entered at `then` raised the alarm to its current severity.
     #[must_use]
     pub fn was_raised_at(&self, then: UnixMillis) -> bool {
         (then..=then + ENTERED_WITHIN).contains(&self.raised())
@@ -226,7 +226,7 @@ impl Alarm {
         self.better.is_some_and(|(since, _)| since.elapsed(now) < self.condition.lingers())
     }
 
-    /// How it is.
+    /// The alarm's current state.
     #[must_use]
     pub fn state(&self) -> State {
         match (self.call.owner(), self.gone) {
@@ -237,12 +237,12 @@ impl Alarm {
         }
     }
 
-    /// Whether everybody was asked and nobody answers.
+    /// Whether the alarm was escalated to all staff and is still unanswered.
     pub fn is_unanswered(&self) -> bool {
         self.told == Some(Standing::Unanswered {})
     }
 
-    /// How soon somebody must come now: a patient who was seen to recover waits for those still in danger.
+    /// The effective priority: at most medium after a confirmed recovery, so that patients still in danger come first.
     #[must_use]
     pub fn urgency(&self) -> Priority {
         let is_over = !self.is_late && matches!(self.latch, None | Some(Latch::Correction));
@@ -253,7 +253,7 @@ impl Alarm {
         }
     }
 
-    /// Takes down what became of it.
+    /// Appends `step` to the alarm's history, if there is room, and returns the change to publish.
     pub(crate) fn change(&mut self, step: Option<Step>, now: Now) -> Change {
         if let Some(step) = step.clone().filter(|_| self.history.len() < HISTORY) {
             self.history.push((now.wall, step));
@@ -261,78 +261,78 @@ impl Alarm {
         Change { alarm: self.clone(), step }
     }
 
-    /// Whether a person has to answer it.
+    /// Whether the alarm calls staff, which medium and high priority alarms do.
     #[must_use]
     pub fn is_called(&self) -> bool {
         self.priority >= Priority::Medium
     }
 }
 
-/// What became of an alarm.
+/// An event in an alarm's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum Step {
-    /// It began.
+    /// The alarm was raised.
     Began {},
-    /// It is more urgent than before.
+    /// The alarm's priority rose, or its value became markedly worse.
     Worse {},
-    /// It is so again, before anybody had seen it, or before whoever took it had come.
+    /// The alarm calls again: its condition returned, or the person who accepted it has not come.
     Again {},
-    /// What it told of is over, and nobody has seen it yet.
+    /// The condition ended, but the alarm has not been accepted yet.
     Gone {},
-    /// It is over.
+    /// The alarm was resolved.
     Ended {},
-    /// Nobody needs to watch over the patient any more.
+    /// The alarm was closed by a standby or discharge.
     Dismissed {},
-    /// The gateway runs again: it may have been over meanwhile. Only in the history.
+    /// The gateway restarted, so the condition may have ended unobserved. Recorded in the history, not in the journal.
     Resumed {},
-    /// It is with somebody else than before.
+    /// The alarm moved to another escalation stage.
     Call {
-        /// With whom.
+        /// The new escalation stage.
         #[serde(flatten)]
         standing: Standing,
     },
-    /// Somebody has passed it on.
+    /// A staff member escalated the alarm to the next person.
     Passed {
-        /// Who.
+        /// The staff member who escalated the alarm.
         by: String,
-        /// They did nothing but go off duty, or leave.
+        /// Whether the escalation was automatic, because the staff member went off duty or was removed.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         left: bool,
     },
-    /// The server of somebody's channel has confirmed it.
+    /// A channel's server confirmed the notification to a staff member.
     Told {
-        /// Whose.
+        /// The staff member who was notified.
         who: String,
-        /// `telegram`, `ntfy` or `mail`.
+        /// The notification channel: `telegram`, `ntfy` or `mail`.
         channel: String,
     },
-    /// It has not, or quiet hours hold it back.
+    /// A notification failed or was suppressed by quiet hours.
     NotTold {
-        /// Whose.
+        /// The staff member who was not notified.
         who: String,
-        /// As in `Told`.
+        /// The notification channel: `telegram`, `ntfy` or `mail`.
         channel: String,
-        /// Why.
+        /// Why the notification was not delivered.
         why: String,
     },
-    /// The cause lasts, so the owner is asked to accept it again.
+    /// The condition persists, so the alarm's owner is asked to accept it again.
     Reminder {},
-    /// An administrative change stopped its evaluation. The cause may last.
+    /// An administrative change stopped the alarm's evaluation. The condition may persist.
     Interrupted {
-        /// The change.
+        /// The kind of administrative change.
         reason: Latch,
-        /// Who made it.
+        /// Who made the change.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<String>,
     },
 }
 
-/// An alarm as it is after a step. The last of an alarm is what is kept of it.
+/// A snapshot of an alarm after a change. The store retains the latest snapshot of each alarm.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The alarm.
+    /// The alarm after the change.
     pub alarm: Alarm,
-    /// What happened; absent: only a value is another.
+    /// The step that occurred; `None` if only a value changed.
     pub step: Option<Step>,
 }

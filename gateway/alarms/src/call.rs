@@ -1,5 +1,5 @@
-//! An alarm on its way to a person: who is asked now, who has said "I take it", and what follows when nobody does. There is always an
-//! answer to that, so no alarm is ever with nobody without being said to be.
+//! Alarm escalation: who is called, who has accepted, and what follows if there is no response. Every alarm that calls
+//! staff is always at a defined stage, so it cannot be dropped silently.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -8,38 +8,38 @@ use serde::{Deserialize, Serialize};
 
 use super::Priority;
 
-/// A moment that counts by the clock that nobody can set, and is kept by the one that survives a restart.
+/// A point in time that is measured on the monotonic clock but stored as wall-clock time, to survive a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "UnixMillis", into = "UnixMillis")]
 pub struct Moment {
-    /// When it was.
+    /// The wall-clock time.
     pub wall: UnixMillis,
     at: Monotonic,
-    /// How long ago it was at that time.
+    /// The time that had already elapsed at the monotonic time `at`.
     before: Duration,
 }
 
 impl Moment {
-    /// This one.
+    /// The current moment.
     #[must_use]
     pub const fn of(now: Now) -> Self {
         Self { wall: now.wall, at: now.mono, before: Duration::ZERO }
     }
 
-    /// So long ago.
+    /// The moment that lies `ago` before `now`.
     #[must_use]
     pub fn ago(now: Now, ago: Duration) -> Self {
         let millis = u64::try_from(ago.as_millis()).unwrap_or(u64::MAX);
         Self { wall: UnixMillis(now.wall.0.saturating_sub(millis)), at: now.mono, before: ago }
     }
 
-    /// How long ago it is.
+    /// The time elapsed since this moment.
     #[must_use]
     pub fn elapsed(&self, now: Monotonic) -> Duration {
         self.before.saturating_add(now.since(self.at))
     }
 
-    /// After a restart, time has gone on.
+    /// Recomputes the elapsed time from the wall clock after a restart.
     pub(crate) fn resume(&mut self, now: Now) {
         (self.at, self.before) = (now.mono, now.wall.since(self.wall));
     }
@@ -57,19 +57,19 @@ impl From<Moment> for UnixMillis {
     }
 }
 
-/// When an alarm that nobody answers goes on, and how long a patient may be without monitoring.
+/// Escalation times for unanswered alarms, missing data and unanswered messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
 pub struct Times {
-    /// Then the next person is asked, in milliseconds.
+    /// Milliseconds until an unanswered alarm goes to the next person on duty.
     pub next_ms: u64,
-    /// Then all.
+    /// Milliseconds until an unanswered alarm goes to all staff.
     pub all_ms: u64,
-    /// Then it is an alarm of its own that nobody answers.
+    /// Milliseconds until an alarm is flagged as unanswered.
     pub nobody_ms: u64,
-    /// Without any monitoring for so long, that is an alarm of high priority.
+    /// Milliseconds without any monitoring until a high-priority alarm is raised.
     pub unwatched_ms: u64,
-    /// A patient's message that nobody has answered for so long is an alarm of low priority.
+    /// Milliseconds until a patient's unanswered message raises a low-priority alarm.
     #[serde(default = "four_hours")]
     pub question_ms: u64,
 }
@@ -79,7 +79,7 @@ const fn four_hours() -> u64 {
 }
 
 impl Times {
-    /// Whether they follow one another, and none is so long that somebody forgets it.
+    /// Whether the escalation times ascend and no time exceeds an hour (a week for `question_ms`).
     #[must_use]
     pub fn are_in_order(&self) -> bool {
         const LONGEST_MS: u64 = 3_600_000;
@@ -107,14 +107,14 @@ impl Default for Times {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
 pub struct Reminders {
-    /// For high priority, in milliseconds.
+    /// The reminder time for high-priority alarms, in milliseconds.
     pub remind_high_ms: u64,
-    /// For medium priority, in milliseconds.
+    /// The reminder time for medium-priority alarms, in milliseconds.
     pub remind_medium_ms: u64,
 }
 
 impl Reminders {
-    /// Whether high is between a second and an hour, and medium between that and 4 hours.
+    /// Whether the high-priority time is 1 s to 1 h, and the medium-priority time is between that and 4 h.
     #[must_use]
     pub fn are_valid(&self) -> bool {
         (1_000..=3_600_000).contains(&self.remind_high_ms)
@@ -136,43 +136,43 @@ impl Default for Reminders {
     }
 }
 
-/// With whom an alarm is.
+/// The escalation stage of an alarm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "with", rename_all = "snake_case")]
 pub enum Standing {
-    /// Somebody has said "I take it".
+    /// A staff member has accepted the alarm.
     Taken {
-        /// Who.
+        /// The staff member who accepted the alarm.
         by: String,
     },
-    /// One person is asked.
+    /// One staff member is being called.
     Asked {
-        /// Who.
+        /// The staff member who is being called.
         who: String,
     },
-    /// Everybody is.
+    /// All staff are being called.
     Everybody {},
-    /// Everybody was, and nobody has answered.
+    /// All staff were called, and none has accepted the alarm.
     Unanswered {},
 }
 
-/// Who was asked, and what they said.
+/// The escalation of one alarm: who has been called, and who has accepted or declined.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
-    /// Since when somebody should take it.
+    /// When the alarm started waiting to be accepted.
     since: Moment,
-    /// Since when people are asked one after the other: from the beginning, or since somebody passed it on.
+    /// When the current round of one-by-one calls started. Declining the alarm starts a new round.
     turn: Moment,
-    /// Who did so last.
+    /// The staff member who last declined the alarm. The round continues after them.
     last: Option<String>,
-    /// Whether everybody has been asked: then nobody is left out again.
+    /// Whether all staff have been called. The call then no longer narrows to one person.
     #[serde(default)]
     is_for_all: bool,
-    /// Who has it.
+    /// The staff member who accepted the alarm.
     owner: Option<String>,
-    /// Who has passed it on.
+    /// The staff members who have declined the alarm.
     passed: BTreeSet<String>,
-    /// When the owner accepted it.
+    /// When the owner accepted the alarm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accepted: Option<Moment>,
     /// The former owner, who is asked first after a reminder.
@@ -194,13 +194,13 @@ impl Call {
         }
     }
 
-    /// Who has it.
+    /// The staff member who accepted the alarm.
     #[must_use]
     pub fn owner(&self) -> Option<&str> {
         self.owner.as_deref()
     }
 
-    /// When its owner accepted it.
+    /// When the owner accepted the alarm.
     #[must_use]
     pub fn accepted(&self) -> Option<UnixMillis> {
         self.accepted.map(|accepted| accepted.wall)
@@ -212,12 +212,13 @@ impl Call {
         self.reminded.as_deref()
     }
 
-    /// Since when people are asked, and who has passed it on since.
+    /// When the escalation started, and who has declined the alarm since.
     pub const fn so_far(&self) -> (UnixMillis, &BTreeSet<String>) {
         (self.since.wall, &self.passed)
     }
 
-    /// With whom it is now. `on_duty`: for the patient, in the order in which they are asked; `all`: who may take an alarm.
+    /// The current escalation stage. `on_duty` lists the patient's staff in calling order; `all` lists everyone who may
+    /// accept alarms.
     #[must_use]
     pub fn standing(&self, on_duty: &[String], all: &[String], times: &Times, now: Monotonic) -> Standing {
         if let Some(by) = &self.owner {
@@ -228,7 +229,7 @@ impl Call {
         if waited >= times.nobody_ms || (!all.is_empty() && all.iter().all(|name| has_passed(&name))) {
             return Standing::Unanswered {};
         }
-        // Who did not answer in time is passed over, and may still take it.
+        // A staff member who does not respond in time is skipped, but can still accept the alarm.
         let turn =
             u64::try_from(self.turn.elapsed(now).as_millis()).unwrap_or(u64::MAX) / times.next_ms.max(1);
         let last = self.last.as_ref().and_then(|last| on_duty.iter().position(|name| name == last));
@@ -243,7 +244,7 @@ impl Call {
         }
     }
 
-    /// People are told with whom it is.
+    /// Records a published stage, so that a call that has reached all staff stays with all staff.
     pub(crate) fn tell(&mut self, standing: &Standing) {
         self.is_for_all |= matches!(standing, Standing::Everybody {} | Standing::Unanswered {});
     }
@@ -264,7 +265,7 @@ impl Call {
         }
     }
 
-    /// Who had it gives it back, and others are asked from the beginning; who was asked does not take it.
+    /// Records that `name` declined the alarm. If it had been accepted, the escalation timer restarts.
     pub(crate) fn pass(&mut self, name: &str, now: Now) {
         (self.accepted, self.reminded) = (None, None);
         if self.owner.take().is_some() {
@@ -279,7 +280,7 @@ impl Call {
         *self = Self { is_for_all: self.is_for_all && self.owner.is_none(), ..Self::new(now) };
     }
 
-    /// Whoever has it has not come: all are asked anew, the others first.
+    /// Restarts the escalation because the alarm's owner has not come. Other staff are called first.
     pub(crate) fn ask_others(&mut self, now: Now) {
         *self = Self { last: self.owner.take(), ..Self::new(now) };
     }
@@ -317,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_answer_is_passed_over_then_all_are_asked_then_it_is_said_that_nobody_answers() {
+    fn escalates_to_next_then_all_then_unanswered() {
         let call = Call::new(at(0));
         let (on_duty, all) = (["A", "B", "C"], ["A", "B", "C", "D"]);
         let asked = [0, 29, 30, 60, 90, 120, 299, 300].map(|second| with(&call, &on_duty, &all, second));
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_asked_has_the_whole_time_and_who_gives_it_back_begins_it_anew() {
+    fn declining_restarts_the_escalation_timer() {
         let (on_duty, all) = (["A", "B", "C"], ["A", "B", "C", "D"]);
         let mut call = Call::new(at(0));
         call.pass("A", at(29));
@@ -346,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn time_goes_on_while_the_gateway_is_off() {
+    fn escalation_counts_gateway_downtime() {
         let call = Call::new(at(0));
         let kept = serde_json::to_string(&call).unwrap();
         let mut call: Call = serde_json::from_str(&kept).unwrap();

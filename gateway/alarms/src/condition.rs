@@ -1,4 +1,4 @@
-//! What an alarm can tell of, and how urgent that is.
+//! Alarm conditions and priorities.
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -10,78 +10,78 @@ use super::{
     limits::{Level, Sign},
 };
 
-/// How soon somebody must come.
+/// How urgently staff must respond to an alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
 pub enum Priority {
-    /// Somebody should know.
+    /// Advisory: the alarm is shown, but does not call staff.
     Low,
-    /// Soon.
+    /// Needs a prompt response.
     Medium,
-    /// At once.
+    /// Needs an immediate response.
     High,
 }
 
-/// What an alarm tells of, in the order in which it stands where several are said of a bed.
+/// The cause of an alarm. The order of the variants is the display order within a bed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::EnumIter)]
 #[serde(try_from = "String", into = "String")]
 pub enum Condition {
-    /// The heart does not beat: the ECG shows none, and no pulse speaks against it.
+    /// Asystole: the ECG shows no beat, and no pulse contradicts it.
     NoHeartbeat,
     /// The patient calls for help.
     Help,
     /// One device shows no heartbeat, another one a pulse.
     DevicesDisagree,
-    /// The oximeter finds no pulse, and the ECG does not tell.
+    /// The oximeter finds no pulse, and there is no usable ECG.
     NoPulse,
     /// A value is below its limit.
     TooLow(Sign),
     /// A value is above its limit.
     TooHigh(Sign),
-    /// There should be vitals, and none are current.
+    /// Vital signs are expected, but no current values have arrived.
     NoData,
     /// An ECG electrode is off the body.
     ElectrodeOff,
-    /// The ECG shows no beat where there is a pulse.
+    /// The ECG shows no beat although there is a pulse, which suggests a loose electrode.
     LooseElectrode,
-    /// The finger sensor is off.
+    /// The SpO2 sensor is off the finger.
     FingerOff,
-    /// A device sends, and one of its sensors tells it nothing.
+    /// A device is sending, but one of its sensors gives no signal.
     NoSignal,
-    /// Values that cannot be true, for long.
+    /// A sign has had physiologically impossible values for some time.
     Implausible(Sign),
-    /// No emergency reaches the patient until somebody at their computer presses r.
+    /// The patient signed out, and receives no emergency alerts until they reconnect by pressing `r`.
     SignedOut,
-    /// The patient's computer was lost without a goodbye.
+    /// The patient client disconnected without signing out.
     ComputerLost,
     /// A device must be charged.
     Battery,
-    /// One of several devices is off.
+    /// One of the patient's several devices is offline.
     DeviceOff,
     /// Two devices have the same keys.
     DeviceCopied,
-    /// An old device sends what it has sent before.
+    /// A legacy device is repeating data that it sent earlier.
     Replayed,
-    /// Samples were lost before they came here.
+    /// Samples were lost before they reached the gateway.
     Gap,
     /// A device or computer has a wrong time, or none.
     Clock,
-    /// The gateway's disk takes nothing.
+    /// The gateway cannot write to its disk.
     Storage,
-    /// The seven signs together call for somebody.
+    /// The NEWS2 score has reached a threshold that needs a response.
     Score,
-    /// Somebody has observed a value that is beyond its limit.
+    /// A value that staff observed is outside its alarm limits.
     Observed(Sign),
-    /// What people observe themselves must be observed again.
+    /// The next set of observations is due.
     ObservationDue,
-    /// The patient has written, and nobody has answered for long.
+    /// A patient's message has been unanswered for too long.
     Question,
     /// A vital sign that was measured continuously has no usable value.
     SignLost(Sign),
     /// Staff observed that the patient responds only to voice or pain, or not at all.
     Consciousness,
-    /// A device's rhythm analysis has found this.
+    /// A device's rhythm analysis has detected an arrhythmia.
     Rhythm(Arrhythmia),
     /// The ECG is too noisy for rhythm analysis, or has been lost.
     CannotAnalyse,
@@ -99,10 +99,10 @@ pub(crate) struct Recurrence {
 }
 
 impl Condition {
-    /// Before all others.
+    /// The condition that sorts first, used as the lower bound of range queries.
     pub(crate) const FIRST: Self = Self::NoHeartbeat;
 
-    /// All that there are.
+    /// Every condition, including one for each sign and arrhythmia.
     pub fn all() -> impl Iterator<Item = Self> {
         Self::iter().flat_map(|condition| match condition {
             Self::TooLow(_) => Sign::ALL.map(Self::TooLow).to_vec(),
@@ -115,7 +115,7 @@ impl Condition {
         })
     }
 
-    /// For how long it must be so before it is an alarm: sensors slip for a moment.
+    /// How long the condition must persist before it raises an alarm. The delay filters out brief sensor slips.
     #[must_use]
     pub const fn held(self) -> Duration {
         Duration::from_secs(match self {
@@ -132,14 +132,14 @@ impl Condition {
         })
     }
 
-    /// For how long it must not be so before its alarm is over. A score that dips for seconds would otherwise call nobody for
-    /// the minutes for which it is [`held`](Self::held).
+    /// How long the condition must be absent before its alarm ends. Without this, a brief dip in NEWS2 would end the
+    /// alarm, which would then be [`held`](Self::held) back for minutes.
     #[must_use]
     pub const fn lingers(self) -> Duration {
         Duration::from_secs(if matches!(self, Self::Score) { 60 } else { 0 })
     }
 
-    /// `None`: every occurrence is an alarm of its own.
+    /// How recurrences of the condition join into one alarm; `None` if each raises a separate alarm.
     pub(crate) const fn recurrence(self) -> Option<Recurrence> {
         let (within, settles) = match self {
             Self::NoData
@@ -165,19 +165,19 @@ impl Condition {
         Some(Recurrence { within: Duration::from_secs(within), settles: Duration::from_secs(settles) })
     }
 
-    /// Whether it describes the patient's state, measured or observed. All others are technical.
+    /// Whether the condition describes the patient's state, measured or observed. All others are technical.
     #[must_use]
     pub const fn is_physiological(self) -> bool {
         self.is_of_body() || self.is_observed() || matches!(self, Self::HeartbeatUnconfirmed)
     }
 
-    /// Whether a device raised it about the heart's rate, rhythm or pulse.
+    /// Whether the condition is a device's finding about heart rate, rhythm or pulse.
     #[must_use]
     pub const fn is_cardiac(self) -> bool {
         self.is_of_body() && !self.is_said_by_patient() && matches!(self.sign(), None | Some(Sign::HeartRate))
     }
 
-    /// Whether it is asystole or ventricular fibrillation.
+    /// Whether the condition is asystole or ventricular fibrillation.
     #[must_use]
     pub const fn is_arrest(self) -> bool {
         matches!(self, Self::NoHeartbeat | Self::Rhythm(Arrhythmia::VentricularFibrillation))
@@ -188,40 +188,40 @@ impl Condition {
         matches!(self, Self::TooHigh(_) | Self::Score) || matches!(self, Self::Rhythm(kind) if kind.is_fast())
     }
 
-    /// Whether it rests on observations that staff typed.
+    /// Whether the condition is based on observations that staff entered.
     #[must_use]
     pub const fn is_observed(self) -> bool {
         matches!(self, Self::Score | Self::Observed(_) | Self::Consciousness)
     }
 
-    /// What people call it, without a value.
+    /// The alarm's display label, without a value.
     #[must_use]
     pub fn said(self) -> String {
         match self {
             Self::NoHeartbeat => "NO HEARTBEAT".into(),
-            Self::Help => "CALLS FOR HELP".into(),
+            Self::Help => "CALL FOR HELP".into(),
             Self::DevicesDisagree => "no heartbeat on one device, a pulse on another".into(),
             Self::NoPulse => "no pulse found".into(),
             Self::TooLow(sign) => format!("{} too low", sign.label()),
             Self::TooHigh(sign) => format!("{} too high", sign.label()),
             Self::NoData => "no data".into(),
-            Self::ElectrodeOff => "ECG electrode off".into(),
-            Self::LooseElectrode => "check electrodes: pulse, no beat".into(),
-            Self::FingerOff => "finger sensor off".into(),
-            Self::NoSignal => "a sensor gives no signal: change the device".into(),
-            Self::Implausible(sign) => format!("{} cannot be true: check the sensor", sign.label()),
-            Self::SignedOut => "signed out: gets NO emergencies".into(),
-            Self::ComputerLost => "computer off".into(),
+            Self::ElectrodeOff => "ECG lead off".into(),
+            Self::LooseElectrode => "check ECG leads: pulse, no beat".into(),
+            Self::FingerOff => "SpO2 sensor off".into(),
+            Self::NoSignal => "no sensor signal: replace the device".into(),
+            Self::Implausible(sign) => format!("{} implausible: check the sensor", sign.label()),
+            Self::SignedOut => "signed out: NO emergency alerts".into(),
+            Self::ComputerLost => "app offline".into(),
             Self::Battery => "battery low".into(),
-            Self::DeviceOff => "a device is off".into(),
+            Self::DeviceOff => "device offline".into(),
             Self::DeviceCopied => "another device has the same keys".into(),
             Self::Replayed => "a device repeats old values".into(),
             Self::Gap => "some vitals are missing".into(),
-            Self::Clock => "a clock is wrong".into(),
-            Self::Storage => "the disk takes nothing".into(),
+            Self::Clock => "clock is wrong".into(),
+            Self::Storage => "cannot write to disk".into(),
             Self::Consciousness => "reduced consciousness".into(),
             Self::Score => "NEWS2".into(),
-            Self::Observed(sign) => format!("observed {} beyond its limit", sign.label()),
+            Self::Observed(sign) => format!("observed {} outside limits", sign.label()),
             Self::ObservationDue => "observation due".into(),
             Self::SignLost(sign) => format!("{} not measured: check the sensor", sign.label()),
             Self::Question => "question not answered".into(),
@@ -231,7 +231,7 @@ impl Condition {
         }
     }
 
-    /// The vital sign whose values it tells of.
+    /// The vital sign that the condition concerns, if any.
     #[must_use]
     pub const fn sign(self) -> Option<Sign> {
         match self {
@@ -244,7 +244,7 @@ impl Condition {
         }
     }
 
-    /// Whether it tells of the body, and not of a machine.
+    /// Whether the condition is a measured problem of the patient or a call for help, rather than a technical fault.
     #[must_use]
     pub const fn is_of_body(self) -> bool {
         matches!(
@@ -259,20 +259,20 @@ impl Condition {
         )
     }
 
-    /// Whether the patient says it: then it has nothing to do with devices, and counts on standby, too.
+    /// Whether the patient raises the condition. Such conditions need no device and also apply on standby.
     #[must_use]
     pub const fn is_said_by_patient(self) -> bool {
         matches!(self, Self::Help | Self::Question)
     }
 
-    /// Whether it is over when a patient has no device any more.
+    /// Whether the condition depends on devices, and so ends when the patient's last device is removed.
     pub(crate) const fn is_said_by_devices(self) -> bool {
         !self.is_observed() && !matches!(self, Self::Help | Self::ObservationDue | Self::Question)
     }
 
     /// The worse of two values.
     pub(crate) fn worse(self, a: Option<Level>, b: Option<Level>) -> Option<Level> {
-        // It may be beyond either end.
+        // An observed value may be too low or too high, so the latest one is used.
         let (Some(a), Some(b), false) = (a, b, matches!(self, Self::Observed(_))) else { return b.or(a) };
         Some(if self.worsens_upwards() { a.max(b) } else { a.min(b) })
     }
@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_condition_is_read_back_by_its_name() {
+    fn condition_names_round_trip() {
         let mut names: Vec<String> = Condition::all().map(String::from).collect();
         assert!(Condition::all().eq(names.iter().map(|name| name.parse().unwrap())));
         names.sort();

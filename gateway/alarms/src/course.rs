@@ -57,7 +57,7 @@ pub(crate) struct Course {
     pub(crate) late: Option<Box<Track>>,
     /// When the last late report arrived.
     late_arrival: Option<At>,
-    /// The live track has seen every report since then.
+    /// The time since which the live track has seen every report.
     unbroken_since: At,
     /// The number of usable readings in the current series, and the time of the last.
     series: (u8, At),

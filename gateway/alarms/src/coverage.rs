@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Finding, Priority, Sign, Times, Watch, dwell::Timer};
 
-/// This much of each outage does not add up: any reconnect takes it.
+/// The part of each outage that is not counted as downtime, because any reconnect takes this long.
 const RECONNECT: Duration = Duration::from_secs(2);
 
 /// Which of a patient's signs are expected, and for how long they have been missing.
@@ -26,7 +26,7 @@ pub struct Coverage {
 struct Expected<const SLOWER: u32 = 2> {
     /// Staff marked the sign as no longer monitored.
     is_stopped: bool,
-    /// It has been missing since then, so its return restarts monitoring.
+    /// Whether the sign has been missing since staff stopped monitoring it. If so, its return restarts monitoring.
     #[serde(skip, default = "yes")]
     was_missing: bool,
     #[serde(skip)]
@@ -121,7 +121,7 @@ impl Coverage {
         expected.finding(is_missing, open_for, [delay / 2, delay * 2], now)
     }
 
-    /// The same for the rhythm analysis, with medium priority after two and a half times the no-data time.
+    /// The finding for missing rhythm analysis: low priority after half of the no-data time, medium after 2.5 times it.
     pub fn analysis(
         &mut self,
         watch: &Watch,

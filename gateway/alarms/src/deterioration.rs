@@ -61,7 +61,7 @@ impl Alarm {
             Some(Sign::Systolic | Sign::Diastolic | Sign::MeanPressure) => (10, 20),
             Some(Sign::Temperature) => (1, 1),
             Some(Sign::EndTidalCo2) => (8, 10),
-            // A battery falls, a score rises.
+            // Battery charge worsens by falling, NEWS2 by rising.
             None => (10, 2),
         };
         self.worse_by(value, reference) >= Level::whole(if self.side() == Side::Low { fall } else { rise })

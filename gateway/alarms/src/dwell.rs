@@ -51,7 +51,7 @@ pub(crate) struct Timer<const SLOWER: u32 = 2> {
 }
 
 impl<const SLOWER: u32> Timer<SLOWER> {
-    /// See [`Dwell::add`].
+    /// Adds a reading taken at `now`; see [`Dwell::add`].
     pub(crate) fn add(&mut self, is_bad: bool, now: Monotonic, delay: Duration) -> bool {
         let elapsed = self.last.replace(now).map_or(Duration::ZERO, |last| now.since(last));
         self.dwell.add(is_bad, elapsed, delay)

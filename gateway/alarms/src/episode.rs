@@ -55,7 +55,8 @@ impl Alarms {
         self.confirmed.insert(Key::live(Some(patient), condition));
     }
 
-    /// The entry made at `then` was a mistake. Closes the alarm if that entry raised it above the priority `rightly`.
+    /// Withdraws the observation entered at `then`. Interrupts the alarm if that entry raised it above priority
+    /// `rightly`.
     pub fn correct(
         &mut self,
         patient: &PatientId,
@@ -191,7 +192,7 @@ impl Alarms {
             return None;
         }
         let mut alarm = self.ended.remove(key)?;
-        // It went on escalating while it was kept open.
+        // The alarm continued to escalate while it was kept open, so that time is not deducted.
         let kept_open = alarm.absent.map_or(Duration::ZERO, |_| recurrence.settles);
         alarm.call.postpone(pause.saturating_sub(kept_open), now);
         Some(alarm)

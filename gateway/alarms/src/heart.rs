@@ -17,7 +17,7 @@ use super::{Alarm, Alarms, Condition, Finding, Moment, Priority, Watch, track::A
 pub(crate) const NO_BEAT_AFTER: Duration = Duration::from_secs(4);
 /// The time without a beat that raises the alarm. In recordings, slipping electrodes give "no beat" for up to 3 s.
 pub(crate) const ASYSTOLE_AFTER: Duration = Duration::from_secs(7);
-/// A device reports an unconfirmed heartbeat after the first time. It has high priority after the second.
+/// A device reports an unconfirmed heartbeat after this long. The alarm becomes high priority after `UNCONFIRMED_HIGH`.
 pub(crate) const UNCONFIRMED_AFTER: Duration = Duration::from_secs(20);
 const UNCONFIRMED_HIGH: Duration = Duration::from_secs(90);
 /// The heart must beat for this long before the alarm ends.
@@ -41,7 +41,7 @@ pub(crate) struct Report {
     pub(crate) ecg: Option<Ecg>,
     pub(crate) rhythm: Option<Result<Rhythm, Reason>>,
     pub(crate) oximeter: Option<Result<bool, Reason>>,
-    /// It has a heart rate, a pulse rate or an SpO2.
+    /// Whether the sample has a heart rate, a pulse rate or an SpO2 value.
     pub(crate) has_pulse: bool,
 }
 
@@ -85,7 +85,7 @@ impl Report {
             && (self.rhythm != Some(Ok(Rhythm::VENTRICULAR_TACHYCARDIA)) || self.oximeter == Some(Ok(true)))
     }
 
-    /// Whether it shows asystole, "no pulse" and an unconfirmed heartbeat; `None` if it cannot tell.
+    /// Whether the sample shows asystole, "no pulse" and an unconfirmed heartbeat; `None` where it is inconclusive.
     pub(crate) fn arrests(self) -> [Option<bool>; 3] {
         let [asystole, no_pulse] = match (self.ecg, self.oximeter) {
             _ if self.has_pulse => [Some(false); 2],
@@ -109,7 +109,7 @@ pub(crate) struct Asystole {
     since: Option<Moment>,
     /// When beats were first seen again.
     recovering: Option<Monotonic>,
-    /// Rhythm analysis reported it, so a plain heart rate does not end it.
+    /// Whether rhythm analysis reported the asystole. If so, a heart rate alone does not end it.
     is_confirmed: bool,
 }
 

@@ -1,7 +1,8 @@
-//! Alarms as values: what was found goes in with the time, and alarms come out. It knows no store, no socket and no screen.
+//! Alarm rules without I/O: the caller supplies findings and the time, and receives alarm changes.
 //!
-//! - From readings to findings: `limits` and `prescribed`; `watch` (a patient), `course` (one measurement), `track` (one ordered
-//!   series) and `dwell` (delays); `heart` and `rhythm` (cardiac arrest and arrhythmias); `coverage` (missing readings)
+//! - From readings to findings: `limits` and `prescribed`; `watch` (a patient), `course` (one measurement), `track`
+//!   (one ordered series) and `dwell` (delays); `heart` and `rhythm` (cardiac arrest and arrhythmias); `coverage`
+//!   (missing readings)
 //! - From findings to alarms: `signs`, `episode`, `deterioration`, `late` and `administration`
 //! - From alarms to people: `call` (escalation), and here accepting, reminders and sound
 //!
@@ -53,28 +54,28 @@ pub use self::{
     watch::{IMPLAUSIBLE, Watch, feels_body, is_replayed},
 };
 
-/// Longest time without sound.
+/// The longest time for which alarms can be silenced.
 pub const LONGEST_SILENCE: Duration = Duration::from_secs(120);
 
-/// Why an answer to an alarm counts for nothing.
+/// Why an alarm cannot be accepted or escalated.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NotTaken {
-    /// There is none with this number, or it is over.
-    #[error("alarm {0} is over, or never was; gateway alarms lists those that are")]
+    /// The alarm is already resolved or does not exist.
+    #[error("alarm {0} is resolved or does not exist; gateway alarms lists the open alarms")]
     Over(u64),
-    /// Somebody else has it.
-    #[error("{by} has taken it already; nothing more to do")]
+    /// Another staff member has already accepted the alarm.
+    #[error("{by} has already accepted this alarm; no action is needed")]
     Taken {
-        /// Who.
+        /// The staff member who accepted the alarm.
         by: String,
     },
 }
 
-/// No sound, for a while.
+/// A period during which alarm sounds are silenced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Silence {
     until: Monotonic,
-    /// The most urgent alarm that there was.
+    /// The highest unaccepted alarm priority when the silence began.
     covers: Priority,
 }
 
@@ -104,7 +105,7 @@ impl Key {
     }
 }
 
-/// All alarms that there are.
+/// The ward's open, pending and recently closed alarms.
 #[derive(Debug, Default)]
 pub struct Alarms {
     active: BTreeMap<Key, Alarm>,
@@ -117,14 +118,14 @@ pub struct Alarms {
     /// The age of the sample that is being evaluated. The samples of one upload arrive together.
     sample_age: Duration,
     administration: Option<(Latch, Option<String>)>,
-    /// The highest number that was ever given.
+    /// The highest alarm number assigned so far.
     last: u64,
     silence: Option<Silence>,
     changes: Vec<Change>,
 }
 
 impl Alarms {
-    /// As they were when the gateway ended.
+    /// Restores the alarms that were open when the gateway stopped.
     #[must_use]
     pub fn resumed(alarms: Vec<Alarm>, last: u64, now: Now) -> Self {
         let resume = |mut alarm: Alarm| {
@@ -138,7 +139,7 @@ impl Alarms {
         Self { active: alarms.into_iter().map(resume).collect(), last, ..Self::default() }
     }
 
-    /// Those that there are, by patient.
+    /// The open alarms, ordered by patient.
     pub fn iter(&self) -> impl Iterator<Item = &Alarm> {
         self.active.values()
     }
@@ -153,7 +154,7 @@ impl Alarms {
             .take_while(move |alarm| alarm.patient.as_ref() == Some(&patient))
     }
 
-    /// Whether there is anything of a patient: an alarm, or what may become one.
+    /// Whether a patient has an open alarm, or a pending condition that may raise one.
     #[must_use]
     pub fn concern(&self, patient: &PatientId) -> bool {
         let from = Key::live(Some(patient), Condition::FIRST);
@@ -165,24 +166,24 @@ impl Alarms {
             .any(|key| key.patient == from.patient)
     }
 
-    /// The alarm that tells of this.
+    /// The live alarm for a patient's condition, if any.
     #[must_use]
     pub fn get(&self, patient: Option<&PatientId>, condition: Condition) -> Option<&Alarm> {
         self.active.get(&Key::live(patient, condition))
     }
 
-    /// Whether anything has changed since somebody asked last.
+    /// Whether there are changes that `take_changes` has not returned yet.
     #[must_use]
     pub const fn has_news(&self) -> bool {
         !self.changes.is_empty()
     }
 
-    /// What has changed since somebody asked last, in order.
+    /// Returns the alarm changes since the last call, in order.
     pub fn take_changes(&mut self) -> Vec<Change> {
         std::mem::take(&mut self.changes)
     }
 
-    /// Whoever has taken it has not come: others are asked.
+    /// Calls other staff because the person who accepted the alarm has not come.
     pub fn ask_others(&mut self, patient: &PatientId, condition: Condition, now: Now) {
         let alarm = self.active.get_mut(&Key::live(Some(patient), condition));
         if let Some(alarm) = alarm.filter(|alarm| alarm.call.owner().is_some()) {
@@ -222,10 +223,10 @@ impl Alarms {
         self.active.values_mut().find(|alarm| alarm.number == number).ok_or(NotTaken::Over(number))
     }
 
-    /// Somebody says "I take it". Of two, the first has it.
+    /// Accepts an alarm on behalf of `by`. If two people accept it, the first becomes its owner.
     ///
     /// # Errors
-    /// [`NotTaken`].
+    /// [`NotTaken`] if the alarm is not open or has another owner.
     pub fn take(&mut self, number: u64, by: &str, now: Now) -> Result<Alarm, NotTaken> {
         let alarm = self.numbered(number)?;
         if let Some(owner) = alarm.call.owner().filter(|owner| *owner != by) {
@@ -249,10 +250,10 @@ impl Alarms {
         Ok(taken)
     }
 
-    /// Somebody passes it on, or gives it back.
+    /// Escalates an alarm to the next person, giving it up if `by` had accepted it.
     ///
     /// # Errors
-    /// [`NotTaken`].
+    /// [`NotTaken`] if the alarm is not open or has another owner.
     pub fn pass(&mut self, number: u64, by: &str, now: Now) -> Result<Alarm, NotTaken> {
         let alarm = self.numbered(number)?;
         if let Some(owner) = alarm.call.owner().filter(|owner| *owner != by) {
@@ -269,7 +270,8 @@ impl Alarms {
         Ok(passed)
     }
 
-    /// Takes down who was told, or was not. That changes nothing, and leaves half of the history to what does.
+    /// Records the outcome of a notification. These steps may fill only half of the history, to leave room for state
+    /// changes.
     pub fn note(&mut self, number: u64, step: Step, now: Now) {
         let Ok(alarm) = self.numbered(number) else { return };
         let has_room = alarm.history.len() < HISTORY / 2;
@@ -277,8 +279,8 @@ impl Alarms {
         self.changes.push(Change { step: Some(step), ..change });
     }
 
-    /// Somebody goes off duty or leaves: what they took of patients for whom they do not answer any more is nobody's, and others are
-    /// asked.
+    /// Escalates the alarms that `owner` had accepted when they go off duty or are removed. They retain the alarms of
+    /// patients for whom `answers` is true.
     pub fn release(&mut self, owner: &str, answers: impl Fn(Option<&PatientId>) -> bool, now: Now) {
         let is_theirs =
             |alarm: &&mut Alarm| alarm.call.owner() == Some(owner) && !answers(alarm.patient.as_ref());
@@ -294,7 +296,7 @@ impl Alarms {
         }
     }
 
-    /// Takes note of the time, and of who is there: tells with whom each alarm is now. `on_duty` and `all`: see [`Call::standing`].
+    /// Advances every alarm's escalation and records stage changes. For `on_duty` and `all`, see [`Call::standing`].
     pub fn tick<'a>(
         &mut self,
         on_duty: impl Fn(Option<&PatientId>) -> &'a [String],
@@ -305,7 +307,7 @@ impl Alarms {
         self.escalate(None, on_duty, all, times, now);
     }
 
-    /// [`Self::tick`], for `only` one patient if one is given.
+    /// Advances escalation like [`Self::tick`], but for a single patient if `only` is given.
     pub fn escalate<'a>(
         &mut self,
         only: Option<&PatientId>,
@@ -331,7 +333,7 @@ impl Alarms {
         }
     }
 
-    /// No sound for a while, at most [`LONGEST_SILENCE`]; for how long.
+    /// Silences alarm sounds for at most [`LONGEST_SILENCE`], and returns the duration applied.
     pub fn silence(&mut self, time: Duration, now: Monotonic) -> Duration {
         let time = time.min(LONGEST_SILENCE);
         let covers = self.loudest().unwrap_or(Priority::Low);
@@ -339,18 +341,18 @@ impl Alarms {
         time
     }
 
-    /// A new alarm is heard in any silence if it is of high priority, or more urgent than all that there were.
+    /// Ends the silence if a new alarm has high priority or outranks the alarms that were silenced.
     fn break_silence(&mut self, priority: Priority) {
         self.silence = self.silence.filter(|silence| priority < Priority::High && priority <= silence.covers);
     }
 
-    /// For how long there is no sound.
+    /// The time for which alarms remain silenced.
     #[must_use]
     pub fn silent_for(&self, now: Monotonic) -> Option<Duration> {
         self.silence.map(|silence| silence.until.since(now)).filter(|left| !left.is_zero())
     }
 
-    /// How urgent the alarms are that nobody has taken.
+    /// The highest priority among the alarms that have not been accepted.
     #[must_use]
     pub fn loudest(&self) -> Option<Priority> {
         let untaken = self.active.values().filter(|alarm| alarm.call.owner().is_none());

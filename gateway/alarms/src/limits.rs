@@ -1,4 +1,4 @@
-//! Which values are an alarm: the limits of each vital sign, as a rule set gives them and as clinicians change them for a patient.
+//! Alarm limits for each vital sign: profile defaults and per-patient overrides.
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
@@ -8,14 +8,14 @@ use thiserror::Error;
 
 use super::Priority;
 
-/// A value in tenths: a temperature is judged to a tenth of a degree, and nothing to less.
+/// A measured value in tenths. Temperature needs that resolution, and no sign needs a finer one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Level(i32);
 
 impl Level {
-    /// The nearest to a number.
+    /// Rounds a number to the nearest tenth.
     #[must_use]
-    #[expect(clippy::cast_possible_truncation, reason = "it is within the range of an i32 by then")]
+    #[expect(clippy::cast_possible_truncation, reason = "the value is clamped to fit an i32")]
     pub fn of(number: f64) -> Self {
         Self((number * 10.0).round().clamp(-1e9, 1e9) as i32)
     }
@@ -32,7 +32,7 @@ impl Level {
         Self(self.0 - by.0)
     }
 
-    /// To the digit that people go by, and to a tenth where it would else read as its limit.
+    /// Formats the value as a whole number, or with a decimal if the limit has one or the two would look equal.
     #[must_use]
     pub fn said(self, limit: Option<Self>) -> String {
         let whole = format!("{:.0}", self.to_f64());
@@ -40,7 +40,7 @@ impl Level {
         if is_fine { self.to_string() } else { whole }
     }
 
-    /// As a number.
+    /// The value as a floating-point number.
     #[must_use]
     pub fn to_f64(self) -> f64 {
         f64::from(self.0) / 10.0
@@ -58,27 +58,27 @@ impl fmt::Display for Level {
 #[cfg_attr(feature = "described", derive(clap::ValueEnum, utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Sign {
-    /// From the ECG; where that gives none, from the pulse.
+    /// Heart rate from the ECG, or else the pulse rate.
     #[default]
     HeartRate,
-    /// Oxygen in the blood.
+    /// Oxygen saturation.
     SpO2,
-    /// Breaths.
+    /// Respiratory rate.
     Respiration,
-    /// The upper blood pressure.
+    /// Systolic blood pressure.
     Systolic,
-    /// The lower one.
+    /// Diastolic blood pressure.
     Diastolic,
-    /// The mean one.
+    /// Mean arterial pressure.
     MeanPressure,
-    /// Of the body, not of the skin.
+    /// Body temperature.
     Temperature,
-    /// Carbon dioxide at the end of a breath.
+    /// End-tidal carbon dioxide.
     EndTidalCo2,
 }
 
 impl Sign {
-    /// All of them.
+    /// All vital signs that can have limits.
     pub const ALL: [Self; 8] = [
         Self::HeartRate,
         Self::SpO2,
@@ -90,7 +90,7 @@ impl Sign {
         Self::EndTidalCo2,
     ];
 
-    /// Its name in a condition, such as `heart_rate`.
+    /// The sign's name within condition names, such as `heart_rate`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -105,7 +105,7 @@ impl Sign {
         }
     }
 
-    /// What stands before its number on a screen.
+    /// The sign's short display label, such as `HR`.
     #[must_use]
     pub const fn label(self) -> &'static str {
         match self {
@@ -120,7 +120,7 @@ impl Sign {
         }
     }
 
-    /// Whether it is one of the three values of a cuff measurement.
+    /// Whether the sign is one of the three blood pressure values.
     #[must_use]
     pub const fn is_pressure(self) -> bool {
         matches!(self, Self::Systolic | Self::Diastolic | Self::MeanPressure)
@@ -144,7 +144,7 @@ impl Sign {
         (possible.contains(&value) || quantity.is_plausible()).then(|| Level::of(value))
     }
 
-    /// The sign that a quantity tells, and how well.
+    /// The vital sign that a quantity measures, and how directly it does so.
     pub(crate) fn of(code: &Code) -> Option<(Self, Witness)> {
         const fn mdc(known: KnownQuantity) -> u32 {
             match known.code {
@@ -179,24 +179,24 @@ impl Sign {
     }
 }
 
-/// How well a quantity tells of a sign.
+/// How directly a measured quantity represents a vital sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Witness {
-    /// It is the sign.
+    /// The quantity measures the sign directly.
     Own,
-    /// It counts where there is no better one.
+    /// The quantity is a fallback for when there is no direct measurement.
     StandsIn,
-    /// So does this, and only when it is too high: cool skin says nothing of the body.
+    /// A fallback that counts only when too high, because cool skin does not imply a low body temperature.
     OnlyHigh,
 }
 
-/// What is no alarm: between these, both included. An absent end has no limit.
+/// The inclusive range of values that raise no alarm. A missing bound means no limit on that side.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Range {
-    /// Below it is an alarm.
+    /// The lower alarm limit.
     pub low: Option<Level>,
-    /// Above it is.
+    /// The upper alarm limit.
     pub high: Option<Level>,
 }
 
@@ -235,9 +235,9 @@ impl TryFrom<String> for Range {
     }
 }
 
-/// What was typed is no range.
+/// The text is not a valid range of alarm limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("limits look like 50..120, 90.. or ..38.5, the lower first; \"off\" is none")]
+#[error("enter limits as 50..120, 90.. or ..38.5 (lower limit first), or \"off\"")]
 pub struct NoRange;
 
 impl FromStr for Range {
@@ -248,7 +248,7 @@ impl FromStr for Range {
         }
         let end = |text: &str| match text.trim() {
             "" => Ok(None),
-            // As decimals are written in many countries.
+            // Accept a decimal comma, which many countries use.
             text => text
                 .replace(',', ".")
                 .parse::<f64>()
@@ -266,15 +266,15 @@ impl FromStr for Range {
     }
 }
 
-/// A set of rules to begin with.
+/// A set of default alarm limits and delays.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "described", derive(clap::ValueEnum, utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// Limits that hold for some seconds; far beyond them an alarm is of high priority.
+    /// Delays of a few seconds; values far outside the limits raise high-priority alarms.
     #[default]
     Standard,
-    /// Blood pressure and CO2, too; each limit is held for a minute, and there is no far beyond.
+    /// One-minute delays and no high-priority limits; adds diastolic pressure and CO2.
     Minute,
 }
 
@@ -287,31 +287,32 @@ impl fmt::Display for Profile {
     }
 }
 
-/// For so long a value is barely beyond its limit before it is an alarm.
+/// The alarm delay for a value that is only marginally outside its limit.
 const BARELY: Duration = Duration::from_secs(60);
 
-/// How a sign is judged.
+/// The alarm limits and delays for one vital sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
-    /// What is no alarm.
+    /// The values that raise no alarm.
     pub range: Range,
-    /// So far beyond the lower and the upper end an alarm is of high priority.
+    /// The distances below the lower and above the upper limit beyond which an alarm has high priority.
     far: (Option<Level>, Option<Level>),
-    /// An alarm ends only when the value is back by more than this; up to as much beyond, a value is barely beyond.
+    /// Hysteresis: a value must return inside its limit by more than this to end an alarm promptly. A value that is
+    /// outside by at most this counts as marginal.
     margin: Level,
-    /// For so long a value is beyond before it is an alarm.
+    /// How long a value must be outside its limit before it raises an alarm.
     pub held: Duration,
-    /// The same for barely beyond: many are just so for a moment, and need nobody.
+    /// The alarm delay for a marginal value. Brief marginal values are common and need no response.
     pub held_barely: Duration,
-    /// The same for far beyond.
+    /// The alarm delay for a value far outside its limit.
     pub held_far: Duration,
 }
 
-/// Where a value is, from best to worst.
+/// A value's position relative to its alarm limits, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
     Within,
-    /// Not beyond this end, and not back by enough to end an alarm of it.
+    /// Inside the limit on this side, but within the hysteresis margin.
     Near(Side),
     Barely(Side),
     Beyond(Side),
@@ -327,7 +328,7 @@ impl Place {
         }
     }
 
-    /// The end that was passed.
+    /// The side on which the value is outside its limits, if any.
     pub(crate) const fn beyond(self) -> Option<Side> {
         match self {
             Self::Within | Self::Near(_) => None,
@@ -336,12 +337,12 @@ impl Place {
     }
 }
 
-/// Which end of a range.
+/// The lower or upper end of a range of alarm limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Side {
-    /// Too low.
+    /// The lower limit.
     Low,
-    /// Too high.
+    /// The upper limit.
     High,
 }
 
@@ -368,7 +369,7 @@ impl Rule {
         }
     }
 
-    /// Within these an alarm is of medium priority at most.
+    /// The range outside which an alarm has high priority.
     #[must_use]
     pub fn far(&self) -> Range {
         let Self { range: Range { low, high }, far, .. } = *self;
@@ -388,7 +389,7 @@ impl Rule {
         self.limit(self.place(value).beyond()?)
     }
 
-    /// The end that was passed.
+    /// The alarm limit on the given side.
     pub(crate) const fn limit(&self, side: Side) -> Option<Level> {
         match side {
             Side::Low => self.range.low,
@@ -397,19 +398,20 @@ impl Rule {
     }
 }
 
-/// The limits of a patient: a profile, and what clinicians decided otherwise.
+/// A patient's alarm limits: a profile plus clinicians' overrides.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// What holds for all signs that are not in `own`.
+    /// The default limits for the signs that are not in `own`.
     #[serde(default)]
     pub profile: Profile,
-    /// For this patient.
+    /// The limits set specifically for this patient.
     #[serde(default)]
     pub own: BTreeMap<Sign, Range>,
 }
 
 impl Limits {
-    /// With a change: begun anew by a profile, then signs that have other limits, or none of the patient's own.
+    /// Applies a change. A `profile` resets all limits; each entry of `own` then sets an override, or removes it if
+    /// `None`.
     #[must_use]
     pub fn changed(mut self, profile: Option<Profile>, own: &BTreeMap<Sign, Option<Range>>) -> Self {
         if let Some(profile) = profile {
@@ -424,12 +426,12 @@ impl Limits {
         self
     }
 
-    /// Signs of which somebody has switched off the alarm.
+    /// The signs whose alarms staff have switched off.
     pub fn off(&self) -> impl Iterator<Item = Sign> {
         self.own.iter().filter(|(_, range)| **range == Range::default()).map(|(sign, _)| *sign)
     }
 
-    /// How a sign is judged; absent: it is not.
+    /// The alarm rule for a sign; `None` if the sign has no limits.
     #[must_use]
     pub fn rule(&self, sign: Sign) -> Option<Rule> {
         let (range, far, margin) = match (self.profile, sign) {
@@ -439,7 +441,8 @@ impl Limits {
             (Profile::Standard, Sign::MeanPressure) => {
                 (Range::new(Some(60), Some(110)), (Some(10), Some(20)), 5)
             }
-            // The mean of 68/58 is within its limits. A wider limit for the mean removes this default on its side.
+            // Systolic limits catch a pressure such as 68/58, whose mean is normal. Widening a limit for the mean
+            // removes this default on that side.
             (Profile::Standard, Sign::Systolic) => {
                 let mean = self.own.get(&Sign::MeanPressure);
                 let has_low = mean.is_none_or(|mean| mean.low >= Some(Level::whole(60)));
@@ -453,7 +456,7 @@ impl Limits {
             (Profile::Minute, Sign::Systolic) => (Range::new(Some(90), Some(140)), (None, None), 5),
             (Profile::Minute, Sign::Diastolic) => (Range::new(Some(55), Some(95)), (None, None), 5),
             (Profile::Minute, Sign::EndTidalCo2) => (Range::new(Some(30), Some(45)), (None, None), 2),
-            // Only where somebody sets them.
+            // The remaining signs have no limits unless a clinician sets them.
             _ => (Range::default(), (None, None), 2),
         };
         let range = self.own.get(&sign).copied().unwrap_or(range);
@@ -462,7 +465,7 @@ impl Limits {
         }
         let far = if self.profile == Profile::Minute { (None, None) } else { far };
         let held = match self.profile {
-            // Who breathes 8 times a minute takes 8 s for one breath.
+            // Respiration needs a longer delay: at 8 /min, one breath takes about 8 s.
             Profile::Standard if sign == Sign::Respiration => {
                 (Duration::from_secs(15), Duration::from_secs(15))
             }
@@ -485,7 +488,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_an_alarm_beyond_its_limit_and_over_only_when_it_is_well_back() {
+    fn values_are_classified_by_limit_and_margin() {
         let limits = Limits::default();
         let place = |sign, value| limits.rule(sign).unwrap().place(Level::of(value));
         use Place::{Barely, Beyond, Far, Near, Within};
@@ -551,13 +554,13 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_said_to_the_digit_that_tells_it_from_its_limit() {
+    fn value_is_formatted_to_differ_from_its_limit() {
         let said = |value, limit| Level::of(value).said(Some(Level::of(limit)));
         assert_eq!([said(161.2, 120.0), said(89.6, 90.0), said(38.9, 38.5)], ["161", "89.6", "38.9"]);
     }
 
     #[test]
-    fn limits_are_typed_as_people_write_them() {
+    fn range_parses_common_notations() {
         for (typed, read) in [
             ("50..120", "50..120"),
             ("50-120", "50..120"),

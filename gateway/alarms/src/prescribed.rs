@@ -7,7 +7,7 @@ use super::{Level, Limits, Profile, Range, Sign};
 
 /// Limits outside the range that can be set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{}, for example {example}; \"off\" is none", self.bounds())]
+#[error("{}, for example {example}; \"off\" disables the alarm", self.bounds())]
 pub struct Senseless {
     sign: &'static str,
     least: i32,
@@ -18,7 +18,7 @@ pub struct Senseless {
 impl Senseless {
     /// The message without its example, which is in the command line's syntax.
     pub fn bounds(&self) -> String {
-        format!("{} limits lie between {} and {}", self.sign, self.least, self.most)
+        format!("{} limits must be between {} and {}", self.sign, self.least, self.most)
     }
 }
 
@@ -53,7 +53,7 @@ impl Range {
     /// Checks that these limits can be set for a sign.
     ///
     /// # Errors
-    /// [`Senseless`].
+    /// [`Senseless`] if a limit is outside the allowed range.
     pub fn check(self, sign: Sign) -> Result<(), Senseless> {
         let (least, most, _, example) = bounds(sign);
         let is_allowed = |level: Level| (Level::whole(least)..=Level::whole(most)).contains(&level);
@@ -67,7 +67,7 @@ impl Limits {
     #[must_use]
     pub fn risk(&self, sign: Sign) -> Option<LimitRisk> {
         let danger = match sign {
-            // It has no urgent bounds by default.
+            // Temperature has no high-priority limits by default.
             Sign::Temperature => Range::new(Some(35), Some(40)),
             _ => Self::default().rule(sign).map(|rule| rule.far()).unwrap_or_default(),
         };
@@ -120,7 +120,7 @@ mod tests {
         assert!(check(Sign::HeartRate, "0..400").is_err());
         assert_eq!(
             check(Sign::SpO2, "9..").unwrap_err().to_string(),
-            "SpO2 limits lie between 50 and 100, for example 90..; \"off\" is none"
+            "SpO2 limits must be between 50 and 100, for example 90..; \"off\" disables the alarm"
         );
     }
 }

@@ -44,7 +44,7 @@ pub enum Arrhythmia {
 }
 
 impl Arrhythmia {
-    /// Its name in JSON, and on screens.
+    /// The arrhythmia's JSON name and display label.
     pub(crate) const fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::VentricularFibrillation => ("ventricular_fibrillation", "VENTRICULAR FIBRILLATION"),
@@ -78,7 +78,7 @@ impl Arrhythmia {
         })
     }
 
-    /// Whether it raises an alarm at this rate, under a patient's heart-rate limits.
+    /// Whether the arrhythmia raises an alarm at this rate, given the patient's heart-rate limits.
     fn counts(self, rate: Option<Level>, Range { low, high }: Range) -> bool {
         match self {
             Self::Bradycardia => {
@@ -91,11 +91,11 @@ impl Arrhythmia {
         }
     }
 
-    /// Whether it can go on unreported: a sample carries only its most serious finding.
+    /// Whether `rhythm` can hide this arrhythmia, since a sample carries only its most serious finding.
     fn is_masked_by(self, rhythm: Rhythm) -> bool {
         match self {
             Self::Pause => false,
-            // Flutter lies between the two, and a device may alternate.
+            // Ventricular flutter lies between VT and VF, so a device may alternate between them.
             Self::VentricularFibrillation if rhythm == Rhythm::SUSTAINED_VT => true,
             _ => {
                 rhythm != Rhythm::ASYSTOLE
@@ -120,7 +120,7 @@ impl Arrhythmia {
         Some(Reading { place, value: rate, ..Reading::NORMAL })
     }
 
-    /// Atrial fibrillation is shown, and calls no one.
+    /// Lowers atrial fibrillation to low priority, so that it is shown but does not call staff.
     fn graded(self, found: Finding) -> Finding {
         if self == Self::AtrialFibrillation {
             Finding { priority: super::Priority::Low, ..found }

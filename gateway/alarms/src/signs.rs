@@ -1,4 +1,4 @@
-//! From what devices measure to alarms about vital signs. There is this one way alone, for what comes now and for what is rehearsed.
+//! Turns device samples into vital-sign alarms. Live monitoring and backtests share this code.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use super::{
     watch::Evaluated,
 };
 
-/// A sign that no device has measured for so long is out of sight: any measures at least every 5 minutes.
+/// A sign counts as no longer measured after this long. Every device measures at least every 5 minutes.
 pub const OUT_OF_SIGHT: Duration = Duration::from_secs(660);
 
 /// An alarm from a sample that waited this long for its upload is dated back, and latches.
@@ -26,22 +26,22 @@ const DELAYED: Duration = Duration::from_secs(15);
 /// Samples without a date are ordered by the device's uptime, counted from this time in the far past.
 const UNDATED: At = At(i64::MIN / 2);
 
-/// What came from a patient's device.
+/// A sample received from a patient's device.
 #[derive(Debug, Clone, Copy)]
 pub struct Heard<'a> {
-    /// Whose.
+    /// The patient who wears the device.
     pub patient: &'a PatientId,
-    /// The device.
+    /// The device that sent the sample.
     pub device: DeviceId,
-    /// What it measured.
+    /// The measured values.
     pub sample: &'a Sample,
-    /// When, as far as that is known.
+    /// When the sample was taken, if known.
     pub taken: Option<UnixMillis>,
-    /// How old it may grow and still be what is so now.
+    /// The age up to which the sample counts as current.
     pub limit: Duration,
 }
 
-/// Whether a quantity is looked at.
+/// Whether a quantity is evaluated against alarm limits.
 #[must_use]
 pub fn is_judged(code: &Code) -> bool {
     Sign::of(code).is_some()
@@ -95,7 +95,7 @@ impl Alarms {
         }
     }
 
-    /// Evaluates the heart, and the readings that no other has followed. Call it about once a second.
+    /// Checks for cardiac arrest and confirms isolated readings. Call this about once a second.
     pub fn advance(&mut self, patient: &PatientId, watch: &mut Watch, now: Now) {
         let evaluated = watch.advance(now.mono.into());
         self.apply(patient, watch, evaluated, now);
@@ -138,8 +138,8 @@ impl Alarms {
         }
     }
 
-    /// What stands is judged again, because a device may have been taken off. Values that none measures any more are neither good nor
-    /// bad. `felt`: when a device last felt a body.
+    /// Re-evaluates a patient's open alarms, because a device may have been taken off. A sign that is no longer
+    /// measured counts as neither normal nor abnormal. `felt` is when a device last had body contact.
     pub fn judge_again(
         &mut self,
         patient: &PatientId,

@@ -1,4 +1,4 @@
-//! An alarm from its beginning to its end.
+//! Tests of the alarm life cycle.
 
 use protocol::time::UnixMillis;
 
@@ -23,7 +23,7 @@ fn steps(alarms: &mut Alarms) -> Vec<Step> {
 }
 
 #[test]
-fn an_alarm_of_high_priority_stays_until_somebody_has_seen_it() {
+fn high_priority_alarm_latches_until_accepted() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     alarms.find(Some(&patient), HEART, found(Priority::High), at(0));
     alarms.find(Some(&patient), HEART, None, at(30));
@@ -55,19 +55,19 @@ fn latched_alarm_that_returns_keeps_its_escalation() {
 }
 
 #[test]
-fn an_alarm_that_was_taken_is_still_so_and_ends_with_what_it_tells_of() {
+fn accepted_alarm_ends_with_its_condition() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     alarms.find(Some(&patient), HEART, found(Priority::High), at(0));
     alarms.take(1, "A", at(99)).unwrap();
     assert_eq!(alarms.iter().next().unwrap().state(), State::Ack);
-    assert_eq!(alarms.take(1, "B", at(99)), Err(NotTaken::Taken { by: "A".into() }), "it has one owner");
+    assert_eq!(alarms.take(1, "B", at(99)), Err(NotTaken::Taken { by: "A".into() }), "an alarm has only one owner");
     assert_eq!(alarms.loudest(), None);
     alarms.find(Some(&patient), HEART, None, at(9));
     assert_eq!(alarms.iter().count(), 0);
 }
 
 #[test]
-fn what_becomes_worse_than_what_somebody_took_is_asked_anew() {
+fn accepted_alarm_calls_again_when_it_worsens() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     let fast = Condition::TooHigh(Sign::HeartRate);
     alarms.find(Some(&patient), fast, found(Priority::Medium), at(0));
@@ -82,7 +82,7 @@ fn what_becomes_worse_than_what_somebody_took_is_asked_anew() {
 }
 
 #[test]
-fn an_alarm_of_which_nobody_can_say_any_more_whether_it_is_so_stays_until_somebody_has_it() {
+fn unmeasurable_alarm_stays_open_until_accepted() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     let fast = Condition::TooHigh(Sign::HeartRate);
     alarms.find(Some(&patient), fast, found(Priority::Medium), at(0));
@@ -94,7 +94,7 @@ fn an_alarm_of_which_nobody_can_say_any_more_whether_it_is_so_stays_until_somebo
 }
 
 #[test]
-fn a_network_that_is_back_leaves_no_alarm_behind() {
+fn no_data_alarm_does_not_latch() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     alarms.find(Some(&patient), Condition::NoData, found(Priority::High), at(0));
     alarms.find(Some(&patient), Condition::NoData, None, at(200));
@@ -102,7 +102,7 @@ fn a_network_that_is_back_leaves_no_alarm_behind() {
 }
 
 #[test]
-fn a_silence_is_short_and_a_new_alarm_of_high_priority_breaks_it() {
+fn silence_is_capped_and_ended_by_high_priority() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     let [fast, slow] = [Sign::HeartRate, Sign::Respiration].map(Condition::TooHigh);
     alarms.find(Some(&patient), fast, found(Priority::Medium), at(0));
@@ -115,9 +115,9 @@ fn a_silence_is_short_and_a_new_alarm_of_high_priority_breaks_it() {
     assert_eq!(alarms.silent_for(at(21).mono), None);
     alarms.silence(LONGEST_SILENCE, at(22).mono);
     alarms.find(Some(&patient), Condition::NoData, found(Priority::High), at(23));
-    assert_eq!(alarms.silent_for(at(23).mono), None, "another one that nobody has heard");
+    assert_eq!(alarms.silent_for(at(23).mono), None, "a second high-priority alarm must end the silence");
     alarms.find(Some(&patient), HEART, None, at(30));
     alarms.silence(LONGEST_SILENCE, at(31).mono);
     alarms.find(Some(&patient), HEART, found(Priority::High), at(40));
-    assert_eq!(alarms.silent_for(at(40).mono), None, "it has stopped again");
+    assert_eq!(alarms.silent_for(at(40).mono), None, "recurring asystole must end the silence");
 }

@@ -1,5 +1,5 @@
-//! Whatever happens in whatever order: no alarm vanishes, and each that is urgent is with somebody. `VITALWARD_TRACES` says how many
-//! random courses are tried.
+//! Property test: in any order of events, no alarm is lost and every urgent alarm is escalated. `VITALWARD_TRACES` sets
+//! the number of random sequences.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,11 +11,11 @@ use protocol::time::UnixMillis;
 
 use super::*;
 
-/// So many are tried with every run of the tests; a million takes an optimised build some minutes.
+/// The default number of random sequences. A million take a few minutes in an optimised build.
 const TRACES: u32 = 2_000;
 const STAFF: [&str; 3] = ["A", "B", "C"];
 
-/// Something that happens.
+/// One step of a random sequence.
 #[derive(Debug, Clone)]
 enum Event {
     Found { patient: u8, condition: Condition, priority: Option<Priority> },
@@ -54,14 +54,14 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// The ward as the trace sees it.
+/// The simulated ward, with the state that the test expects.
 struct World {
     alarms: Alarms,
     now: Now,
     on_duty: Vec<String>,
-    /// Alarms of high priority about a body that no person has answered.
+    /// High-priority physiological alarms that have not been accepted.
     unseen: BTreeSet<u64>,
-    /// Who has said "I take it" last, and not passed it on since.
+    /// The staff member who last accepted each alarm.
     owners: BTreeMap<u64, &'static str>,
 }
 
@@ -98,7 +98,7 @@ impl World {
                 let is_news = *priority == Some(Priority::High) && before != Some(Priority::High);
                 assert!(
                     !(was_silent && is_news) || self.alarms.silent_for(now.mono).is_none(),
-                    "nobody hears it"
+                    "a new high-priority alarm stayed silenced"
                 );
             }
             Event::LostSight { patient: n, condition } => {
@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    /// What was kept comes back, and time has gone on.
+    /// Simulates a restart: serialises the alarms, lets time pass and restores them.
     fn restart(&mut self, seconds: u16) {
         let kept: Vec<String> =
             self.alarms.iter().map(|alarm| serde_json::to_string(alarm).unwrap()).collect();
@@ -146,14 +146,14 @@ impl World {
         let before: Vec<(u64, State, Standing)> =
             self.alarms.iter().map(|alarm| (alarm.number, alarm.state(), self.standing(alarm))).collect();
         let kept = kept.iter().map(|alarm| serde_json::from_str(alarm).unwrap()).collect();
-        // The clock that nobody sets begins anew.
+        // The monotonic clock starts again after a restart.
         self.now.mono = Monotonic(5);
         self.alarms = Alarms::resumed(kept, self.alarms.last, self.now);
         let after = self.alarms.iter().map(|alarm| (alarm.number, alarm.state(), self.standing(alarm)));
-        assert!(after.eq(before), "a restart changes owners and timers");
+        assert!(after.eq(before), "the restart changed an alarm's owner or timers");
     }
 
-    /// What must hold at each instant.
+    /// Asserts the invariants that must hold after every event.
     fn check(&mut self) {
         let all = STAFF.map(str::to_owned);
         self.alarms.tick(|_| self.on_duty.as_slice(), &all, &Times::default(), self.now);
@@ -163,15 +163,15 @@ impl World {
             }
             match self.standing(alarm) {
                 Standing::Taken { by } => {
-                    assert_eq!(self.owners.get(&alarm.number), Some(&&*by), "who took it");
+                    assert_eq!(self.owners.get(&alarm.number), Some(&&*by), "the alarm has the wrong owner");
                 }
-                Standing::Asked { who } => assert!(self.on_duty.contains(&who), "{who} is not here"),
+                Standing::Asked { who } => assert!(self.on_duty.contains(&who), "{who} was called while off duty"),
                 Standing::Everybody {} | Standing::Unanswered {} => {}
             }
-            assert_eq!(alarm.told.as_ref(), Some(&self.standing(alarm)), "and people are told");
+            assert_eq!(alarm.told.as_ref(), Some(&self.standing(alarm)), "the stage was not published");
         }
         let active: BTreeSet<u64> = self.alarms.iter().map(|alarm| alarm.number).collect();
-        assert!(self.unseen.is_subset(&active), "an alarm that nobody has seen is gone: {:?}", self.unseen);
+        assert!(self.unseen.is_subset(&active), "an unaccepted alarm was lost: {:?}", self.unseen);
         let ended = self
             .alarms
             .take_changes()
@@ -184,7 +184,7 @@ impl World {
 }
 
 #[test]
-fn in_no_course_of_events_does_an_alarm_vanish_or_is_an_urgent_one_with_nobody() {
+fn urgent_alarms_are_never_lost_or_left_unescalated() {
     let traces = std::env::var("VITALWARD_TRACES").ok().and_then(|traces| traces.parse().ok());
     let config = Config { failure_persistence: None, ..Config::with_cases(traces.unwrap_or(TRACES)) };
     proptest!(config, |(events in vec(event(), 1..40))| {

@@ -10,7 +10,7 @@ use super::{
 
 /// An alarm clears when the value has been inside its limit by more than the margin for this long.
 pub const BACK: Duration = Duration::from_secs(5);
-/// It also clears when the value has been inside its limit, however narrowly, for this long.
+/// An alarm also clears when the value has been inside its limit, however narrowly, for this long.
 const INSIDE: Duration = Duration::from_secs(30);
 /// Readings that are farther apart are unrelated: a continuous device measures at least every 5 minutes.
 const UNRELATED: Duration = Duration::from_secs(660);
@@ -60,23 +60,23 @@ impl From<&Rule> for Delays {
 pub(crate) struct Reading {
     pub(crate) place: Place,
     pub(crate) value: Option<Level>,
-    /// It needs no confirmation by further readings.
+    /// Whether the reading counts without confirmation by further readings.
     pub(crate) is_spot: bool,
-    /// It is part of a series, so more readings are expected.
+    /// Whether the reading is part of a series, so that more are expected.
     pub(crate) is_continuous: bool,
 }
 
 impl Reading {
-    /// A normal state in a series.
+    /// A normal reading in a continuous series.
     pub(crate) const NORMAL: Self =
         Self { place: Place::Within, value: None, is_spot: false, is_continuous: true };
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Track {
-    /// For the low and the high limit, in the order of [`Delays`].
+    /// Time spent beyond the low and the high limit, for each severity in the order of [`Delays`].
     dwells: [[Dwell; 3]; 2],
-    /// An abnormal reading has not been drained from the dwells yet.
+    /// Whether `dwells` may still hold time from an abnormal reading.
     is_disturbed: bool,
     /// Since when the value has been back by its margin, and since when inside the limit.
     recovering: [Option<At>; 2],

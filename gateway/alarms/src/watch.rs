@@ -22,9 +22,9 @@ use super::{
     track::{At, Delays, ISOLATED, JITTER, Reading, Track},
 };
 
-/// For so long values cannot be true before that is said.
+/// How long impossible values must persist before they raise a technical alarm.
 pub const IMPLAUSIBLE: Duration = Duration::from_secs(60);
-/// Old devices send raw readings, 19 a second. The median of so many is judged, or noise would never let a fever last.
+/// The median window for legacy devices, which send 19 raw readings a second. Unfiltered noise would hide a fever.
 const RAW: usize = 19;
 /// This many readings in a series make a measurement continuous. A cuff is often repeated a few times.
 const SERIES: u8 = 3;
@@ -44,7 +44,7 @@ const ARRESTS: [(Condition, Duration, Delays); 3] = [
 pub(crate) struct Evaluated {
     /// Signs that are in alarm, or were until now.
     pub(crate) signs: Vec<Sign>,
-    /// The same is true of a rhythm.
+    /// Whether a rhythm is in alarm, or was until now.
     pub(crate) has_rhythm: bool,
     /// Episodes in late data, with their onset and end.
     pub(crate) late: Vec<(Condition, Finding, [At; 2])>,
@@ -76,7 +76,7 @@ impl Evaluated {
     }
 }
 
-/// A patient's signs, and their limits.
+/// Evaluates one patient's vital signs against their alarm limits.
 #[derive(Debug)]
 pub struct Watch {
     limits: Limits,
@@ -85,20 +85,20 @@ pub struct Watch {
     pub(crate) asystole: Option<Asystole>,
 }
 
-/// A device, and how its signs go.
+/// The evaluation state of one of a patient's devices.
 #[derive(Debug, Default)]
 pub(crate) struct Worn {
     channels: [Channel; Sign::ALL.len()],
     arrests: [Course; ARRESTS.len()],
     pub(crate) analysis: Analysis,
-    /// The early warning score of its samples, for finding episodes in late data.
+    /// The early warning score of the device's samples, for finding episodes in late data.
     pub(crate) score: Course,
-    /// Its newest sample, and the newest reading of its oximeter.
+    /// The cardiac findings of the device's newest sample.
     pub(crate) report: Option<(At, Report)>,
     pub(crate) oximeter: Option<(At, Result<bool, Reason>)>,
-    /// How old its values may grow and still be what is so now.
+    /// The age up to which the device's values count as current.
     pub(crate) limit: Duration,
-    /// Its last temperatures, if it is an old device.
+    /// A legacy device's most recent temperatures, for the median filter.
     raw: VecDeque<Level>,
 }
 
@@ -173,20 +173,21 @@ impl Default for Watch {
 }
 
 impl Watch {
-    /// With nothing heard yet.
+    /// Creates an evaluator that has received no samples yet.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         let rules = Sign::ALL.map(|sign| limits.rule(sign));
         Self { limits, rules, devices: BTreeMap::new(), asystole: None }
     }
 
-    /// What is judged by.
+    /// The alarm limits in force.
     #[must_use]
     pub const fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// From now on by other limits. What is not beyond these is no alarm any more: a person decided so.
+    /// Applies new limits. Findings within them are dropped at once, because a clinician has deemed those values
+    /// acceptable.
     pub fn limit(&mut self, limits: Limits) {
         let Self { limits, rules, .. } = Self::new(limits);
         for worn in self.devices.values_mut() {
@@ -233,7 +234,7 @@ impl Watch {
         }
     }
 
-    /// An alarm stood when the gateway ended: only values that are well back end it.
+    /// Restores a limit alarm that was open before a restart, so that only a clear recovery ends it.
     pub fn resume(&mut self, sign: Sign, side: Side, found: Finding, now: Monotonic) {
         let Some(device) = found.device else { return };
         if let Some(channel) = self.devices.entry(device).or_default().channels.get_mut(sign as usize) {
@@ -286,7 +287,7 @@ impl Watch {
             let elapsed = before.map_or(Duration::MAX, |before| timing.at.since(before));
             let is_impossible = quantity.reading.is_ok() && value.is_none();
             if sign == Sign::Temperature {
-                // A device on a table measures the table.
+                // Without body contact, the thermometer measures its surroundings.
                 value = value.filter(|_| feels_body(sample) != Some(false));
                 if elapsed > timing.limit {
                     worn.raw.clear();
@@ -315,7 +316,7 @@ impl Watch {
                 evaluated.signs.extend((was_notable || channel.is_notable()).then_some(sign));
             }
         }
-        // A cold finger is no arrest if another device was following the heart.
+        // A missing finger pulse is not a cardiac arrest if another device measured the heart rate meanwhile.
         evaluated.late.retain(|(condition, _, span)| {
             *condition != Condition::NoPulse
                 || !self
@@ -436,20 +437,21 @@ impl Watch {
         }
     }
 
-    /// A device is not the patient's any more, or silent for too long to say anything of now.
+    /// Drops the state of a device that was unassigned or has been silent for too long.
     pub fn forget(&mut self, device: DeviceId) {
         self.devices.remove(&device);
     }
 }
 
-/// Of the last values with this next one.
+/// Adds `next` to the window of recent values and returns their median.
 fn median(last: &mut VecDeque<Level>, next: Level) -> Level {
     last.push_front(next);
     last.truncate(RAW);
     *Vec::from(last.clone()).select_nth_unstable(last.len() / 2).1
 }
 
-/// Whether a real device has sent it before. It may raise an alarm, since that finding can be wrong, but it reassures nobody.
+/// Whether a real device is repeating an earlier sample. Replay detection can be wrong, so such a sample may raise an
+/// alarm, but never clears one.
 pub fn is_replayed(sample: &Sample) -> bool {
     !sample.simulated && sample.insecure_origin() == Some(Method::REPLAYED)
 }
@@ -476,7 +478,7 @@ fn sources(sample: &Sample) -> [Option<Source<'_>>; Sign::ALL.len()] {
     sources
 }
 
-/// Whether a device feels a body; absent: it has nothing to tell that by.
+/// Whether the sample shows that the device has body contact; `None` if it has no quantity that could show it.
 pub fn feels_body(sample: &Sample) -> Option<bool> {
     const SIGNS: [KnownQuantity; 5] = [
         KnownQuantity::HEART_RATE,
@@ -488,7 +490,7 @@ pub fn feels_body(sample: &Sample) -> Option<bool> {
     let is_sign = |quantity: &&Quantity| SIGNS.iter().any(|sign| quantity.code == sign.code);
     let mut signs = sample.quantities.iter().filter(is_sign).peekable();
     signs.peek()?;
-    // Good electrodes that see no beat are on a body, too.
+    // "No beat" also implies body contact, because it requires attached electrodes.
     Some(signs.any(|quantity| quantity.reading.is_ok() || quantity.reading == Err(Reason::NO_BEAT)))
 }
 

@@ -1,4 +1,4 @@
-//! Samples against limits.
+//! Tests of evaluating samples against alarm limits.
 
 use protocol::{
     id::{BootId, Seq},
@@ -20,7 +20,7 @@ fn sample(quantities: &[(KnownQuantity, Result<i32, Reason>)]) -> Sample {
     Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities }
 }
 
-/// The highest heart rate alarm after each of these, a second apart from `from`.
+/// Feeds one heart rate a second, starting at second `from`, and returns the alarm priority after each.
 fn hear(watch: &mut Watch, from: u64, rates: impl IntoIterator<Item = i32>) -> Vec<Option<Priority>> {
     let rates = rates.into_iter().enumerate();
     let heard = rates.map(|(second, rate)| {
@@ -36,7 +36,7 @@ fn hear(watch: &mut Watch, from: u64, rates: impl IntoIterator<Item = i32>) -> V
 }
 
 #[test]
-fn one_bad_value_is_no_alarm_and_one_good_value_ends_none() {
+fn single_value_neither_raises_nor_ends_an_alarm() {
     let mut watch = Watch::default();
     assert_eq!(hear(&mut watch, 0, [70, 130, 70, 45, 70, 200, 70]), [None; 7]);
     let mut watch = Watch::default();
@@ -52,7 +52,7 @@ fn one_bad_value_is_no_alarm_and_one_good_value_ends_none() {
 }
 
 #[test]
-fn far_beyond_is_of_high_priority_sooner_and_stays_so() {
+fn extreme_value_alarms_sooner_and_stays_high_priority() {
     let mut watch = Watch::default();
     let far = hear(&mut watch, 0, [170; 7]);
     assert_eq!(far[4..], [None, Some(Priority::High), Some(Priority::High)]);
@@ -60,7 +60,7 @@ fn far_beyond_is_of_high_priority_sooner_and_stays_so() {
 }
 
 #[test]
-fn a_value_barely_beyond_its_limit_has_to_last_a_minute_and_one_far_beyond_is_as_urgent_as_soon() {
+fn alarm_delay_depends_on_distance_from_limit() {
     let mut watch = Watch::default();
     let barely = hear(&mut watch, 0, [125; 62]);
     assert_eq!(barely.iter().position(Option::is_some), Some(60), "after 60 s");
@@ -73,7 +73,7 @@ fn a_value_barely_beyond_its_limit_has_to_last_a_minute_and_one_far_beyond_is_as
 }
 
 #[test]
-fn a_value_near_its_other_limit_is_back() {
+fn value_near_the_opposite_limit_ends_the_alarm() {
     let own = [(Sign::SpO2, "88..100".parse().unwrap())].into();
     let mut watch = Watch::new(Limits { own, ..Limits::default() });
     let mut hear = |from: u64, percent: i32| {
@@ -88,17 +88,17 @@ fn a_value_near_its_other_limit_is_back() {
 }
 
 #[test]
-fn a_device_that_measures_every_five_minutes_alarms_with_its_second_value() {
+fn five_minute_interval_alarms_on_second_value() {
     let mut watch = Watch::default();
     assert_eq!(hear(&mut watch, 0, [130]), [None]);
     assert_eq!(hear(&mut watch, 300, [130]), [Some(Priority::Medium)]);
     let mut watch = Watch::default();
     hear(&mut watch, 0, [70, 70, 70, 130]);
-    assert_eq!(hear(&mut watch, 3_600, [130]), [None], "nobody knows of the hour between");
+    assert_eq!(hear(&mut watch, 3_600, [130]), [None], "readings an hour apart are unrelated");
 }
 
 #[test]
-fn values_that_cannot_be_true_are_no_alarm_of_the_body_and_in_the_end_one_of_the_device() {
+fn impossible_values_raise_only_a_technical_alarm() {
     let mut watch = Watch::default();
     assert_eq!(hear(&mut watch, 0, [900; 62]), [None; 62]);
     assert_eq!(watch.implausible(Sign::HeartRate).unwrap().priority, Priority::Low);
@@ -107,7 +107,7 @@ fn values_that_cannot_be_true_are_no_alarm_of_the_body_and_in_the_end_one_of_the
 }
 
 #[test]
-fn the_temperature_of_a_device_on_a_table_is_nobodys() {
+fn temperature_without_body_contact_is_ignored() {
     let hear = |heart, expected: bool| {
         let mut watch = Watch::default();
         for second in 0..20 {
@@ -121,7 +121,7 @@ fn the_temperature_of_a_device_on_a_table_is_nobodys() {
 }
 
 #[test]
-fn hot_skin_is_a_fever_and_cool_skin_is_nothing() {
+fn skin_temperature_alarms_only_when_high() {
     for (tenths, expected) in [(394, true), (310, false), (370, false)] {
         let mut watch = Watch::default();
         for second in 0..20 {
@@ -137,7 +137,7 @@ fn hot_skin_is_a_fever_and_cool_skin_is_nothing() {
 }
 
 #[test]
-fn the_pulse_stands_in_for_a_heart_rate_that_is_not_known() {
+fn pulse_replaces_a_missing_heart_rate() {
     let mut watch = Watch::default();
     for second in 0..20 {
         let said = [(KnownQuantity::HEART_RATE, Err(Reason::LEAD_OFF)), (KnownQuantity::PULSE_RATE, Ok(130))];
@@ -150,16 +150,16 @@ fn the_pulse_stands_in_for_a_heart_rate_that_is_not_known() {
 }
 
 #[test]
-fn a_device_that_was_taken_off_says_nothing_beside_one_that_measures() {
+fn silent_device_is_ignored_when_another_measures() {
     let mut watch = Watch::default();
     let other = DeviceId::from_bytes([2; 16]);
     hear(&mut watch, 0, [130; 12]);
     let high =
         |watch: &Watch, second: u64| watch.beyond(Sign::HeartRate, Side::High, Monotonic(second * 1_000));
-    assert!(high(&watch, 600).is_some(), "nobody knows better");
+    assert!(high(&watch, 600).is_some(), "no other device has a newer value");
     let well = sample(&[(KnownQuantity::HEART_RATE, Ok(70))]);
     watch.hear(other, &well, Monotonic(20_000), LIMIT);
-    assert!(high(&watch, 21).is_some(), "both measure");
+    assert!(high(&watch, 21).is_some(), "both devices have current values");
     watch.hear(other, &well, Monotonic(30_000), LIMIT);
     assert_eq!(high(&watch, 31), None);
 }
