@@ -6,31 +6,31 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::net::unix::UCred;
 
-/// What somebody is at this gateway. What they may do stands in one table, in `rights`.
+/// A user's role, which determines their permissions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Owns the data folder, and so may do everything. Nobody is made one.
+    /// The owner of the data directory, who has every permission. This role cannot be assigned.
     Owner,
-    /// Answers for patients.
+    /// A doctor, who is medically responsible for patients.
     Doctor,
-    /// Watches over patients.
+    /// A nurse, who monitors and cares for patients.
     Nurse,
     /// Looks after devices and the gateway.
     Technician,
-    /// Says who works here, and where everything is kept.
+    /// Manages staff accounts, backups and records.
     Administrator,
-    /// A program that may have its own values scored, and sees nothing of the ward. Only a token is one.
+    /// A program that may only have its own values scored, with no access to ward data. For access tokens only.
     Scorer,
-    /// Has not shown who they are, and may do nothing.
+    /// An unauthenticated caller, who has no permissions.
     Stranger,
 }
 
 impl Role {
-    /// What members of the staff can be.
+    /// The roles that staff members can have.
     pub const OF_STAFF: [Self; 4] = [Self::Nurse, Self::Doctor, Self::Technician, Self::Administrator];
 
-    /// Reads what a token can be.
+    /// Parses the role of an access token.
     ///
     /// # Errors
     /// If the text names no role that a token can have.
@@ -40,11 +40,11 @@ impl Role {
         }
         typed.parse().map_err(|error| match error {
             NoRole::Auditor => error.to_string(),
-            NoRole::Other => format!("{error}; for POST /predict it is scorer"),
+            NoRole::Other => format!("{error}; for POST /predict, use scorer"),
         })
     }
 
-    /// Whether they treat patients, and so can be asked to come to one.
+    /// Whether the role treats patients, and so can be called to an alarm.
     #[must_use]
     pub const fn is_clinical(self) -> bool {
         match self {
@@ -60,16 +60,16 @@ impl fmt::Display for Role {
     }
 }
 
-/// What was typed is no role that somebody can have.
+/// The text does not name an assignable role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum NoRole {
-    /// Who wants one for an auditor would else make them an administrator.
+    /// An auditor role was requested. Without specific advice, the user might make the auditor an administrator.
     #[error(
         "an auditor needs no account: give them a file (gateway audit export --out FILE) and, apart from it, the fingerprint of the key (gateway keys list alert)"
     )]
     Auditor,
-    /// Anything else.
-    #[error("a role is nurse, doctor, technician or administrator")]
+    /// Any other unknown role name.
+    #[error("the role must be nurse, doctor, technician or administrator")]
     Other,
 }
 
@@ -83,17 +83,17 @@ impl FromStr for Role {
     }
 }
 
-/// The way by which somebody asked.
+/// The interface through which a request arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Via {
-    /// A process of this machine, over the control socket.
+    /// A local process on the control socket, with its process id.
     Process(i32),
-    /// A browser, by its address.
+    /// A browser, with its IP address.
     Browser(IpAddr),
-    /// A chat of Telegram, by its number.
+    /// A Telegram chat, with its chat id.
     Chat(i64),
-    /// The program itself: the demo, a test.
+    /// A caller in the same process, such as the demo or a test.
     Program,
 }
 
@@ -103,7 +103,8 @@ pub struct Actor {
     person: String,
     role: Role,
     via: Via,
-    /// Whether they are signed in at the owner's terminal: what is done there has their name and role, and the terminal's rights.
+    /// Whether the person is signed in at the owner's terminal. Actions there are recorded under their name and role,
+    /// but have the owner's permissions.
     #[serde(skip)]
     is_at_terminal: bool,
 }
@@ -113,7 +114,7 @@ impl Actor {
         Self { person, role, via, is_at_terminal: false }
     }
 
-    /// A process at the control socket. Only the owner of the data folder and root are let in there.
+    /// A process on the control socket, which accepts only root and the owner of the data directory.
     pub fn process(caller: &UCred) -> Self {
         let person = if caller.uid() == 0 { "root".into() } else { format!("uid {}", caller.uid()) };
         Self::new(person, Role::Owner, via(caller))
@@ -124,49 +125,49 @@ impl Actor {
         Self::new(name.to_owned(), role, via)
     }
 
-    /// A process at the control socket at which this member of the staff is signed in.
+    /// A staff member who is signed in at a terminal on the control socket.
     pub fn at_terminal(name: &str, role: Role, caller: &UCred) -> Self {
         Self { is_at_terminal: true, ..Self::authenticated(name, role, via(caller)) }
     }
 
-    /// The owner of the data folder before a browser, under the name that they had at the control socket.
+    /// The owner of the data directory using a browser, under the name that they had on the control socket.
     pub fn owner(person: &str, source: IpAddr) -> Self {
         Self::new(person.to_owned(), Role::Owner, Via::Browser(source))
     }
 
-    /// A screen at which people answer by name; it may no more than who is signed in there.
+    /// A shared screen where staff answer alarms by name. It has at most the permissions of the signed-in user.
     pub fn screen(role: Role, source: IpAddr) -> Self {
         Self { role, ..Self::stranger(source) }
     }
 
-    /// Somebody before a browser.
+    /// An unauthenticated browser user.
     pub fn stranger(source: IpAddr) -> Self {
         Self::new(format!("browser at {source}"), Role::Stranger, Via::Browser(source))
     }
 
-    /// A program that holds the gateway itself.
+    /// A program that embeds the gateway, with the owner's permissions.
     #[must_use]
     pub fn program(name: &str) -> Self {
         Self::new(name.to_owned(), Role::Owner, Via::Program)
     }
 
-    /// Whether a member of the staff of this name would be taken for somebody else.
+    /// Whether a name is reserved for system users, tokens or browsers, so that no staff member may have it.
     pub fn is_taken(name: &str) -> bool {
         let name = name.to_lowercase();
         name == "root" || ["uid ", "token ", "browser "].iter().any(|taken| name.starts_with(taken))
     }
 
-    /// Whether both are the same person, whichever way they came.
+    /// Whether two actors are the same person, regardless of interface.
     pub fn is_person_of(&self, other: &Self) -> bool {
         self.person == other.person
     }
 
-    /// Whether it is a member of the staff: neither the owner, nor a token, nor just whoever stands at a screen.
+    /// Whether the actor is a staff member, rather than the owner, a token or an anonymous user of a screen.
     pub fn is_member(&self) -> bool {
         self.role() != Role::Owner && !Self::is_taken(&self.person)
     }
 
-    /// Whose rights they have.
+    /// The role whose permissions apply to the actor.
     #[must_use]
     pub const fn role(&self) -> Role {
         if self.is_at_terminal { Role::Owner } else { self.role }

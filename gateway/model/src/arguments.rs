@@ -6,23 +6,23 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
-/// Events that a console starts with. It keeps the most important of them.
+/// The number of recent events that a console loads at start-up. It retains the most important ones.
 pub const RECENT_EVENTS: u32 = 2_000;
 
-/// Whose a device will be, and what it is given.
+/// The patient and Wi-Fi network to assign to a device.
 #[derive(Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 #[expect(missing_debug_implementations, reason = "it holds a passphrase")]
 pub struct Assignment {
-    /// The patient; absent: a new bed, or for a device that is paired the one that it has.
+    /// The patient's id. If omitted, a new device gets a new bed and a paired device keeps its patient.
     #[serde(default)]
     pub patient: Option<String>,
-    /// Name and passphrase of the network that a wearable is given.
+    /// The name and passphrase of the Wi-Fi network for a wearable.
     #[serde(default)]
     pub network: Option<(String, String)>,
 }
 
-/// The resources that there are.
+/// The supported FHIR resource types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[schema(as = FhirKind)]
 pub enum Kind {
@@ -41,7 +41,7 @@ impl Kind {
         Self::ALL.into_iter().find(|kind| format!("{kind:?}") == name)
     }
 
-    /// Its parameters beside `_id`, with their types.
+    /// The resource's FHIR search parameters other than `_id`, with their types.
     pub const fn parameters(self) -> &'static [(&'static str, &'static str)] {
         const PATIENT: (&str, &str) = ("patient", "reference");
         const SUBJECT: (&str, &str) = ("subject", "reference");
@@ -57,25 +57,25 @@ impl Kind {
     }
 }
 
-/// Which rows somebody looks for.
+/// Search criteria for journal rows.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Filter {
-    /// Those about the patient of this id.
+    /// Only rows about the patient with this id.
     pub patient: Option<String>,
-    /// What the person of this name did.
+    /// Only actions by the person with this name.
     pub person: Option<String>,
-    /// From this time on.
+    /// Only rows at or after this time, in milliseconds since 1970.
     pub since_ms: Option<u64>,
-    /// Before this time.
+    /// Only rows before this time, in milliseconds since 1970.
     pub until_ms: Option<u64>,
-    /// Only that somebody was shown data of patients, or took a copy.
+    /// Only rows that record the viewing or export of patient data.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub readings: bool,
 }
 
 impl Filter {
-    /// For a row of a file what `View::search` asks of those on the disk.
+    /// Whether an exported row matches the filter. Must agree with the store's journal search.
     pub fn fits(&self, row: &audit::Row) -> bool {
         let happening: Value = serde_json::from_str(&row.text).unwrap_or_default();
         let names = |wanted: &Option<String>, places: [&str; 2]| {
@@ -85,7 +85,7 @@ impl Filter {
         let is_reading = match (happening.get("event").and_then(Value::as_str), happening.get("step")) {
             (Some("read" | "record_exported"), _) => true,
             (Some("waveform_asked"), _) => happening.get("seconds").is_some_and(|seconds| seconds != 0),
-            // Without `by` it is the patient who read.
+            // A row without `by` records the patient reading their own messages.
             (Some("consultation"), Some(step)) => {
                 (step == "read" || step == "file_opened")
                     && happening.get("by").is_some_and(|by| !by.is_null())
@@ -99,13 +99,13 @@ impl Filter {
     }
 }
 
-/// A stream that readers outside follow by its numbers, which only grow.
+/// A stream of rows that external readers follow by increasing row number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Stream {
-    /// What happened.
+    /// Journal events.
     Journal,
-    /// Samples.
+    /// Vital-sign samples.
     Samples,
 }
 
@@ -118,30 +118,31 @@ impl Stream {
     }
 }
 
-/// A key of the gateway's own.
+/// The name of one of the gateway's own keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyName {
-    /// Signs alerts, messages and proofs. Before `Login`: a login key goes with the alert key that was made before it.
+    /// Signs alerts, messages and proofs. Ordered before `Login`, because each login key is tied to the preceding alert
+    /// key.
     Alert,
-    /// Proves the gateway at logins: one for patients, one for wearables.
+    /// Authenticates the gateway at login. There is one key for patients and one for wearables.
     Login,
-    /// Of the patients' port.
+    /// The TLS key of the port for patient clients.
     Tls,
     /// Signs the certificates of provisioned devices.
     Devices,
-    /// Vouches for the pages in browsers.
+    /// Signs the web interface's TLS certificate.
     Web,
-    /// Seals broadcasts.
+    /// Encrypts broadcasts.
     Group,
-    /// Seal samples in files: one for each patient.
+    /// Encrypts sample files. There is one key per patient.
     Samples,
-    /// Opens the database. It changes only while the gateway is stopped.
+    /// Encrypts the database. It can be rotated only while the gateway is stopped.
     Database,
 }
 
 impl KeyName {
-    /// All of them.
+    /// All key names.
     pub const ALL: [Self; 8] = [
         Self::Alert,
         Self::Login,
@@ -153,7 +154,7 @@ impl KeyName {
         Self::Database,
     ];
 
-    /// As people type it.
+    /// The key's name on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -188,13 +189,13 @@ impl std::str::FromStr for KeyName {
     }
 }
 
-/// How long an alert matters if nobody says so.
+/// The default time until an emergency alert expires.
 pub const LIFE: Duration = Duration::from_secs(24 * 3_600);
 
-/// How long a message does.
+/// The default time until an announcement expires.
 pub const MESSAGE_LIFE: Duration = Duration::from_secs(7 * 24 * 3_600);
 
-/// Bytes of a file that staff send or get at once.
+/// The maximum number of attachment bytes uploaded or downloaded per request.
 pub const PIECE: u32 = 1 << 20;
-/// Samples that a reader of many asks for at once.
+/// The number of samples to request per page in bulk reads.
 pub const PAGE: u32 = 500;

@@ -5,20 +5,20 @@ use std::time::Duration;
 use alarms::{Alarm, Condition, Level, Priority, Step};
 use protocol::time::UnixMillis;
 
-/// An alarm about a vital sign that somebody took at once.
+/// A vital-sign alarm in a backtest, which assumes that every alarm is accepted immediately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spell {
-    /// What it told of.
+    /// The condition that raised the alarm.
     pub condition: Condition,
-    /// How urgent it became.
+    /// The highest priority that the alarm reached.
     pub priority: Priority,
-    /// When it began.
+    /// When the alarm began.
     pub began: UnixMillis,
-    /// When it became so urgent.
+    /// When the alarm reached its highest priority.
     pub urgent: UnixMillis,
-    /// When it was over; `None`: it is not.
+    /// When the alarm ended; `None` if it is still open.
     pub ended: Option<UnixMillis>,
-    /// The worst value.
+    /// The worst value during the alarm.
     pub worst: Option<Level>,
 }
 
@@ -41,17 +41,18 @@ impl Spell {
     }
 }
 
-/// What became of a patient's signs.
+/// The backtest result for one patient.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rehearsed {
     /// For how long devices measured the patient.
     pub measured: Duration,
-    /// The alarms by each of both limits, in the order in which they ended.
+    /// The alarms under the current and the proposed limits, each in the order in which they ended.
     pub spells: [Vec<Spell>; 2],
 }
 
 impl Rehearsed {
-    /// For each alarm by the limits as they are, how much later there is one as urgent by the others; `None`: there is none.
+    /// For each alarm under the current limits, how much later the proposed limits raise one as urgent; `None` if
+    /// never.
     pub fn delays(&self) -> impl Iterator<Item = (&Spell, Option<Duration>)> {
         let [now, then] = &self.spells;
         now.iter().map(move |spell| {

@@ -1,5 +1,5 @@
-//! One patient as a line of the ward. What is current, what is missing and what needs somebody, the gateway has decided; here it only
-//! grows older until the next word comes, also when none does.
+//! Presents one patient in the ward overview. The gateway determines values and alarms; this module only ages them
+//! between updates, so that they expire even if updates stop.
 
 pub mod hospital;
 mod monitoring;
@@ -21,24 +21,24 @@ use crate::{
     view::{AlarmView, PatientView, VF, Without},
 };
 
-/// Said of a bed that has nothing but an old device.
-pub const ONLY_TEMPERATURE: &str = "only the temperature is watched, not heart, oxygen or breathing";
+/// The warning for a bed that has only a legacy device.
+pub const ONLY_TEMPERATURE: &str = "only temperature is monitored, not ECG, SpO2 or respiration";
 
-/// How much a bed needs somebody, the worst first.
+/// How urgently a bed needs attention, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
-    /// Nobody has taken an alarm of high priority.
+    /// A high-priority alarm has not been accepted.
     High,
-    /// The same, of medium priority.
+    /// A medium-priority alarm has not been accepted.
     Medium,
-    /// Somebody has what is urgent.
+    /// The bed's urgent alarms have all been accepted.
     Taken,
-    /// Somebody should look when there is time.
+    /// The bed has only low-priority alarms or missing data.
     Low,
     Fine,
 }
 
-/// One of the four numbers.
+/// One of the four vital signs shown for every bed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sign {
     Heart,
@@ -76,13 +76,14 @@ impl Sign {
         }
     }
 
-    /// The quantities that are shown as it, by name. A wearable's thermometer feels the skin.
+    /// The names of the quantities shown as this sign. Temperature includes the skin temperature that wearables
+    /// measure.
     fn quantities(self) -> impl Iterator<Item = &'static str> {
         let skin = (self == Self::Temperature).then_some(KnownQuantity::SKIN_TEMPERATURE.name);
         [self.quantity()].into_iter().chain(skin)
     }
 
-    /// As alarms know it.
+    /// The corresponding sign in the alarm rules.
     const fn judged(self) -> alarms::Sign {
         match self {
             Self::Heart => alarms::Sign::HeartRate,
@@ -92,34 +93,34 @@ impl Sign {
         }
     }
 
-    /// To the digit that people go by.
+    /// Formats a value: temperature with one decimal, other signs as whole numbers.
     pub fn said(self, value: f64) -> String {
         if self == Self::Temperature { format!("{value:.1}") } else { format!("{value:.0}") }
     }
 }
 
-/// A number as it is shown.
+/// A vital-sign value prepared for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Number {
-    /// Absent: nothing is current.
+    /// The formatted value; `None` if there is no current value.
     pub value: Option<String>,
-    /// Whether it is the pulse, in the place of a heart rate that is not known.
+    /// Whether the pulse rate is shown in place of a missing heart rate.
     pub is_pulse: bool,
-    /// Whether it is the skin's temperature, in the place of the body's.
+    /// Whether skin temperature is shown in place of body temperature.
     pub is_skin: bool,
     pub is_plausible: bool,
-    /// Whether it came over an insecure link.
+    /// Whether the value arrived over an insecure link.
     pub is_insecure: bool,
-    /// Whether it is beyond its limit, also if that is no alarm yet.
+    /// Whether the value is outside its limits, even if no alarm has been raised yet.
     pub is_beyond: bool,
     /// Why the device has no value.
     pub why_not: Option<String>,
-    /// The quantity that it comes from.
+    /// The name of the quantity that supplies the value.
     pub source: Option<String>,
 }
 
 impl Number {
-    /// A sign, of quantities by their names.
+    /// Selects the value to display for a sign. `of` looks up a quantity by name.
     pub fn of<'a>(sign: Sign, of: impl Fn(&str) -> Option<&'a QuantityView>) -> Self {
         let found = sign.quantities().filter_map(&of).min_by_key(|found| found.measured().is_none());
         let pulse = of(KnownQuantity::PULSE_RATE.name).filter(|_| sign == Sign::Heart);
@@ -144,12 +145,13 @@ impl Number {
         }
     }
 
-    /// What stands in place of a missing value.
+    /// The text shown in place of a missing value.
     pub fn placeholder(&self) -> &'static str {
         if self.why_not.as_deref() == Some(VF) { VF } else { "--" }
     }
 
-    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `86!` beyond its limit, `500?` for a doubtful value, `--` for nothing.
+    /// The value with its marker: `72`, `96*` (pulse), `36.6~` (insecure link), `86!` (outside limits), `500?`
+    /// (implausible) or `--` (missing).
     pub fn short(&self) -> String {
         let mark = match (self.is_plausible, self.is_pulse) {
             (false, _) => "?",
@@ -164,20 +166,20 @@ impl Number {
     }
 }
 
-/// Something that is said of a bed, and for how long it has been so.
+/// An alarm or status label of a bed, with its duration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Word {
     pub text: String,
     lasts: Option<Duration>,
-    /// The name of the person who accepted it.
+    /// The name of the person who accepted the alarm.
     pub owner: Option<String>,
-    /// As [`AlarmView::whence`].
+    /// A note on the alarm's origin; see [`AlarmView::whence`].
     pub whence: String,
-    /// How urgent it is, if it calls somebody.
+    /// The alarm's priority, if it is high enough to call staff.
     pub calls: Option<Priority>,
-    /// The fewest words that tell it from others: `SpO2 low`.
+    /// The shortest unambiguous form of the label, such as `SpO2 low`.
     pub terse: String,
-    /// How it ends, where nothing that is measured ends it; else empty.
+    /// A note on how the alarm ends if no measurement can end it; otherwise empty.
     pub ends: &'static str,
 }
 
@@ -187,7 +189,7 @@ impl Word {
         Self { terse: text.clone(), text, lasts, owner: None, whence: String::new(), calls: None, ends: "" }
     }
 
-    /// `later`: how long ago the gateway told of it.
+    /// Creates the label for an alarm. `later` is the time since the gateway sent the alarm's view.
     pub fn of(alarm: &AlarmView, later: Duration) -> Self {
         let text = match alarm.course.latch.zip(time::parsed(&alarm.since)) {
             None | Some((Latch::Undated, _)) => alarm.text.clone(),
@@ -218,7 +220,7 @@ impl Word {
         }
     }
 
-    /// The same, also for how long where only whoever should come needs to know it.
+    /// Creates an alarm's label for responding staff, which includes the duration of any ongoing medium or high alarm.
     pub fn of_call(alarm: &AlarmView, later: Duration) -> Self {
         let matters = alarm.priority >= Priority::Medium && alarm.is_ongoing();
         let lasts = matters.then(|| Duration::from_millis(alarm.for_ms) + later);
@@ -226,22 +228,22 @@ impl Word {
         Self { lasts: word.lasts.or(lasts), ..word }
     }
 
-    /// `NO HEARTBEAT for 7 min (Ann has it)`.
+    /// The full label: `NO HEARTBEAT for 7 min (Ann has it)`.
     pub fn whole(&self) -> String {
         self.with(" for") + &self.whence + &self.taken() + self.ends
     }
 
-    /// `NO HEARTBEAT 7 min (Ann has it)`.
+    /// A shorter label: `NO HEARTBEAT 7 min (Ann has it)`.
     pub fn short(&self) -> String {
         self.with("") + &self.taken()
     }
 
-    /// `NO HEARTBEAT (Ann has it)`.
+    /// The label without its duration: `NO HEARTBEAT (Ann has it)`.
     pub fn brief(&self) -> String {
         self.text.clone() + &self.taken()
     }
 
-    /// `NO HEARTBEAT (Ben Ahlers)`, where there is no room for more.
+    /// The label for the narrowest layouts: `NO HEARTBEAT (Ben Ahlers)`.
     pub fn least(&self) -> String {
         self.text.clone()
             + &self
@@ -250,10 +252,10 @@ impl Word {
                 .map_or_else(String::new, |name| format!(" ({})", text::short_owner(name)))
     }
 
-    /// `NO HEARTBEAT for 7 min`.
+    /// The text and duration, joined by `between`: `NO HEARTBEAT for 7 min`.
     pub fn with(&self, between: &str) -> String {
         let lasts = self.lasts.map(|lasts| match lasts.as_secs() {
-            // Tenths would only flicker.
+            // Show whole seconds, because tenths would flicker.
             seconds @ 0..10 => format!("{between} {seconds} s"),
             _ => format!("{between} {}", Readable(lasts)),
         });
@@ -265,11 +267,11 @@ impl Word {
     }
 }
 
-/// A patient as a line. All are looked at for each picture, few are drawn: what only drawing needs, it asks for.
+/// A patient's row in the ward overview. Display values are computed on demand, because only a few beds are drawn.
 #[derive(Debug)]
 pub struct Bed<'a> {
     pub patient: &'a PatientView,
-    /// How long ago the gateway said all this.
+    /// The time since the gateway sent this patient's view.
     pub later: Duration,
 }
 
@@ -282,7 +284,7 @@ impl<'a> Bed<'a> {
         self.patient.needs.iter().filter(|need| need.is_ongoing())
     }
 
-    /// What may be shown as what is so now.
+    /// The readings that are recent enough to show as current.
     pub fn current(&self) -> impl Iterator<Item = &'a view::Reading> {
         let later = self.later;
         self.patient.readings.iter().filter(move |reading| {
@@ -291,13 +293,13 @@ impl<'a> Bed<'a> {
         })
     }
 
-    /// How old the oldest number shown is, or the last that there was.
+    /// The age of the oldest value shown, or of the last sample if no value is current.
     pub fn age(&self) -> Option<Duration> {
         let oldest = self.current().map(|reading| reading.age_ms).max();
         oldest.or(self.patient.vitals_age_ms).map(|ms| Duration::from_millis(ms) + self.later)
     }
 
-    /// Whether there were numbers when the gateway last spoke, and they have grown too old since.
+    /// Whether the values were current in the gateway's last update, but have expired since.
     fn has_fallen_silent(&self) -> bool {
         self.patient.without.is_none() && self.current().next().is_none()
     }
@@ -314,14 +316,14 @@ impl<'a> Bed<'a> {
         }
     }
 
-    /// How urgent the worst is, also if somebody has taken it.
+    /// The bed's highest alarm priority, including accepted alarms.
     pub fn priority(&self) -> Option<Priority> {
         let PatientView { needs, without, .. } = self.patient;
         let is_missing = || *without == Some(Without::Lost) || self.has_fallen_silent();
         needs.iter().map(|need| need.priority).max().or_else(|| is_missing().then_some(Priority::Low))
     }
 
-    /// How urgent the alarm is that a number is in now, taken or not.
+    /// The priority of a sign's ongoing alarm, whether accepted or not.
     pub fn alarm_of(&self, sign: Sign) -> Option<Priority> {
         let arrest = self.ongoing_alarms().find(|need| sign == Sign::Heart && need.condition.is_arrest());
         self.limit_alarm(|found| found == sign.judged()).max(arrest.map(|need| need.priority))
@@ -332,7 +334,7 @@ impl<'a> Bed<'a> {
         self.ongoing_alarms().filter(|need| matches!(need.condition, Condition::TooLow(sign) | Condition::TooHigh(sign) if is_meant(sign))).map(|need| need.priority).max()
     }
 
-    /// What needs somebody, the most urgent first, or why there are no numbers.
+    /// The bed's alarm labels, most urgent first, or the reason why it has no values.
     pub fn words(&self, now: UnixMillis) -> Vec<Word> {
         let PatientView { needs, without, standby_until, vitals_age_ms, .. } = self.patient;
         let lasts = |ms: Option<u64>| ms.map(|ms| Duration::from_millis(ms) + self.later);
@@ -351,21 +353,21 @@ impl<'a> Bed<'a> {
             words.extend(self.has_fallen_silent().then(|| Word::new("no data", last)));
             words.extend(without.map(|without| Word::new(&without.sentence(last), None)));
         }
-        // Behind what is wrong, and before what only explains.
+        // An unanswered question is listed after alarms, but before informational labels.
         let at = if self.priority().is_some() { words.len() } else { 0 };
         words.splice(at..at, self.question(now));
         words
     }
 
-    /// That the patient waits for an answer, as long as no alarm says so.
+    /// The label for a patient's unanswered question, unless an alarm already reports it.
     fn question(&self, now: UnixMillis) -> Option<Word> {
         let PatientView { needs, question_since, .. } = self.patient;
         let is_alarm = needs.iter().any(|need| need.condition == Condition::Question);
         let since = question_since.as_deref().filter(|_| !is_alarm)?;
-        Some(Word::new("question waits", time::parsed(since).map(|since| now.since(since))))
+        Some(Word::new("awaiting reply", time::parsed(since).map(|since| now.since(since))))
     }
 
-    /// Why numbers are missing, as far as that is known.
+    /// Labels that explain why values are missing, where the reason is known.
     pub fn gaps(&self) -> Vec<Word> {
         if self.has_only_temperature() {
             return vec![Word::new("only TEMP", None)];
@@ -378,12 +380,12 @@ impl<'a> Bed<'a> {
         self.patient.readings.iter().any(|reading| reading.simulated)
     }
 
-    /// The insecure link over which some of its values came; `insecure link, replayed` goes first.
+    /// The insecure-link warning of the current values, if any. `insecure link, replayed` takes precedence.
     pub fn origin(&self) -> Option<&'a str> {
         self.current().filter_map(|reading| reading.origin.as_deref()).max()
     }
 
-    /// Whether all that came is of old devices, which measure no other vital sign.
+    /// Whether all readings come from legacy devices, whose only vital sign is temperature.
     pub fn has_only_temperature(&self) -> bool {
         let readings = &self.patient.readings;
         !readings.is_empty()
@@ -391,7 +393,7 @@ impl<'a> Bed<'a> {
             && !self.is_of_hospital()
     }
 
-    /// The device whose heart rate or pulse is shown, by UUID: it is the one on the body.
+    /// The UUID of the device that supplies the heart rate or pulse, which is the one being worn.
     pub fn device(&self) -> Option<&'a str> {
         let is_heart = |reading: &&view::Reading| {
             let name = &reading.quantity.name;
@@ -400,7 +402,7 @@ impl<'a> Bed<'a> {
         self.patient.readings.iter().find(is_heart).map(|reading| reading.device.as_str())
     }
 
-    /// By its name, if it is current.
+    /// The current quantity with this name, if any.
     pub(crate) fn quantity(&self, name: &str) -> Option<&'a QuantityView> {
         self.current().map(|reading| &reading.quantity).find(|found| found.name == name)
     }
@@ -411,7 +413,7 @@ impl<'a> Bed<'a> {
             let is_beyond = number.value.is_some() && self.patient.beyond.contains(&sign.judged());
             return Number { is_beyond, ..number };
         }
-        // The others may be new; this one is too old to be shown.
+        // This sign has no current value, although other signs may. Show how old its last reading is.
         let is_it = |name: &str| sign.quantities().any(|known| known == name);
         let old = self.patient.readings.iter().find(|reading| is_it(&reading.quantity.name));
         let is_skin =
@@ -446,12 +448,12 @@ pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
         .any(|alarm| alarm.owner.is_none())
         .then(|| "Unanswered alarms stay latched until they are accepted.".into());
     urgent()
-        .map(|alarm| format!("ALARM at this moment: {}", Word::of(alarm, later).whole()))
+        .map(|alarm| format!("ACTIVE ALARM: {}", Word::of(alarm, later).whole()))
         .chain(latch)
         .collect()
 }
 
-/// Whether the pulse is shown in the place of a heart rate that is not known. A heart that does not beat is.
+/// Whether to show the pulse in place of an unknown heart rate. "No beat" is a known result, and is never replaced.
 fn stands_in(pulse: &QuantityView, heart: Option<&QuantityView>) -> bool {
     let Some(heart) = heart else { return true };
     match heart.why_not() {
@@ -460,10 +462,10 @@ fn stands_in(pulse: &QuantityView, heart: Option<&QuantityView>) -> bool {
     }
 }
 
-/// A piece of a text as people sort: `2` comes before `10`.
+/// A segment of a natural sort key, in which `2` comes before `10`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Piece {
-    /// How many digits, and which.
+    /// A number without leading zeros: its length, then its digits.
     Digits(usize, String),
     Letters(String),
 }
@@ -482,7 +484,7 @@ pub fn pieces(text: &str) -> Vec<Piece> {
     runs.map(piece).collect()
 }
 
-/// Sorts beds into their places: by room, name and id. Nothing that happens moves one.
+/// Sorts beds by room, name and id. Alarms never change a bed's position.
 pub fn place(patients: &mut [PatientView]) {
     patients.sort_by_cached_key(|patient| {
         let room = patient.room.as_deref().map(harmless).filter(|room| !room.is_empty());

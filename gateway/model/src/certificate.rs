@@ -6,27 +6,27 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-/// A certificate with its key. Its form on the disk is this one for good.
+/// A certificate with its private key. It is stored in this form, so the fields must not change.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Certificate {
-    /// DER.
+    /// The DER-encoded certificate.
     pub der: Vec<u8>,
-    /// PKCS #8 DER.
+    /// The private key, in PKCS #8 DER.
     pub key: Zeroizing<Vec<u8>>,
-    /// The names that it stands for.
+    /// The host names and addresses that the certificate covers.
     pub names: Vec<String>,
-    /// From when to when it is good, in milliseconds since 1970.
+    /// The start of validity, in milliseconds since 1970.
     pub since: u64,
-    /// See `since`.
+    /// The end of validity, in milliseconds since 1970.
     pub until: u64,
 }
 
-/// What browsers are shown.
+/// The certificate chain presented to browsers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Certificates {
-    /// Who vouches.
+    /// The certificate authority.
     pub authority: Certificate,
-    /// For what.
+    /// The server certificate, signed by `authority`.
     pub page: Certificate,
 }
 

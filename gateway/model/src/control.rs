@@ -1,5 +1,5 @@
-//! How verbs and consoles talk to the running gateway of this machine: one JSON request per line over a Unix socket, one
-//! JSON reply per line back. Only the gateway's own user and root are let in; what they may ask is in `api`.
+//! The control protocol between the CLI or console and a local gateway: one JSON request and one JSON response per
+//! line, over a Unix socket. Only the gateway's user and root can connect; `api` authorises their requests.
 
 use std::fmt;
 
@@ -7,37 +7,38 @@ use serde::{Deserialize, Serialize};
 
 use crate::request::Request;
 
-/// A line of a caller: a request and, beside its fields, who asks. Without that it is the owner of the data folder.
+/// A request line with optional credentials. Without credentials, the caller is the owner of the data directory.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Asked<L = Login, R = Request> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login: Option<L>,
-    /// Without a login: who is signed in at the terminal that asks. It gives a name to what is done, and changes no right.
+    /// The staff member signed in at the calling terminal, if there is no `login`. Affects attribution, not
+    /// permissions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signed_in: Option<String>,
     #[serde(flatten)]
     pub request: R,
 }
 
-/// How somebody shows who they are, beside the fields of a request.
+/// The credentials sent with a request.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(untagged, deny_unknown_fields, expecting = "a login has a name and a pin, or a token")]
 pub enum Login {
-    /// A member of the staff.
+    /// A staff member's name and PIN.
     Pin {
-        /// Their name, in any case.
+        /// The staff member's name, case-insensitive.
         name: String,
-        /// Their PIN.
+        /// The staff member's PIN.
         pin: String,
     },
-    /// Another program.
+    /// An access token, used by other programs.
     Token {
-        /// What `gateway token create` printed.
+        /// The token printed by `gateway token create`.
         token: String,
     },
 }
 
-// By hand: it must not reach a log.
+// Implemented manually to keep credentials out of logs.
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Login(..)")

@@ -10,7 +10,8 @@ use crate::{
     view::{AlertKind, AlertReport, PatientView, WearableView},
 };
 
-/// Open matters first, then the effects. High and medium alarms are in [`alarm_warnings`](crate::bed::alarm_warnings).
+/// Lists a patient's open items, then the effects of a discharge. For high and medium alarms, see
+/// [`alarm_warnings`](crate::bed::alarm_warnings).
 pub fn consequences<'a>(
     id: &str,
     bed: Option<&PatientView>,

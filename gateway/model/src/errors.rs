@@ -100,12 +100,12 @@ pub fn summary(error: &Stop) -> String {
     )
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
+#[expect(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
 pub fn usage(error: impl ToString) -> Stop {
     ErrorCode::Usage.error(error.to_string())
 }
 
-/// Beside other things that were typed, "3 characters are missing" does not say of what.
+/// The usage error for an invalid pairing code. It names the code, since "3 characters are missing" alone is ambiguous.
 pub fn no_code(error: InvalidCode) -> Stop {
     match error {
         InvalidCode::Missing { .. } => {
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn summary_leaves_out_commands_but_not_other_mentions_of_the_gateway() {
+    fn summary_strips_only_suggested_commands() {
         for (message, expected) in [
             ("there is no alert 7; `gateway alerts` lists them", "there is no alert 7."),
             ("Take it from them first: gateway revoke --wearable W1", "Take it from them first."),

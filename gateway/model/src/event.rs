@@ -1,5 +1,5 @@
-//! What whoever watches the ward is told: event lines, consoles, verbs that wait. What happened comes from the journal's
-//! [`JournalEvent`]; samples and signals go by.
+//! Events published to subscribers: stdout, consoles and waiting commands. They comprise each [`JournalEvent`] as well
+//! as live samples and waveforms.
 
 use std::sync::{Arc, Weak};
 
@@ -17,117 +17,117 @@ use crate::{
     view::{AlarmList, PatientView, Status, WearableView},
 };
 
-/// What a watcher is told. Serialised, it is one event line.
+/// An event published to subscribers. It serialises to one line of JSON.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum WardEvent {
-    /// The gateway takes connections.
+    /// The gateway is accepting connections.
     Listening {
         /// Address of the patients' port.
         patients: String,
         /// Address of the wearables' port.
         wearables: String,
-        /// The doctor.
+        /// The doctor's id.
         doctor: String,
-        /// The installation.
+        /// The unique id of this gateway installation.
         gateway: String,
-        /// The data folder.
+        /// The data directory.
         data_dir: String,
-        /// Where browsers of this machine find the ward.
+        /// The local URL of the web interface.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         web: Option<String>,
-        /// Address of the old devices' port, if there is one.
+        /// Address of the port for legacy devices, if enabled.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         legacy: Option<String>,
         /// Address of the port for `/metrics` and `/health`, if there is one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         metrics: Option<String>,
     },
-    /// Samples of a patient are stored.
+    /// A batch of a patient's samples was stored.
     Vitals {
-        /// Whose.
+        /// The patient's id.
         patient: String,
-        /// Which device took them.
+        /// The device that took the samples.
         device: String,
-        /// The newest of them.
+        /// The newest sample of the batch.
         sample: SampleView,
-        /// How many there were.
+        /// The number of samples in the batch.
         count: usize,
     },
-    /// Samples of a signal that somebody asked for; not stored.
+    /// Samples of a requested live waveform. They are not stored.
     Waveform {
-        /// Which device.
+        /// The device that sent the waveform.
         device: String,
         /// The signal's name.
         signal: String,
-        /// The device's run.
+        /// The device's boot id.
         boot: String,
-        /// Number of the first sample in that run.
+        /// The index of the first sample, counted since the device booted.
         first: u64,
-        /// When the first was taken, RFC 3339; absent if the device had no time.
+        /// When the first sample was taken, in RFC 3339; absent if the device's clock was not set.
         time: Option<String>,
         /// Samples per second.
         rate_hz: f64,
-        /// What 1 of a sample is worth, in `unit`.
+        /// The factor that converts a raw sample to `unit`.
         scale: f64,
         /// UCUM unit.
         unit: String,
-        /// Whether it was simulated.
+        /// Whether the waveform is simulated.
         simulated: bool,
-        /// `insecure link` or `insecure link, replayed`; absent: the link protected it.
+        /// `insecure link` or `insecure link, replayed`; absent if the link was secure.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         origin: Option<String>,
-        /// The samples; none: the device has no such signal.
+        /// The raw samples; empty if the device does not provide this signal.
         samples: Vec<i32>,
     },
-    /// How everything stands now, for screens.
+    /// A snapshot of the ward, for screens.
     Picture(Latest<Picture>),
-    /// Beds of the picture that follows: that of a large ward comes in parts, so that an alarm need not wait for all of it.
+    /// Some beds of the next snapshot. A large ward's snapshot is sent in parts, so that it does not delay alarms.
     Beds(Latest<Beds>),
-    /// Which alarms there are now, for screens: at once when one changes.
+    /// The open alarms, sent to screens as soon as one changes.
     Alarms(AlarmList),
-    /// So many events came faster than this watcher read, and are not told.
+    /// Events were dropped because the subscriber read too slowly.
     LinesLost {
-        /// How many.
+        /// The number of dropped events.
         count: u64,
     },
-    /// What the journal keeps, too.
+    /// An event that is also recorded in the journal.
     #[serde(untagged)]
     Happened(JournalEvent),
 }
 
-/// How everything stands now.
+/// A snapshot of the ward's current state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Picture {
-    /// The gateway as a whole.
+    /// The gateway's status.
     pub status: Status,
-    /// All beds, without their last samples; on the way, those that were not in parts before it.
+    /// The beds, without their last samples. In transit, this omits the beds already sent in earlier parts.
     pub patients: Vec<PatientView>,
-    /// How many were.
+    /// The number of beds sent in earlier parts.
     #[serde(default)]
     pub before: usize,
     /// All wearables.
     pub wearables: Vec<WearableView>,
-    /// All alarms.
+    /// All open alarms.
     #[serde(default)]
     pub calls: AlarmList,
 }
 
-/// A part of a picture.
+/// One part of a ward snapshot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Beds {
-    /// How many beds came before these.
+    /// The number of beds sent in earlier parts.
     pub before: usize,
-    /// Some more, without their last samples.
+    /// The beds in this part, without their last samples.
     pub patients: Vec<PatientView>,
 }
 
-/// A picture on its way to a screen, or a part of it. One that a slow screen has not taken is over as soon as there is a newer one.
+/// A snapshot, or part of one, queued for a screen. A newer snapshot discards one that a slow screen has not read.
 #[derive(Debug, Clone)]
 pub enum Latest<T> {
-    /// Of the gateway that made it.
+    /// The gateway's weak reference, which expires when there is a newer snapshot.
     Passing(Weak<T>),
-    /// Of the screen that got it.
+    /// The receiving screen's own copy.
     Taken(Arc<T>),
 }
 
@@ -136,7 +136,7 @@ impl<T: Clone> Latest<T> {
         Self::Passing(Arc::downgrade(picture))
     }
 
-    /// The picture, unless it is over.
+    /// The snapshot, unless it has been superseded.
     #[must_use]
     pub fn get(&self) -> Option<Arc<T>> {
         match self {
@@ -145,7 +145,7 @@ impl<T: Clone> Latest<T> {
         }
     }
 
-    /// The same for whoever keeps it.
+    /// Takes ownership of the snapshot, unless it has been superseded.
     #[must_use]
     pub fn take(self) -> Option<T> {
         let picture = self.get();
@@ -156,7 +156,7 @@ impl<T: Clone> Latest<T> {
 
 impl<T: Clone + Serialize> Serialize for Latest<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.get().ok_or_else(|| S::Error::custom("there is a newer picture"))?.serialize(serializer)
+        self.get().ok_or_else(|| S::Error::custom("a newer snapshot has superseded this one"))?.serialize(serializer)
     }
 }
 
@@ -166,12 +166,12 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Latest<T> {
     }
 }
 
-/// The beds that came of the next picture. One of which a part is missing is none: nobody may seem to have left.
+/// Reassembles a snapshot from its parts. An incomplete snapshot is dropped, so that no patient appears to have left.
 #[derive(Debug, Default)]
 pub struct Parts(Vec<PatientView>);
 
 impl Parts {
-    /// Gives an event on, a picture whole; keeps a part.
+    /// Buffers snapshot parts and returns the snapshot once it is complete. Other events pass through.
     pub fn join(&mut self, event: WardEvent) -> Option<WardEvent> {
         let Self(beds) = self;
         match event {
@@ -200,12 +200,13 @@ impl Parts {
 }
 
 impl WardEvent {
-    /// The event of a line.
+    /// Parses an event from a line of JSON.
     ///
     /// # Errors
-    /// If it is none that this version knows.
+    /// If the line is not an event that this version knows.
     pub fn of_line(line: &str) -> serde_json::Result<Self> {
-        /// How a picture and its parts begin: they are long, and the general way through the tag would copy them first.
+        /// The prefix of a snapshot line. Snapshots are large, so they bypass tagged deserialisation, which would copy
+        /// them.
         const PICTURE: &str = r#"{"event":"picture","#;
         const BEDS: &str = r#"{"event":"beds","#;
         if line.starts_with(PICTURE) {
@@ -227,31 +228,31 @@ impl From<JournalEvent> for WardEvent {
 /// A stored sample as scripts and screens see it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SampleView {
-    /// When it was taken, RFC 3339; absent if the device had no time.
+    /// When the sample was taken, in RFC 3339; absent if the device's clock was not set.
     pub time: Option<String>,
-    /// When it was taken as the gateway reckons, if the device had no time.
+    /// The gateway's estimate of when the sample was taken, if the device's clock was not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_by_gateway: Option<String>,
-    /// When the gateway stored it, RFC 3339.
+    /// When the gateway stored the sample, in RFC 3339.
     pub received: String,
-    /// The device.
+    /// The device that took the sample.
     pub device: String,
-    /// Its number.
+    /// The sample's sequence number on the device.
     pub seq: u64,
-    /// Whether it was simulated.
+    /// Whether the sample is simulated.
     pub simulated: bool,
-    /// `insecure link` or `insecure link, replayed`; absent: the link protected it.
+    /// `insecure link` or `insecure link, replayed`; absent if the link was secure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// What the device measures, and what became of each.
+    /// Each quantity that the device measures, with its value or the reason why it has none.
     pub quantities: Vec<QuantityView>,
-    /// Its place among all that is stored, which only grows; where samples are read back.
+    /// The sample's increasing position in the store, for paging. Present only when stored samples are read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<u64>,
 }
 
 impl SampleView {
-    /// The view of a sample; `dated`: when it was taken as the gateway reckons, if the device had no time.
+    /// Creates the view of a sample. `dated` is the gateway's estimate of its time, if the device supplied none.
     #[must_use]
     pub fn new(device: &str, received: UnixMillis, sample: &Sample, dated: Option<UnixMillis>) -> Self {
         Self {
@@ -267,17 +268,17 @@ impl SampleView {
         }
     }
 
-    /// When it was taken, as far as anybody knows.
+    /// When the sample was taken, according to the device or else the gateway's estimate.
     #[must_use]
     pub fn taken(&self) -> Option<&str> {
         self.time.as_deref().or(self.time_by_gateway.as_deref())
     }
 
-    /// When it was taken, as far as that is known, in milliseconds since 1970.
+    /// When the sample was taken, or else received, in milliseconds since 1970.
     #[must_use]
     pub fn taken_ms(&self) -> Option<u64> {
         let taken = self.taken().unwrap_or(&self.received);
-        // What no calendar has, as `rfc3339` says it.
+        // `rfc3339` writes an out-of-range time as a number of milliseconds.
         if let Some(wild) = taken.strip_suffix(" ms") {
             return wild.parse().ok();
         }
@@ -289,19 +290,19 @@ impl SampleView {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(try_from = "QuantityFields")]
 pub struct QuantityView {
-    /// `MDC n` or `LOINC n`.
+    /// The quantity's code: `MDC n` or `LOINC n`.
     pub code: String,
-    /// Its name, or its code if it has none here.
+    /// The quantity's name, or its code if the gateway does not know the name.
     pub name: String,
     /// UCUM unit.
     pub unit: String,
-    /// What became of it.
+    /// The value, or the reason why there is none.
     #[serde(flatten)]
     #[schema(value_type = QuantityFields)]
     pub reading: ReadingView,
 }
 
-/// The same as it is read: at once, not by trying one form after the other. Screens read thousands a second.
+/// A quantity's fields in flat form. This parses faster than an untagged enum; screens read thousands a second.
 #[derive(Deserialize, utoipa::ToSchema)]
 struct QuantityFields {
     code: String,
@@ -325,7 +326,7 @@ impl TryFrom<QuantityFields> for QuantityView {
         let reading = match reason {
             Some(reason) => ReadingView::NoReading { reason },
             None => ReadingView::Measured(MeasurementView {
-                value: fields.value.ok_or("a quantity has a value or a reason")?,
+                value: fields.value.ok_or("a quantity must have a value or a reason")?,
                 text: fields.text.unwrap_or_default(),
                 label: fields.label,
                 plausible: fields.plausible.unwrap_or(true),
@@ -338,18 +339,18 @@ impl TryFrom<QuantityFields> for QuantityView {
     }
 }
 
-/// No beat, as people must hear it.
+/// The label shown when the ECG detects no beat.
 pub const NO_BEAT: &str = "NO BEAT";
 
-/// What became of a quantity.
+/// The result of measuring a quantity.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum ReadingView {
-    /// It was measured.
+    /// A value was measured.
     Measured(MeasurementView),
     /// There is no value.
     NoReading {
-        /// Why, such as `finger off`.
+        /// Why there is no value, such as `finger off`.
         reason: String,
     },
 }
@@ -364,13 +365,13 @@ pub struct MeasurementView {
     /// The name that a coded value stands for, such as `atrial fibrillation`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// False if it cannot be true; then it is shown as such and not believed.
+    /// False if the value is physiologically implausible. Screens then mark it as doubtful.
     pub plausible: bool,
-    /// How far it can be trusted, 0 to 100; absent: not assessed.
+    /// Signal quality from 0 to 100; absent if not assessed.
     pub quality: Option<u8>,
-    /// How it was obtained, such as `ECG beats`.
+    /// The measurement method, such as `ECG beats`.
     pub method: String,
-    /// Version of the calibration behind it; 0 where none is needed.
+    /// The version of the calibration applied; 0 if none is needed.
     pub calibration: u16,
 }
 
@@ -399,7 +400,7 @@ impl QuantityView {
         }
     }
 
-    /// Its value, if it has one.
+    /// The measured value, if there is one.
     #[must_use]
     pub const fn measured(&self) -> Option<&MeasurementView> {
         match &self.reading {
@@ -408,7 +409,7 @@ impl QuantityView {
         }
     }
 
-    /// The name of its value, if that is a code.
+    /// The name of a coded value, such as a rhythm.
     pub(crate) fn label(&self) -> Option<&str> {
         self.measured()?.label.as_deref()
     }
@@ -417,14 +418,14 @@ impl QuantityView {
         self.label().is_some_and(|label| label == rhythm.to_string())
     }
 
-    /// Whether its value came over an insecure link.
+    /// Whether the value arrived over an insecure link.
     #[must_use]
     pub fn is_insecure(&self) -> bool {
         self.measured()
             .is_some_and(|measured| measured.method.starts_with(&Method::INSECURE_LINK.to_string()))
     }
 
-    /// Why it has no value, as the device said it.
+    /// The device's reason for a missing value, as the protocol names it.
     #[must_use]
     pub fn reason(&self) -> Option<&str> {
         match &self.reading {
@@ -433,16 +434,16 @@ impl QuantityView {
         }
     }
 
-    /// Why it has no value, for people.
+    /// The reason for a missing value, worded for staff.
     #[must_use]
     pub fn why_not(&self) -> Option<&str> {
-        /// Where the protocol's word is not a nurse's; the pages say the same.
+        /// Clinical wording for the protocol's technical reasons. Must match the web interface.
         const PLAINLY: [(Reason, &str); 5] = [
             (Reason::NO_BEAT, NO_BEAT),
-            (Reason::LEAD_OFF, "electrode off"),
+            (Reason::LEAD_OFF, "lead off"),
             (Reason::LOW_PERFUSION, "weak pulse"),
             (Reason::MOTION, "moving"),
-            (Reason::SATURATED, "sensor at its end"),
+            (Reason::SATURATED, "sensor saturated"),
         ];
         let reason = self.reason()?;
         if self.name == KnownQuantity::RHYTHM.name && reason == Reason::LOW_PERFUSION.to_string() {
@@ -451,7 +452,7 @@ impl QuantityView {
         Some(PLAINLY.iter().find(|(known, _)| known.to_string() == reason).map_or(reason, |(_, said)| said))
     }
 
-    /// `SpO2 97.6 %` or `SpO2 -- finger off`.
+    /// Formats the quantity for display: `SpO2 97.6 %` or `SpO2 -- finger off`.
     #[must_use]
     pub fn said(&self) -> String {
         let Self { name, .. } = self;
@@ -465,12 +466,12 @@ impl QuantityView {
         if *name == KnownQuantity::MOTION.name && measured.plausible {
             return format!("{name} {}", if measured.value < 0.5 { "still" } else { "moving" });
         }
-        // Old devices send thousandths of a degree, which no thermometer of theirs knows.
+        // Legacy devices send thousandths of a degree, which exceeds their thermometers' accuracy.
         if self.unit == "Cel" && self.is_insecure() {
             return format!("{name} {:.1} °C{doubt}", measured.value);
         }
         let unit = match readable(&self.unit) {
-            // A mere number.
+            // The UCUM unit `1` means dimensionless.
             "1" => String::new(),
             unit => format!(" {unit}"),
         };
@@ -478,7 +479,7 @@ impl QuantityView {
     }
 }
 
-/// A UCUM unit as people write it.
+/// Converts a UCUM unit to its usual display form.
 pub fn readable(unit: &str) -> &str {
     match unit {
         "Cel" => "°C",
@@ -488,7 +489,7 @@ pub fn readable(unit: &str) -> &str {
     }
 }
 
-/// How many millivolts 1 of a signal in this unit is.
+/// The factor that converts a value in `unit` to millivolts.
 pub fn millivolts(unit: &str) -> f64 {
     match unit {
         "V" => 1_000.0,

@@ -1,4 +1,4 @@
-//! Values for tests: a ward with P001, its wearable and a sample, and what it is made of.
+//! Test fixtures: a ward with patient P001, a wearable and a sample.
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "test helpers fail by panicking")]
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
@@ -24,7 +24,7 @@ use crate::{
 
 /// The wearable of P001.
 pub const WORN: DeviceId = DeviceId::from_bytes([1; 16]);
-/// An old device of P001.
+/// The id of P001's legacy device.
 pub const OLD: &str = "02020202-0202-0202-0202-020202020202";
 const BROKERED: &str = "03030303-0303-0303-0303-030303030303";
 pub const START: Now = Now { wall: UnixMillis(1_795_232_000_000), mono: Monotonic(100_000) };
@@ -75,7 +75,7 @@ pub fn sample(seq: u64, now: Now) -> SampleView {
     }
 }
 
-/// The bed of a patient whose newest sample this is; its device measures and sends once a second.
+/// Gives a bed `sample` as its newest sample, from a device that measures and uploads once a second.
 pub fn measured(bed: PatientView, sample: SampleView) -> PatientView {
     let reading = |quantity: &QuantityView| Reading {
         tile: None,
@@ -145,13 +145,13 @@ pub fn patient(id: &str) -> PatientView {
     }
 }
 
-/// A patient with a name and a room; empty: not entered.
+/// A patient with a name and a room. An empty string leaves the field unset.
 pub fn named(id: &str, name: &str, room: &str) -> PatientView {
     let entered = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
     PatientView { name: entered(name), room: entered(room), ..patient(id) }
 }
 
-/// Something that needs somebody for seven minutes.
+/// An unaccepted alarm that has been open for seven minutes.
 pub fn need(condition: Condition, text: &str) -> AlarmView {
     let is_heart = condition == Condition::NoHeartbeat;
     AlarmView {
@@ -258,7 +258,7 @@ pub fn old_sample(is_replayed: bool) -> SampleView {
     SampleView::new(OLD, START.wall, &sample, None)
 }
 
-/// P001 with nothing but that device.
+/// The bed of P001 with only a legacy device.
 pub fn old_bed() -> PatientView {
     measured(named("P001", "Name with many letters", "1"), old_sample(false))
 }
@@ -268,7 +268,7 @@ pub fn hospital_device(patient: &str) -> WearableView {
     WearableView { id, name, patient: patient.into(), origin: None, brokered: true, ..old_device() }
 }
 
-/// A bed without a name, with all that such a device sends.
+/// An unnamed bed with every value that an MQTT monitor sends.
 pub fn hospital_bed(id: &str, method: Method, score: Option<f64>) -> PatientView {
     let values = [72.0, 98.0, 120.6, 78.0, 16.0, 38.0, 21.0, 36.8, 7.2, 1.1, 95.0].map(Some);
     let score = score.map(|normalized| hospital::score::Score { original: 0.0, normalized });
@@ -278,7 +278,7 @@ pub fn hospital_bed(id: &str, method: Method, score: Option<f64>) -> PatientView
     measured(patient(id), SampleView::new(BROKERED, START.wall, &sample, None))
 }
 
-/// What a wearable told that measures and sends every so many milliseconds.
+/// The status of a wearable that measures and uploads every `interval_ms`.
 pub(crate) fn told(interval_ms: u32) -> StatusView {
     StatusView {
         sample_ms: interval_ms,
@@ -379,7 +379,7 @@ pub fn calls(patients: &[PatientView]) -> AlarmList {
     AlarmList { alarms, sound, ..AlarmList::default() }
 }
 
-/// A message of a conversation that has arrived; `by`: who at the clinic wrote it.
+/// A delivered message. `by` is the staff member who wrote it, or `None` for the patient.
 pub fn written(number: u64, by: Option<&str>, text: &str) -> MessageView {
     let time = "2026-11-20T14:03:22Z";
     MessageView {

@@ -1,4 +1,4 @@
-//! Hours of a week, as people write them: `Mon-Fri 06:00-14:00, Sat 22:00-06:00`. They go by the clock on the wall.
+//! Weekly schedules in local time, such as `Mon-Fri 06:00-14:00, Sat 22:00-06:00`.
 
 use std::{fmt, str::FromStr};
 
@@ -6,31 +6,31 @@ use jiff::civil::DateTime;
 use thiserror::Error;
 
 const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
-/// Three for each day.
+/// The maximum number of spans in a schedule: three per day.
 const MOST: usize = 21;
-/// In minutes.
+/// The length of a day in minutes.
 const DAY: i16 = 24 * 60;
 
-/// Some hours of every week.
+/// A schedule that repeats every week.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hours(Vec<Span>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Span {
-    /// The first and the last day on which it begins; Monday is 0.
+    /// The first and last weekday on which the span starts; Monday is 0.
     days: (usize, usize),
-    /// Minutes since midnight. An end that is not after the beginning is on the next day.
+    /// The start in minutes since midnight. If `until` is not later, the span ends on the next day.
     from: i16,
     until: i16,
 }
 
-/// What was typed are no hours.
+/// The text is not a valid weekly schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("write hours like 22:00-06:00, or with days: \"Mon-Fri 06:00-14:00, Sat 08:00-12:00\"; off: none")]
+#[error("write hours like 22:00-06:00, or with days: \"Mon-Fri 06:00-14:00, Sat 08:00-12:00\"; off removes them")]
 pub struct NoHours;
 
 impl Hours {
-    /// When the span began that this local time is in, if it is in one.
+    /// The start of the span that contains this local time, if any.
     pub fn began(&self, now: DateTime) -> Option<DateTime> {
         let minute = i16::from(now.hour()) * 60 + i16::from(now.minute());
         let began = |span: &Span| {
@@ -56,7 +56,7 @@ impl Hours {
             covered.extend(midnights.map(|midnight| (midnight + span.from, midnight + span.end())));
         }
         covered.sort_unstable();
-        // The week is a circle: start where the previous one's last shift ends.
+        // The schedule wraps around, so start where the previous week's last shift ends.
         let mut reached = covered.iter().map(|(_, end)| end - 7 * DAY).max()?;
         let mut gaps = Vec::new();
         for (start, end) in covered {
@@ -86,7 +86,7 @@ impl Span {
         (weekday + 7 - first) % 7 <= (last + 7 - first) % 7
     }
 
-    /// In minutes since the midnight before it begins.
+    /// The end of the span, in minutes since the midnight before its start.
     const fn end(&self) -> i16 {
         if self.until > self.from { self.until } else { self.until + DAY }
     }
@@ -101,7 +101,7 @@ impl FromStr for Hours {
         // In `Mon, Wed 6-14` Monday has Wednesday's times.
         let with_times = |at: usize| {
             let (days, times) = (parts.get(at)?, parts.get(at..)?.iter().find(|part| span(part).is_some())?);
-            // `Mon-Fri, 6-14` would also be every day.
+            // Reject `Mon-Fri, 6-14`, because its second part would mean every day.
             span(&format!("{days} {}", times.split_whitespace().nth(1)?)).filter(|_| !days.trim().is_empty())
         };
         let spans: Option<Vec<Span>> =
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_night_belongs_to_the_day_on_which_it_begins() {
+    fn overnight_span_belongs_to_its_first_day() {
         let hours: Hours = "sat-mon 22-6,Wed 8:30-24".parse().unwrap();
         assert_eq!(hours.to_string(), "Sat-Mon 22:00-06:00, Wed 08:30-24:00");
         assert_eq!(hours.to_string().parse(), Ok(hours.clone()));
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_are_no_hours_is_refused() {
+    fn invalid_hours_are_rejected() {
         for bad in [
             "",
             "22",

@@ -1,5 +1,4 @@
-//! What happened, as values. The journal keeps them, event lines are made of them, and `text` says them to people; nothing
-//! is read back from a text.
+//! Typed journal events. They are stored, published as JSON and rendered as messages; the messages are never parsed.
 
 mod audit;
 mod care;
@@ -41,534 +40,535 @@ use crate::{
 pub enum JournalEvent {
     /// The gateway started.
     Started {
-        /// Its version.
+        /// The gateway's version.
         version: String,
-        /// Whether its data folder is new.
+        /// Whether the data directory was newly created.
         is_new: bool,
-        /// What the last run could not record.
+        /// The number of pending writes that the previous run lost.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         left_unrecorded: Option<Unrecorded>,
     },
-    /// A client is in session.
+    /// A client opened a session.
     Session {
-        /// Which.
+        /// The client that connected.
         #[serde(flatten)]
         client: Client,
-        /// The session.
+        /// The session id.
         #[serde(with = "text")]
         session: SessionId,
-        /// Whether a token opened it.
+        /// Whether the session was resumed with a token.
         resumed: bool,
-        /// Whether a later quantum computer finds the recorded traffic closed.
+        /// Whether the session uses post-quantum key exchange.
         post_quantum: bool,
-        /// The address that it came from.
+        /// The client's network address.
         #[serde(default)]
         source: String,
     },
     /// A session ended.
     Disconnected {
-        /// Whose.
+        /// The client that disconnected.
         #[serde(flatten)]
         client: Client,
-        /// Why, in a sentence.
+        /// A description of why the session ended.
         reason: String,
-        /// Whether the patient left on purpose.
+        /// Whether the patient signed out deliberately.
         #[serde(default)]
         on_purpose: bool,
     },
     /// A connection or message was refused.
     Refused {
-        /// Where it came from.
+        /// The sender's network address.
         source: String,
-        /// Who it said it was, if it came that far.
+        /// The identity that the client claimed, if the handshake got that far.
         #[serde(with = "text::option")]
         client: Option<ClientId>,
         /// Which check failed.
         reason: String,
     },
-    /// There were more refusals than are told one by one.
+    /// Further connections were refused, too many to record individually.
     MoreRefused {
-        /// How many.
+        /// The number of refusals not recorded individually.
         count: u64,
     },
-    /// A client was paired, or an offer waits for one.
+    /// A pairing code was issued, used or cancelled, or a client was revoked.
     Pairing {
-        /// How far.
+        /// The pairing step.
         #[serde(flatten)]
         step: Step,
-        /// Its kind.
+        /// Whether the client is a patient client or a wearable.
         #[serde(with = "text")]
         kind: ClientKind,
-        /// Whose it is or will be.
+        /// The patient to whom the client belongs or will belong.
         patient: PatientId,
     },
-    /// A step of a provisioning.
+    /// A step in provisioning a device.
     Provisioning(Provisioning),
-    /// A device has its next certificate, and the last one is revoked.
+    /// A device's certificate was renewed, and the previous one was revoked.
     CertificateRenewed {
-        /// Which.
+        /// The device that received the certificate.
         #[serde(with = "text")]
         client: ClientId,
-        /// Until when, RFC 3339.
+        /// When the new certificate expires, in RFC 3339.
         expires: String,
-        /// Who asked for it; null: it was due.
+        /// Who requested the renewal; null if it was automatic.
         by: Option<Actor>,
     },
-    /// A device is told to erase itself.
+    /// A factory reset was sent to a device.
     FactoryReset {
-        /// Which.
+        /// The device being reset.
         #[serde(with = "text")]
         client: ClientId,
-        /// Whose it was; older rows do not say.
+        /// The device's patient; absent in older rows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         patient: Option<PatientId>,
-        /// Samples that it had not sent.
+        /// The number of samples that the device had not uploaded.
         unsent: u64,
-        /// By whom.
+        /// Who requested the reset.
         by: Actor,
     },
-    /// A maker's word that a serial number is this device was taken.
+    /// A manufacturer's manifest, which binds a serial number to a device, was imported.
     ManifestImported {
-        /// The number.
+        /// The device's serial number.
         serial: String,
-        /// The device.
+        /// The device that the manifest describes.
         #[serde(with = "text")]
         client: ClientId,
-        /// Whether the maker's key was given.
+        /// Whether the signature was verified with the manufacturer's key.
         verified: bool,
-        /// By whom.
+        /// Who imported the manifest.
         by: Actor,
     },
-    /// Something became of an old device.
+    /// A legacy device's key, assignment or state changed.
     Legacy {
-        /// What.
+        /// The change to the legacy device.
         #[serde(flatten)]
         step: LegacyStep,
-        /// Its id in the file of keys.
+        /// The device's id in the key file.
         name: WearableName,
     },
-    /// Something became of the key of a hospital's device.
+    /// An MQTT monitor's key was changed, assigned or exported.
     Key {
-        /// What.
+        /// The operation on the key.
         #[serde(flatten)]
         step: KeyStep,
-        /// Its id in a file of keys.
+        /// The device's id in the key file.
         device: WearableName,
-        /// By whom.
+        /// Who performed the operation.
         by: Actor,
     },
     /// Messages from a broker were dropped.
     Dropped {
-        /// Why.
+        /// Why the messages were dropped.
         reason: hospital::Refusal,
-        /// How many, since this was told last.
+        /// The number of messages dropped since the previous report.
         count: u64,
-        /// Under whose topics; at most 20.
+        /// The devices named in the messages' topics; at most 20.
         devices: Vec<WearableName>,
     },
-    /// A patient comes, goes, or is entered differently. What the clinic calls them stays out of it.
+    /// A patient's admission status or details changed. The event never contains the patient's name.
     Patient {
-        /// What changed.
+        /// The change to the patient's stay.
         #[serde(flatten)]
         step: Stay,
-        /// Who.
+        /// The patient's id.
         patient: PatientId,
-        /// By whom.
+        /// Who made the change.
         by: Actor,
     },
-    /// Something became of an alarm.
+    /// An alarm was raised, escalated, accepted, resolved or otherwise updated.
     Alarm {
-        /// Its number.
+        /// The alarm number.
         alarm: u64,
-        /// Whose; null: the gateway's own.
+        /// The patient; null for an alarm about the gateway itself.
         patient: Option<PatientId>,
-        /// What it tells of.
+        /// The condition that raised the alarm.
         condition: Condition,
-        /// How urgent it is.
+        /// The alarm's priority.
         priority: Priority,
-        /// What became of it.
+        /// The new step in the alarm's history.
         #[serde(flatten)]
         step: alarms::Step,
     },
-    /// Somebody wants no sound for a while.
+    /// Alarm sounds were silenced.
     Silenced {
-        /// For how long.
+        /// The length of the silence; 0 ends it.
         seconds: u64,
-        /// Who.
+        /// Who silenced the alarms.
         by: Actor,
     },
-    /// Somebody changed the limits of a patient.
+    /// A patient's alarm limits were changed.
     Limits {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// What they are now.
+        /// The new limits.
         limits: Limits,
-        /// Who.
+        /// Who changed the limits.
         by: Actor,
     },
-    /// Somebody observed a patient.
+    /// A staff member recorded observations of a patient.
     Observed {
-        /// Whom.
+        /// The patient's id.
         patient: PatientId,
-        /// What.
+        /// The observed values.
         observation: Observation,
-        /// The score that it gave; null: something was missing.
+        /// The resulting NEWS2 score; null if it was incomplete.
         news2: Option<u8>,
-        /// Who did.
+        /// Who recorded the observations.
         by: Actor,
     },
-    /// An observation was entered by mistake.
+    /// An observation was withdrawn because it was entered in error.
     ObservationWithdrawn {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// Its number.
+        /// The observation's number.
         number: u64,
-        /// What it said.
+        /// The withdrawn values.
         observation: Observation,
-        /// Who withdrew it.
+        /// Who withdrew the observation.
         by: Actor,
     },
-    /// Somebody ordered by which scale of the score a patient's oxygen is judged.
+    /// A patient's SpO2 scale for NEWS2 was prescribed.
     OxygenScale {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// 1 or 2.
+        /// The SpO2 scale: 1 or 2.
         scale: u8,
-        /// Who did.
+        /// Who prescribed the scale.
         by: Actor,
     },
-    /// Somebody changed after which times alarms go on to others.
+    /// The alarm escalation times were changed.
     AlarmTimes {
-        /// What they are now.
+        /// The new escalation times.
         times: Times,
-        /// Who.
+        /// Who changed the times.
         by: Actor,
     },
     /// The reminder times of accepted alarms were changed.
     AlarmReminders {
-        /// The new times.
+        /// The new reminder times.
         reminders: alarms::Reminders,
-        /// Who changed them.
+        /// Who changed the times.
         by: Actor,
     },
     /// A vital sign was marked as no longer monitored.
     Unmonitored {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// The sign.
+        /// The sign that is no longer monitored.
         sign: alarms::Sign,
-        /// Who marked it.
+        /// Who stopped monitoring the sign.
         by: Actor,
     },
-    /// What an earlier version wrote: a patient's heart had stopped, or did no more.
+    /// A patient's asystole began or ended. Only earlier versions wrote this event.
     Heartbeat {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// How it is.
+        /// The new state of the heartbeat.
         heart: Heart,
     },
-    /// Who works here, and with what other programs get in.
+    /// A staff account or an access token changed.
     Staff {
-        /// What changed.
+        /// The change to the account or token.
         #[serde(flatten)]
         step: StaffStep,
-        /// Whom or which token it is about.
+        /// The name of the staff member or token.
         who: String,
-        /// By whom.
+        /// Who made the change.
         by: Actor,
     },
-    /// Somebody answers for a patient or for the ward, or does no more.
+    /// A staff member went on or off duty, for one patient or for the ward.
     Duty {
-        /// Who.
+        /// The staff member's name.
         who: String,
-        /// Whether they do.
+        /// Whether the staff member is now on duty.
         on: bool,
-        /// For whom alone; absent: for the whole ward, and if they do no more, for nobody.
+        /// The patient that the duty covers. If absent, going on duty covers the ward, and going off duty ends all
+        /// duties.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         patient: Option<PatientId>,
-        /// By whom.
+        /// Who made the change.
         by: Actor,
     },
-    /// Something became of a channel: `telegram`, `Ann's telegram`, `webhook archive`.
+    /// A notification channel changed. Channel names look like `telegram`, `Ann's telegram` or `webhook archive`.
     Channel {
         channel: String,
         #[serde(flatten)]
         step: ChannelStep,
     },
-    /// Somebody has another rota, or other quiet hours.
+    /// A staff member's rota or quiet hours changed.
     Hours {
-        /// Who.
+        /// The staff member's name.
         who: String,
-        /// Which.
+        /// Whether the rota or the quiet hours changed.
         kind: HoursKind,
-        /// What they are now; null: none.
+        /// The new schedule; null if it was removed.
         hours: Option<String>,
-        /// By whom.
+        /// Who made the change.
         by: Actor,
     },
-    /// Something became of the conversation with a patient. What is said stays out of it.
+    /// Activity in the conversation with a patient. The event never contains message content.
     Consultation {
-        /// With whom.
+        /// The patient's id.
         patient: PatientId,
-        /// What.
+        /// The kind of activity in the conversation.
         #[serde(flatten)]
         step: ConsultationStep,
-        /// By whom; null: by the patient, or their computer.
+        /// The staff member who acted; null for the patient or their client.
         by: Option<Actor>,
     },
-    /// Who may see a patient has changed, or somebody may not.
+    /// Access to a patient was changed or denied.
     Access {
-        /// Which patient.
+        /// The patient's id.
         patient: PatientId,
-        /// What.
+        /// The change or denial of access.
         #[serde(flatten)]
         step: AccessStep,
-        /// By whom.
+        /// Who made the request.
         by: Actor,
     },
-    /// Somebody was shown data of patients; the same again within an hour is not told.
+    /// A user viewed patient data. Identical reads within an hour are recorded once.
     Read {
-        /// Whose; null: of all whom they may see.
+        /// The patient; null for all patients to whom the user has access.
         patient: Option<PatientId>,
-        /// What.
+        /// The kind of data viewed.
         what: Shown,
-        /// Who.
+        /// Who viewed the data.
         by: Actor,
     },
-    /// Something became of the journal itself.
+    /// Journal rows were archived or disputed.
     Audit {
-        /// What.
+        /// The details of the archiving or dispute.
         #[serde(flatten)]
         step: AuditStep,
     },
-    /// Somebody changed what the clinic is called.
+    /// The clinic's name or telephone number was changed.
     ClinicNamed {
-        /// By whom.
+        /// Who made the change.
         by: Actor,
     },
-    /// Somebody let browsers of the clinic's network in, or shut them out.
+    /// Network access to the web interface was enabled or disabled.
     Pages {
-        /// Whether they are let in.
+        /// Whether browsers on the clinic's network can now connect.
         on_network: bool,
-        /// By whom.
+        /// Who made the change.
         by: Actor,
     },
-    /// Somebody ended the sessions of all patients.
+    /// A user ended the sessions of all patients.
     SessionsEnded {
-        /// Who.
+        /// Who ended the sessions.
         by: Actor,
     },
-    /// A device's numbers skipped: samples were lost before they came here.
+    /// A device's sequence numbers skipped, so samples were lost before they reached the gateway.
     Gap {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// Which device.
+        /// The device whose samples are missing.
         #[serde(with = "text")]
         device: DeviceId,
-        /// First missing number.
+        /// The first missing sequence number.
         first: u64,
-        /// Last missing number.
+        /// The last missing sequence number.
         last: u64,
-        /// When the samples before and after them were taken, RFC 3339, if that is known.
+        /// The times of the samples before and after the gap, in RFC 3339, if known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         between: Option<[String; 2]>,
     },
-    /// Samples without a time, from a device that more than one patient has worn, were not stored: nobody can say whose they
-    /// are.
+    /// Undated samples were discarded: several patients have worn the device, so they cannot be attributed.
     NobodysSamples {
         /// Who wears the device now.
         patient: PatientId,
-        /// Which device.
+        /// The device that sent the samples.
         #[serde(with = "text")]
         device: DeviceId,
-        /// How many.
+        /// The number of discarded samples.
         count: usize,
     },
     /// Samples from after a device was revoked, and before the next patient got it, were not stored.
     UnwornSamples {
-        /// Which device.
+        /// The device that sent the samples.
         #[serde(with = "text")]
         device: DeviceId,
-        /// How many.
+        /// The number of discarded samples.
         count: usize,
     },
     /// Samples came late and were stored for the patient who wore the device when they were taken.
     LateSamples {
-        /// Whose they are.
+        /// The patient for whom the samples were stored.
         patient: PatientId,
-        /// Which device.
+        /// The device that sent the samples.
         #[serde(with = "text")]
         device: DeviceId,
-        /// How many.
+        /// The number of late samples.
         count: usize,
     },
-    /// A device began its sample numbers again: its memory is an older copy, or was wiped. Its samples are stored.
+    /// A device restarted its sequence numbers because its memory was rolled back or wiped. Its samples are still
+    /// stored.
     Renumbered {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// Which device.
+        /// The device that restarted its numbering.
         #[serde(with = "text")]
         device: DeviceId,
-        /// How many samples came since, in one batch.
+        /// The number of samples in the renumbered batch.
         count: usize,
     },
-    /// A batch does not name the one before it by its hash: one was lost or altered, or the device's chain is wrong.
+    /// A device's hash chain of sample batches is broken: a batch was lost or altered, or the device is faulty.
     BrokenChain {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// Which device.
+        /// The device that sent the batch.
         #[serde(with = "text")]
         device: DeviceId,
     },
-    /// A wearable is in session and its upload is overdue.
+    /// A wearable is connected, but its upload is overdue.
     Overdue {
-        /// Which device.
+        /// The wearable whose upload is overdue.
         #[serde(with = "text")]
         device: DeviceId,
     },
-    /// Somebody set how often a wearable measures and sends.
+    /// A wearable's sampling and upload intervals were set.
     Settings {
-        /// Which device.
+        /// The wearable's id.
         #[serde(with = "text")]
         device: DeviceId,
-        /// How often it shall measure, in milliseconds.
+        /// The sampling interval in milliseconds.
         sample_ms: u32,
-        /// How often it shall send, in milliseconds.
+        /// The upload interval in milliseconds.
         upload_ms: u32,
-        /// Who; absent: a new pairing began so.
+        /// Who set the intervals; absent if a new pairing set them.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<Actor>,
     },
-    /// A wearable was told to take this gateway's time.
+    /// A wearable was instructed to set its clock to the gateway's time.
     ClockSet {
-        /// Which device.
+        /// The wearable's id.
         #[serde(with = "text")]
         device: DeviceId,
-        /// The time, RFC 3339.
+        /// The time that was sent, in RFC 3339.
         set_to: String,
-        /// By whom.
+        /// Who set the clock.
         by: Actor,
     },
-    /// A wearable was asked for a signal.
+    /// A live waveform was requested from a wearable.
     WaveformAsked {
-        /// Whose it is; absent in older rows.
+        /// The wearable's patient; absent in older rows.
         #[serde(default, with = "text::option", skip_serializing_if = "Option::is_none")]
         patient: Option<PatientId>,
-        /// Which device.
+        /// The wearable's id.
         #[serde(with = "text")]
         device: DeviceId,
         /// The signal's name.
         signal: String,
-        /// For how long; 0: for no more of it.
+        /// The requested duration; 0 stops the waveform.
         seconds: u16,
-        /// Whether the same person has a row for the same within the last hour: the patient is shown only that one.
+        /// Whether the person made the same request within the last hour. The patient's audit log omits such repeats.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         again: bool,
-        /// By whom.
+        /// Who requested the waveform.
         by: Actor,
     },
-    /// An image of firmware was published.
+    /// A firmware image was published.
     FirmwarePublished {
-        /// Its number.
+        /// The image number.
         image: u32,
-        /// What it is made for.
+        /// The hardware that the image is built for.
         hardware: HardwareId,
-        /// Its version.
+        /// The firmware version.
         version: u32,
-        /// Whether the maker's signature was checked.
+        /// Whether the manufacturer's signature was verified.
         verified: bool,
-        /// The wearables that it is tried on; absent: it is for all.
+        /// The wearables in a trial rollout; absent if the image is offered to all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         only: Vec<DeviceId>,
-        /// By whom.
+        /// Who published the image.
         by: Actor,
     },
-    /// An image is not offered any more.
+    /// A firmware image was withdrawn.
     FirmwareWithdrawn {
-        /// Its number.
+        /// The image number.
         image: u32,
-        /// By whom.
+        /// Who withdrew the image.
         by: Actor,
     },
-    /// How far a wearable is with an image. The journal keeps how it ended.
+    /// A wearable reported progress with a firmware update. Only the final outcome is stored in the journal.
     Firmware {
-        /// Which device.
+        /// The wearable being updated.
         #[serde(with = "text")]
         device: DeviceId,
-        /// How far.
+        /// The progress of the update.
         #[serde(flatten)]
         update: UpdateView,
     },
-    /// An alert was raised.
+    /// An alert was sent to patients.
     Alert {
-        /// Its id.
+        /// The alert's id.
         #[serde(with = "text")]
         alert: AlertId,
-        /// What it says.
+        /// The alert's text.
         text: String,
-        /// The epoch of its broadcast, if it went to the ward; not in the journal, which has it before it is sent.
+        /// The group key epoch of a ward-wide broadcast. Not in the journal, whose row is written before sending.
         epoch: Option<String>,
-        /// Enrolled patients of its audience.
+        /// The number of addressed patients who have a paired client.
         recipients: usize,
-        /// Members that it was sent to at once; not in the journal.
+        /// The number of clients that were sent the alert immediately. Not in the journal.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sent: Option<usize>,
-        /// The alert that it calls off.
+        /// The earlier alert that this one cancels.
         #[serde(with = "text::option")]
         cancels: Option<AlertId>,
-        /// Whether it is on the disk; if not, it will be when that is possible.
+        /// Whether the alert has been stored. If not, it is stored as soon as possible.
         #[serde(default = "crate::view::yes")]
         recorded: bool,
-        /// Emergency or message; absent in older rows.
+        /// Whether the alert is an emergency or an announcement; absent in older rows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         kind: Option<crate::view::AlertKind>,
-        /// By whom.
+        /// Who sent the alert.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<Actor>,
     },
-    /// A receipt came.
+    /// A patient client returned a receipt for an alert.
     Receipt {
-        /// The alert.
+        /// The alert's id.
         #[serde(with = "text")]
         alert: AlertId,
-        /// Who.
+        /// The patient's id.
         patient: PatientId,
-        /// How far.
+        /// Whether the alert was delivered or read.
         #[serde(with = "text")]
         stage: Stage,
         /// Milliseconds since the alert was raised.
         after_ms: u64,
     },
-    /// Somebody tried whether an emergency would arrive.
+    /// A test broadcast checked whether emergency alerts reach patients.
     Drill {
-        /// Its id.
+        /// The test broadcast's id.
         #[serde(with = "text")]
         drill: AlertId,
-        /// Patients here.
+        /// The number of admitted patients.
         recipients: usize,
-        /// Those who were reached.
+        /// The number of patients reached.
         reached: usize,
-        /// Who.
+        /// Who ran the test.
         by: Actor,
     },
-    /// The storage does not work, or works again.
+    /// Storage failed or recovered.
     Storage {
-        /// How it is.
+        /// The new state of the storage.
         health: StoreHealth,
         /// Where the database is damaged, if that is known.
         #[serde(default)]
         damaged: Option<String>,
     },
-    /// A patient's samples are kept whatever their age, or are not any more.
+    /// A retention hold on a patient's samples was set or lifted.
     Hold {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// Whether they are kept.
+        /// Whether the hold is now in force.
         held: bool,
-        /// By whom.
+        /// Who set or lifted the hold.
         by: Actor,
     },
-    /// Somebody was given a patient's record, of this time (RFC 3339), with or without the conversation.
+    /// A patient's record was exported for a period (in RFC 3339), with or without the conversation.
     RecordExported {
         patient: PatientId,
         since: Option<String>,
@@ -576,108 +576,108 @@ pub enum JournalEvent {
         conversation: bool,
         by: Actor,
     },
-    /// Somebody erased a patient's record.
+    /// A patient's record was erased.
     PatientErased { patient: PatientId, by: Actor },
-    /// Samples went whose time had come.
+    /// Old samples were thinned or deleted under the retention policy.
     Pruned {
-        /// How many.
+        /// The number of samples removed.
         samples: u64,
     },
-    /// A client has shown that another copy of this gateway is the gateway now. This one serves nobody any more.
+    /// A client proved that another copy of this gateway is now the primary. This copy stops serving clients.
     Replaced {
-        /// Since when, RFC 3339.
+        /// When the other copy became the primary, in RFC 3339.
         since: String,
     },
-    /// Of two copies of this gateway, this one is the gateway from now on.
+    /// This copy of the gateway became the primary.
     TookOver {
-        /// By whom.
+        /// Who made this copy the primary.
         by: Actor,
     },
-    /// The gateway was made out of its backup, or of the copy on its second machine.
+    /// The gateway was restored from a backup, or failed over to its replica.
     Restored {
-        /// What was so then came back, RFC 3339.
+        /// The point in time that was recovered, in RFC 3339.
         reaches: Option<String>,
-        /// Whether it was the latter.
+        /// Whether the data came from the replica rather than a backup.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         second: bool,
     },
-    /// The second machine: added, behind, in step.
+    /// The replica was added or removed, or its sync state changed.
     Second {
-        /// Which of these.
+        /// The change in replication.
         #[serde(flatten)]
         step: SecondStep,
     },
-    /// The backup: set up, failing, well again.
+    /// The backup's configuration or health changed, or its recovery key was shown.
     Backup {
-        /// Which of these.
+        /// The kind of backup event.
         #[serde(flatten)]
         step: BackupStep,
     },
-    /// An MQTT broker takes messages, or does not.
+    /// The state of the connection to an MQTT broker changed.
     Mqtt {
-        /// Its address.
+        /// The broker's address.
         broker: String,
-        /// Which tree it gets.
+        /// The topic tree used on this broker.
         topics: String,
-        /// Whether it does.
+        /// Whether the broker is connected.
         connected: bool,
-        /// What is wrong.
+        /// The current error, if any.
         trouble: Option<String>,
     },
-    /// The region's centre takes records, or does not.
+    /// The state of the connection to the central server changed.
     Central {
-        /// Whether it does.
+        /// Whether the central server is accepting records.
         connected: bool,
-        /// What is wrong.
+        /// The current error, if any.
         trouble: Option<String>,
     },
-    /// The database was encrypted anew.
+    /// The database was re-encrypted with a new key.
     KeyRotated {},
-    /// What protects the database key was chosen.
+    /// The protection of the database key was set.
     KeyProtected {
-        /// What does now, in words.
+        /// A description of how the key is now protected.
         protection: String,
-        /// A change of the key was cut off, and this is what the next start found.
+        /// Whether this state was found at start-up, after an interrupted key change.
         interrupted: bool,
     },
-    /// The gateway has new keys of its own.
+    /// Some of the gateway's own keys were rotated.
     OwnKeysRotated {
-        /// Which.
+        /// The keys that were rotated.
         keys: Vec<crate::arguments::KeyName>,
-        /// Who wanted it.
+        /// Who requested the rotation.
         by: Actor,
     },
-    /// So much happened while the disk took nothing that this is not in the journal.
+    /// Events were lost because the queue of pending writes overflowed during a storage failure.
     NotKept {
-        /// How many happenings.
+        /// The number of lost events.
         count: u64,
     },
-    /// The gateway ends.
+    /// The gateway is shutting down.
     Stopping {
-        /// Who asked for it; absent: the system, or it had to.
+        /// Who requested the shutdown; absent if the operating system or a failure caused it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<Actor>,
     },
-    /// What an earlier version wrote down.
+    /// A free-text audit entry written by an earlier version.
     Audited {
-        /// What kind of thing.
+        /// The kind of event.
         what: String,
-        /// Who or what it is about; may be empty.
+        /// The subject of the event; may be empty.
         subject: String,
-        /// From where; may be empty.
+        /// Where the event originated; may be empty.
         source: String,
-        /// What else is to be said.
+        /// Further details of the event.
         detail: String,
     },
 }
 
-/// A client, and whose it is.
+/// A client and the patient to whom it belongs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ClientFields", into = "ClientFields")]
 pub struct Client {
-    /// Its id.
+    /// The client's id.
     pub id: ClientId,
-    /// Whose it is.
+    /// The patient to whom the client belongs.
     pub patient: PatientId,
 }
 
@@ -705,11 +705,11 @@ impl From<Client> for ClientFields {
 /// A row of the journal.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
-    /// Its number, from 1.
+    /// The row number, starting at 1.
     pub n: u64,
-    /// When it happened.
+    /// When the event occurred.
     pub time: UnixMillis,
-    /// What.
+    /// The recorded event.
     pub happening: JournalEvent,
 }
 

@@ -1,6 +1,6 @@
-//! How much strangers may ask for: connections at once, login attempts per source, full logins computed at once. A
-//! source over its rate is made to wait, never banned, and an attempt that ends in a session is given back: a clinic behind one address
-//! must get in.
+//! Limits on unauthenticated clients: concurrent connections, login attempts per source and concurrent full handshakes.
+//! A source that exceeds its rate is delayed, never banned. Successful attempts are refunded, so that a whole clinic
+//! behind one address can connect.
 
 use std::{
     collections::HashMap,
@@ -20,37 +20,38 @@ use tokio::{
     task::AbortHandle,
 };
 
-/// Connections at once, over both ports. Beyond, a connection waits in the listener's backlog.
+/// Maximum concurrent connections across both ports. Further connections wait in the listen backlog.
 pub const MAX_CONNECTIONS: usize = 12_000;
-/// Files and sockets that connections leave to the store, the verbs and the console: without them a full house could not
-/// even be asked what is wrong. A gateway with nobody in it has 22 open.
+/// File descriptors reserved for the store, CLI and console, so that a saturated gateway can still be diagnosed. An
+/// idle gateway uses 22.
 const RESERVED_DESCRIPTORS: usize = 40;
-/// Connections at once on a port that are not in session yet.
+/// Maximum concurrent unauthenticated connections per port.
 pub const MAX_STRANGERS: usize = 2_000;
-/// The share of them that one source may have: one host cannot keep all others out.
+/// Maximum unauthenticated connections per source, so that one host cannot lock out all others.
 pub const MAX_STRANGERS_PER_SOURCE: usize = 1_500;
-/// Attempts that a source has. A connection takes one, which comes back a second later, or when its client is in.
+/// Login attempts available per source. Each connection uses one, which is refunded after a second or on success.
 const ATTEMPTS: usize = 200;
 const ATTEMPT_IS_BACK: Duration = Duration::from_secs(1);
-/// So often a minute one client's attempt comes back early. Each login is written down: who does nothing else counts as a stranger.
+/// Early refunds of login attempts per client and minute. Each login is journalled, so a client that reconnects
+/// constantly is throttled like an unauthenticated one.
 const LOGINS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(6).expect("6 is not zero");
-/// Codes that a source may try a minute, and at once: a thousand devices that are paired together. The first three characters of a
-/// code are soon found by trying, and an invitation that lives for days has few guesses.
+/// Pairing codes that a source may try per minute; the burst allows pairing a thousand devices together. A code's first
+/// three characters are easy to find by trial, and an invitation that lasts for days allows only a few guesses.
 const CODES_PER_MINUTE: NonZeroU32 = NonZeroU32::new(30).expect("30 is not zero");
 const CODES_AT_ONCE: NonZeroU32 = NonZeroU32::new(1_200).expect("1200 is not zero");
 
-/// Lets this process open as many files and sockets as the system allows it: the usual soft limit of 1 024 is less than
-/// a ward of that many patients needs. Gives how many it may open now.
+/// Raises the open-file limit to the system's hard limit and returns it. The usual soft limit of 1,024 is too low for a
+/// large ward.
 pub fn raise_descriptor_limit() -> usize {
     let mut limit = rustix::process::getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if let Err(error) = rustix::process::setrlimit(Resource::Nofile, limit) {
-        tracing::warn!(%error, "the limit of open files stays as it is");
+        tracing::warn!(%error, "cannot raise the open-file limit");
     }
     descriptor_limit()
 }
 
-/// Connections that browsers may have at once, each one or two, if the process may have so many files and sockets open.
+/// Maximum concurrent browser connections for a given open-file limit. Each browser uses one or two.
 pub fn browsers(descriptors: usize) -> usize {
     (descriptors / 20).clamp(8, 200)
 }
@@ -62,10 +63,10 @@ pub fn descriptor_limit() -> usize {
     limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
 }
 
-/// Shared by all connections.
+/// The connection and login limiters, shared by all connections.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Connections at once, over both ports.
+    /// Maximum concurrent connections across both ports.
     pub max_connections: usize,
     connections: Arc<Semaphore>,
     strange_patients: Arc<Semaphore>,
@@ -77,17 +78,17 @@ pub struct Limits {
     codes: Arc<DefaultKeyedRateLimiter<IpAddr>>,
 }
 
-/// A place for one connection; given back when dropped.
+/// A slot for one connection, released on drop.
 #[derive(Debug)]
 pub struct Place {
     _connection: OwnedSemaphorePermit,
     stranger: Option<OwnedSemaphorePermit>,
     source: Option<SourceShare>,
-    /// The task that keeps its attempt for a second, also when the connection is gone.
+    /// The task that holds the connection's login attempt for a second, even if the connection closes sooner.
     attempt: Option<AbortHandle>,
 }
 
-/// One of a source's places among strangers; given back when dropped.
+/// One of a source's slots for unauthenticated connections, released on drop.
 #[derive(Debug)]
 struct SourceShare {
     source: IpAddr,
@@ -107,12 +108,12 @@ impl Drop for SourceShare {
 }
 
 impl Limits {
-    /// Limits of a process that may have so many files and sockets open.
+    /// Creates the limiters for a process whose open-file limit is `descriptors`.
     #[must_use]
     pub fn new(descriptors: usize) -> Self {
         let reserved = RESERVED_DESCRIPTORS + browsers(descriptors);
         let max_connections = descriptors.saturating_sub(reserved).clamp(1, MAX_CONNECTIONS);
-        // One core stays free for those who are in session.
+        // Leave one core free for established sessions.
         let login_cores = available_parallelism().map_or(1, |cores| cores.get().saturating_sub(1).max(1));
         Self {
             max_connections,
@@ -129,13 +130,13 @@ impl Limits {
         }
     }
 
-    /// Places that are free, besides one that each port holds for the next who comes.
+    /// The number of free connection slots, excluding the one that each listener reserves for its next client.
     #[must_use]
     pub fn free_connections(&self) -> usize {
         self.connections.available_permits()
     }
 
-    /// Waits for a place for one more connection on the port for this kind of client.
+    /// Waits for a free connection slot on the port for this kind of client.
     pub async fn place(&self, kind: ClientKind) -> Option<Place> {
         let strangers = match kind {
             ClientKind::Patient => &self.strange_patients,
@@ -146,7 +147,7 @@ impl Limits {
         Some(Place { _connection: connection, stranger: Some(stranger), source: None, attempt: None })
     }
 
-    /// Takes one of the places of a source; false if it has its share of them already.
+    /// Counts an unauthenticated connection against its source. Returns false if the source is at its limit.
     pub fn take_share(&self, place: &mut Place, source: IpAddr) -> bool {
         let source = network_of(source);
         let mut sources = lock(&self.sources);
@@ -159,7 +160,7 @@ impl Limits {
         true
     }
 
-    /// Waits until this source may try once more.
+    /// Waits until the source may make another login attempt.
     pub async fn attempt(&self, place: &mut Place, source: IpAddr) {
         let attempts = {
             let mut all = lock(&self.attempts);
@@ -173,7 +174,7 @@ impl Limits {
         place.attempt = Some(tokio::spawn(keep).abort_handle());
     }
 
-    /// A connection is in session: its place among strangers is free again, and its source has the attempt back.
+    /// Marks a connection as authenticated, which frees its unauthenticated slot and refunds its login attempt.
     pub fn known(&self, place: &mut Place, client: &ClientId) {
         (place.stranger, place.source) = (None, None);
         if let Some(attempt) = place.attempt.take()
@@ -183,7 +184,7 @@ impl Limits {
         }
     }
 
-    /// Waits until this source may try one more code.
+    /// Waits until the source may try another pairing code.
     pub async fn code(&self, source: IpAddr) {
         self.codes.until_key_ready(&network_of(source)).await;
     }
@@ -195,7 +196,7 @@ impl Limits {
         compute: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let permit = Arc::clone(&self.full_logins).acquire_owned().await.ok()?;
-        // It is computed to its end also if the client hangs up: the place is free after that.
+        // The computation continues even if the client disconnects, so hold the permit until it finishes.
         let held = move || {
             let computed = compute();
             drop(permit);
@@ -204,17 +205,17 @@ impl Limits {
         tokio::task::spawn_blocking(held).await.ok()
     }
 
-    /// Forgets sources that were quiet.
+    /// Drops the rate-limit state of idle sources.
     pub fn forget_quiet_sources(&self) {
         let mut attempts = lock(&self.attempts);
-        // An attempt that is out, or waited for, holds its semaphore.
+        // An attempt that is in use or awaited holds a reference to its semaphore.
         attempts.retain(|_, attempts| Arc::strong_count(attempts) > 1);
         self.logins.retain_recent();
         self.codes.retain_recent();
     }
 }
 
-/// What counts as one source: an IPv4 address, or the /64 of an IPv6 address, which one host has as a whole.
+/// The unit of rate limiting: an IPv4 address, or an IPv6 /64, since one host can own a whole /64.
 pub fn network_of(source: IpAddr) -> IpAddr {
     match source.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -248,7 +249,8 @@ mod tests {
         ClientId::Patient(format!("P{number}").parse().unwrap())
     }
 
-    /// Simulated seconds that five times a source's attempts take; `who` logs in with each, if somebody does.
+    /// The simulated seconds that one source needs for `5 * ATTEMPTS` attempts. `who` gives the client, if any, that
+    /// each attempt authenticates.
     async fn seconds_for(who: impl Fn(usize) -> Option<ClientId>) -> u64 {
         let (limits, begin) = (Limits::new(20_000), Instant::now());
         for number in 0..5 * ATTEMPTS {
@@ -261,36 +263,36 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_clinic_behind_one_address_waits_for_no_limit() {
+    async fn many_clients_behind_one_address_are_not_throttled() {
         assert_eq!(seconds_for(|number| Some(patient(number))).await, 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn attempts_that_come_to_nothing_are_limited_though_their_connections_are_gone() {
+    async fn failed_attempts_are_throttled_after_disconnect() {
         assert_eq!(seconds_for(|_| None).await, 4);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_client_that_logs_in_again_and_again_is_limited_like_a_stranger() {
+    async fn repeated_logins_of_one_client_are_throttled() {
         assert_eq!(seconds_for(|_| Some(patient(1))).await, 4);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_source_without_attempts_holds_up_no_other_and_is_forgotten_when_it_is_quiet() {
+    async fn throttling_is_per_source_and_expires_when_idle() {
         let (limits, begin) = (Limits::new(20_000), Instant::now());
         let mut place = limits.place(ClientKind::Patient).await.unwrap();
         for source in [CLINIC; ATTEMPTS].into_iter().chain([IpAddr::from([192, 0, 2, 1])]) {
             limits.attempt(&mut place, source).await;
         }
         assert_eq!(begin.elapsed(), Duration::ZERO);
-        // Simulated: no time passes.
+        // The clock is paused, so this sleep takes no real time.
         tokio::time::sleep(2 * ATTEMPT_IS_BACK).await;
         limits.forget_quiet_sources();
         assert!(limits.attempts.lock().unwrap().is_empty());
     }
 
     #[tokio::test]
-    async fn one_source_has_its_share_and_gives_it_back() {
+    async fn unauthenticated_connections_are_capped_per_source() {
         let limits = Limits::new(20_000);
         let (greedy, other) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         let mut places = Vec::new();
@@ -307,22 +309,22 @@ mod tests {
     }
 
     #[test]
-    fn one_source_is_an_ipv4_address_or_a_64_of_ipv6_addresses() {
+    fn source_is_an_ipv4_address_or_an_ipv6_prefix() {
         let source = |address: &str| network_of(address.parse().unwrap());
         assert_eq!(source("2001:db8:1:2:3:4:5:6"), source("2001:db8:1:2::9"));
         assert_ne!(source("2001:db8:1:2::9"), source("2001:db8:1:3::9"));
         assert_ne!(source("192.0.2.1"), source("192.0.2.2"));
-        assert_eq!(source("::ffff:192.0.2.1"), source("192.0.2.1"), "as a socket for both shows it");
+        assert_eq!(source("::ffff:192.0.2.1"), source("192.0.2.1"), "an IPv4-mapped address is the same source");
     }
 
     #[tokio::test]
-    async fn connections_stop_short_of_the_limit_of_open_files() {
+    async fn connections_stay_below_the_open_file_limit() {
         assert_eq!(Limits::new(20_000).max_connections, MAX_CONNECTIONS);
         let limits = Limits::new(RESERVED_DESCRIPTORS + 10);
         let places = [limits.place(ClientKind::Patient).await, limits.place(ClientKind::Wearable).await];
         assert_eq!((limits.max_connections, limits.free_connections()), (2, 0));
         drop(places);
         assert_eq!(limits.free_connections(), 2);
-        assert_eq!(Limits::new(3).max_connections, 1, "somebody gets in");
+        assert_eq!(Limits::new(3).max_connections, 1, "at least one connection is allowed");
     }
 }

@@ -1,4 +1,5 @@
-//! How near a gateway is to its limits, for `status`: everything in JSON, and for people only what may become a trouble.
+//! Resource usage for `gateway status`. JSON has every figure; the text output warns only of resources near their
+//! limit.
 
 use std::{fs, time::Duration};
 
@@ -10,38 +11,38 @@ use crate::{
     time::millis,
 };
 
-/// A commit that takes longer makes people wait.
+/// A commit that takes this long causes noticeable delays, and is reported as slow.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// With less memory to be had, the system may soon end programs.
+/// The low-memory threshold, below which the operating system may soon kill processes.
 const LITTLE_MEMORY: u64 = 64 << 20;
 
-/// What is used and how much there is.
+/// The gateway's resource usage and limits.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default)]
 pub struct Load {
-    /// Places for further connections, besides one that each port holds for the next who comes.
+    /// Free connection slots, excluding the one that each listener reserves for its next client.
     pub connections_free: usize,
-    /// Connections that there can be at once, over both ports; it follows from the limit of open files.
+    /// Maximum concurrent connections across both ports, derived from the open-file limit.
     pub connections_max: usize,
     /// Open files and sockets.
     pub descriptors: usize,
-    /// How many there can be.
+    /// The limit on open files and sockets.
     pub descriptors_max: usize,
     /// Memory in use (resident).
     pub memory_bytes: u64,
-    /// Memory that there still is for it; absent where the system does not say so.
+    /// Memory still available to the gateway; absent if the system does not report it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_free_bytes: Option<u64>,
     pub threads: u64,
-    /// What the longest commit of the last minute took, or has taken so far.
+    /// The duration of the longest commit in the last minute, including one still in progress.
     pub longest_commit_ms: u64,
-    /// Whether that is too long.
+    /// Whether the longest recent commit took a second or more.
     pub storage_slow: bool,
 }
 
 impl Load {
-    /// With a disk on which the longest commit took so long; the rest is not known yet.
+    /// Creates a report with only the storage figures filled in.
     #[must_use]
     pub fn on_disk(longest_commit: Duration) -> Self {
         Self {
@@ -51,7 +52,7 @@ impl Load {
         }
     }
 
-    /// Fills in what this process uses now.
+    /// Fills in this process's current resource usage.
     pub fn count(&mut self, limits: &Limits) {
         let process = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let number = |field| proc_field(&process, field).unwrap_or_default();
@@ -64,13 +65,13 @@ impl Load {
         self.threads = number("Threads:");
     }
 
-    /// What a person should know: a sentence for each thing that is near its limit.
+    /// A warning for each resource that is near its limit.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
         let mut worries = Vec::new();
         if self.connections_free < self.connections_max / 10 {
             worries.push(format!(
-                "{} of {} places for connections are free; who finds none waits. A higher limit of open files gives more",
+                "only {} of {} connection slots are free; when they run out, new clients must wait. Raise the open-file limit",
                 self.connections_free, self.connections_max
             ));
         }
@@ -80,20 +81,20 @@ impl Load {
         }
         if let Some(free) = self.memory_free_bytes.filter(|free| *free < LITTLE_MEMORY) {
             worries.push(format!(
-                "only {} MB of memory are left; without any, the system ends programs. The gateway has {} MB",
+                "only {} MB of memory is free, so the system may kill processes. The gateway uses {} MB",
                 free >> 20,
                 self.memory_bytes >> 20
             ));
         }
         if self.storage_slow {
             let took = duration(self.longest_commit_ms);
-            worries.push(format!("the disk is slow: within the last minute something took {took} to store"));
+            worries.push(format!("the disk is slow: a write took {took} within the last minute"));
         }
         worries
     }
 }
 
-/// What the machine has left, or the service, if that has a limit of its own.
+/// The available memory: the machine's, or the cgroup's if that is less.
 fn free_memory() -> Option<u64> {
     let machine = proc_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")? * 1_024;
     let group = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_near_its_limit_worries_people() {
+    fn only_resources_near_their_limit_cause_warnings() {
         let easy = Load {
             connections_free: 11_000,
             connections_max: 12_000,
@@ -126,7 +127,7 @@ mod tests {
             ..Load::on_disk(Duration::from_millis(999))
         };
         assert_eq!(easy.worries(), Vec::<String>::new());
-        assert_eq!(Load::default().worries(), Vec::<String>::new(), "an older gateway says nothing of it");
+        assert_eq!(Load::default().worries(), Vec::<String>::new(), "an older gateway reports no load");
         let tight = Load {
             connections_free: 0,
             descriptors: 19_000,
@@ -136,7 +137,7 @@ mod tests {
             ..easy
         };
         let worries = tight.worries();
-        let parts = ["0 of 12000 places", "19000 of 20000 files", "only 10 MB of memory", "the disk is slow"];
+        let parts = ["0 of 12000 connection slots", "19000 of 20000 files", "only 10 MB of memory", "the disk is slow"];
         assert!(
             worries.len() == parts.len()
                 && parts.iter().zip(&worries).all(|(part, said)| said.contains(part)),
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_knows_what_it_uses() {
+    fn process_resource_usage_is_measured() {
         let mut load = Load::default();
         load.count(&Limits::new(1_000));
         assert!(load.memory_bytes > 1_000_000 && load.threads > 0, "{load:?}");

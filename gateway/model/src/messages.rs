@@ -16,7 +16,7 @@ pub enum Language {
 impl Language {
     pub const ALL: [Self; 2] = [Self::English, Self::German];
 
-    /// For the released `german` flags.
+    /// Converts the `german` flag of released interfaces to a language.
     pub const fn german_if(german: bool) -> Self {
         if german { Self::German } else { Self::English }
     }
@@ -36,7 +36,7 @@ impl Language {
         }
     }
 
-    /// A message with its `{placeholders}`.
+    /// Looks up a message template, with its `{placeholders}` unfilled.
     pub fn get(self, code: &str) -> Option<&'static str> {
         static CATALOGUES: LazyLock<[BTreeMap<String, String>; Language::ALL.len()]> = LazyLock::new(|| {
             Language::ALL.map(|language| serde_json::from_str(language.catalogue()).unwrap_or_default())
@@ -49,9 +49,9 @@ impl Language {
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]
 pub struct Message {
-    /// Its key in the catalogue.
+    /// The message's key in the catalogue.
     pub code: String,
-    /// The values of its placeholders. `time` is in RFC 3339.
+    /// The values of the message's placeholders. `time` is in RFC 3339.
     pub arguments: BTreeMap<String, String>,
 }
 

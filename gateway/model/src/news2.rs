@@ -1,38 +1,38 @@
-//! The National Early Warning Score 2 of the Royal College of Physicians (2017): seven signs, each worth 0 to 3 points, and what their sum
-//! calls for. For adults who are not pregnant. Values are rounded first, then judged. Without one of the seven there is no score, only how
-//! high it is at least. A value: it knows no clock and no store.
+//! The National Early Warning Score 2 (Royal College of Physicians, 2017), for adults who are not pregnant. Seven
+//! parameters score 0 to 3 points each, and their sum determines the clinical response. Values are rounded before
+//! scoring. If a parameter is missing, only a lower bound is available. This module does no I/O.
 
 use std::{fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Below this age the score means nothing.
+/// The minimum age at which NEWS2 applies.
 pub const ADULT: i16 = 16;
 
-/// What the score is made of.
+/// One of the seven NEWS2 parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Part {
     /// Breaths per minute.
     Respiration,
-    /// Oxygen in the blood, in percent.
+    /// Oxygen saturation in percent.
     #[serde(rename = "spo2")]
     SpO2,
     /// Whether the patient is given oxygen.
     Oxygen,
-    /// The upper blood pressure, in mmHg.
+    /// Systolic blood pressure in mmHg.
     Systolic,
     /// Beats per minute.
     Pulse,
-    /// How awake the patient is.
+    /// Level of consciousness (ACVPU).
     Consciousness,
-    /// Of the body, in tenths of a degree Celsius.
+    /// Body temperature in tenths of a degree Celsius.
     Temperature,
 }
 
 impl Part {
-    /// All seven, in the order of the chart.
+    /// All seven parameters, in the order of the NEWS2 chart.
     pub const ALL: [Self; 7] = [
         Self::Respiration,
         Self::SpO2,
@@ -43,11 +43,11 @@ impl Part {
         Self::Temperature,
     ];
 
-    /// What people call it.
+    /// The parameter's display name.
     #[must_use]
     pub const fn said(self) -> &'static str {
         match self {
-            Self::Respiration => "breaths",
+            Self::Respiration => "RESP",
             Self::SpO2 => "SpO2",
             Self::Oxygen => "air or oxygen",
             Self::Systolic => "blood pressure",
@@ -57,7 +57,7 @@ impl Part {
         }
     }
 
-    /// Values that can be true, in its unit.
+    /// The lowest and highest plausible value, in the parameter's unit.
     pub const fn range(self) -> (i16, i16) {
         match self {
             Self::Respiration => (0, 100),
@@ -71,24 +71,24 @@ impl Part {
     }
 }
 
-/// How awake somebody is.
+/// Level of consciousness on the ACVPU scale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Consciousness {
-    /// Alert.
+    /// The patient is alert.
     Alert,
     /// Newly confused.
     Confusion,
-    /// Answers to a voice.
+    /// Responds to voice.
     Voice,
-    /// Answers to pain.
+    /// Responds to pain.
     Pain,
-    /// Answers to nothing.
+    /// The patient is unresponsive.
     Unresponsive,
 }
 
 impl Consciousness {
-    /// All, by their letters.
+    /// Each ACVPU level with its letter and name.
     pub const ALL: [(Self, char, &'static str); 5] = [
         (Self::Alert, 'A', "alert"),
         (Self::Confusion, 'C', "confusion"),
@@ -97,7 +97,7 @@ impl Consciousness {
         (Self::Unresponsive, 'U', "unresponsive"),
     ];
 
-    /// Its place among them: 0 is alert.
+    /// The level's position on the ACVPU scale; 0 is alert.
     #[must_use]
     pub const fn number(self) -> i16 {
         self as i16
@@ -111,9 +111,9 @@ impl fmt::Display for Consciousness {
     }
 }
 
-/// What was typed says nothing of how awake somebody is.
+/// The text is not an ACVPU level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("type A (alert), C (newly confused), V (answers to a voice), P (to pain) or U (to nothing)")]
+#[error("type A (alert), C (new confusion), V (responds to voice), P (to pain) or U (unresponsive)")]
 pub struct NotAcvpu;
 
 impl FromStr for Consciousness {
@@ -140,18 +140,18 @@ impl From<Consciousness> for String {
     }
 }
 
-/// By which table oxygen is judged.
+/// The NEWS2 scale used to score SpO2.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Scale {
-    /// For everybody else.
+    /// The standard SpO2 scale.
     #[default]
     One,
-    /// For who should have 88 to 92 %, because a clinician ordered it.
+    /// The scale for patients with a prescribed target saturation of 88 to 92 %.
     Two,
 }
 
 impl Scale {
-    /// Its number on the chart.
+    /// The scale's number on the NEWS2 chart.
     #[must_use]
     pub const fn number(self) -> u8 {
         match self {
@@ -161,13 +161,13 @@ impl Scale {
     }
 }
 
-/// The seven signs, as far as they are known, each in the unit of its [`Part`].
+/// The known values of the seven NEWS2 parameters, each in the unit of its [`Part`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Signs([Option<i16>; 7]);
 
-/// A value that cannot be true.
+/// A value is outside the plausible range of its parameter.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{what} is {least} to {most}, not {value}")]
+#[error("{what} must be {least} to {most}, not {value}")]
 pub struct Impossible {
     what: &'static str,
     least: String,
@@ -176,13 +176,13 @@ pub struct Impossible {
 }
 
 impl Signs {
-    /// The value of a part.
+    /// The value of a parameter, if known.
     #[must_use]
     pub fn get(&self, part: Part) -> Option<i16> {
         self.0.get(part as usize).copied().flatten()
     }
 
-    /// The same signs with another value of a part, or with none.
+    /// Returns a copy with one parameter set or cleared.
     #[must_use]
     pub fn with(mut self, part: Part, value: Option<i16>) -> Self {
         if let Some(known) = self.0.get_mut(part as usize) {
@@ -191,10 +191,10 @@ impl Signs {
         self
     }
 
-    /// Takes a measured number in, rounded to what is judged.
+    /// Sets a parameter, rounded to the precision that NEWS2 uses.
     ///
     /// # Errors
-    /// [`Impossible`].
+    /// [`Impossible`] if the value is outside the plausible range.
     pub fn set(&mut self, part: Part, number: f64) -> Result<(), Impossible> {
         let scale = if part == Part::Temperature { 10.0 } else { 1.0 };
         let (least, most) = part.range();
@@ -208,19 +208,19 @@ impl Signs {
                 value: number.to_string(),
             });
         }
-        #[expect(clippy::cast_possible_truncation, reason = "it is within the range of an i16")]
+        #[expect(clippy::cast_possible_truncation, reason = "the range check above ensures that it fits an i16")]
         let rounded = rounded as i16;
         *self = self.with(part, Some(rounded));
         Ok(())
     }
 
-    /// What they are worth.
+    /// Scores each known parameter.
     #[must_use]
     pub fn score(&self, scale: Scale) -> Score {
         Score(Part::ALL.map(|part| {
             let value = self.get(part)?;
             match (part, scale) {
-                // High values matter only where oxygen is given.
+                // On scale 2, a high saturation scores only if the patient is on oxygen.
                 (Part::SpO2, Scale::Two) if value >= 93 => {
                     Some(if self.get(Part::Oxygen)? == 0 { 0 } else { points(part, scale, value) })
                 }
@@ -230,7 +230,7 @@ impl Signs {
     }
 }
 
-/// The chart.
+/// The points that the NEWS2 chart gives for a value.
 const fn points(part: Part, scale: Scale, value: i16) -> u8 {
     match part {
         Part::Respiration => match value {
@@ -286,29 +286,29 @@ const fn points(part: Part, scale: Scale, value: i16) -> u8 {
     }
 }
 
-/// The points of each part that is known.
+/// The NEWS2 points of each known parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Score([Option<u8>; 7]);
 
 impl Score {
-    /// The points of a part.
+    /// The points of a parameter, if known.
     #[must_use]
     pub fn points(&self, part: Part) -> Option<u8> {
         self.0.get(part as usize).copied().flatten()
     }
 
-    /// What is missing.
+    /// The parameters that could not be scored.
     pub fn missing(&self) -> impl Iterator<Item = Part> {
         Part::ALL.into_iter().filter(|part| self.points(*part).is_none())
     }
 
-    /// How high it is, if nothing is missing.
+    /// The total score, if no parameter is missing.
     #[must_use]
     pub fn total(&self) -> Option<Total> {
         self.missing().next().is_none().then(|| self.at_least())
     }
 
-    /// How high it is at least.
+    /// The sum of the known parameters, which is a lower bound of the score.
     #[must_use]
     pub fn at_least(&self) -> Total {
         let known = self.0.into_iter().flatten();
@@ -316,25 +316,24 @@ impl Score {
     }
 }
 
-/// A sum of points, and whether a single part has three of them. One is above another if it calls for more, or for the same with more
-/// points.
+/// A NEWS2 total, and whether any single parameter scores 3. Totals are ordered by clinical risk, then by points.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Total {
-    /// 0 to 20.
+    /// The total score, from 0 to 20.
     pub points: u8,
-    /// Whether one part alone has three.
+    /// Whether any single parameter scores 3.
     pub has_three: bool,
 }
 
 impl Total {
-    /// As an alarm has kept it. One that is low has called because of a single sign.
+    /// Rebuilds a total from an alarm's value. A low total can only have alarmed because one parameter scored 3.
     pub fn of_alarm(value: Option<alarms::Level>) -> Self {
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a score is 0 to 20")]
         let points = value.map_or(0, |value| value.to_f64().clamp(0.0, 20.0) as u8);
         Self { points, has_three: true }
     }
 
-    /// What it means.
+    /// The clinical risk band of this total.
     #[must_use]
     pub const fn risk(self) -> Risk {
         match self.points {
@@ -345,8 +344,8 @@ impl Total {
         }
     }
 
-    /// For how long what was observed by hand counts: until it is due again. The chart wants at least every 12 h for 0, every 4 to 6 h up
-    /// to 4, every hour from a single 3 or 5 on, and somebody who stays from 7 on.
+    /// The time until observations are due again, during which they count towards the score. NEWS2 requires them at
+    /// least every 12 h for 0, every 4 to 6 h up to 4, hourly from 5 or a single 3, and continuous monitoring from 7.
     #[must_use]
     pub const fn due(self) -> Duration {
         let minutes = match (self.risk(), self.points) {
@@ -371,39 +370,39 @@ impl PartialOrd for Total {
     }
 }
 
-/// Longest time for which anything that was observed by hand counts.
+/// The longest time for which an observation counts towards NEWS2.
 pub const LONGEST: Duration = Duration::from_secs(12 * 3_600);
 
-/// What a score means.
+/// The clinical risk band of a NEWS2 score.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Risk {
-    /// 0 to 4.
+    /// A total score of 0 to 4.
     Low,
-    /// Something is missing, and what is known calls for nobody.
+    /// A parameter is missing, and the known ones need no response.
     Incomplete,
-    /// The same, but one part alone has three points.
+    /// A total score of at most 4, with a single parameter that scores 3.
     LowMedium,
-    /// 5 or 6.
+    /// A total score of 5 or 6.
     Medium,
-    /// 7 and more.
+    /// A total score of 7 or more.
     High,
 }
 
 impl Risk {
-    /// What it calls for, as something to do: the gateway calls no doctor.
+    /// The clinical response, phrased as an instruction because the gateway does not call a doctor itself.
     #[must_use]
     pub const fn response(self) -> &'static str {
         match self {
-            Self::Low => "a nurse decides whether to look more often",
-            Self::Incomplete => "observe what is missing",
-            Self::LowMedium => "ask a doctor to look soon",
+            Self::Low => "nurse to review the observation frequency",
+            Self::Incomplete => "record missing values",
+            Self::LowMedium => "ask a doctor to review",
             Self::Medium => "urgent: call a doctor now",
-            Self::High => "call the team for critical care NOW, and stay",
+            Self::High => "call critical care NOW; stay with the patient",
         }
     }
 
-    /// The same in few words.
+    /// The clinical response in short form, for alarm labels.
     #[must_use]
     pub const fn short(self) -> &'static str {
         match self {
@@ -431,7 +430,7 @@ mod tests {
     const WELL: Signs = Signs([Some(16), Some(97), Some(0), Some(120), Some(75), Some(0), Some(370)]);
 
     #[test]
-    fn every_edge_of_the_chart_is_where_it_belongs() {
+    fn points_match_the_chart_at_every_boundary() {
         let edges: [(Part, &[(i16, u8)]); 7] = [
             (Part::Respiration, &[(8, 3), (9, 1), (11, 1), (12, 0), (20, 0), (21, 2), (24, 2), (25, 3)]),
             (Part::SpO2, &[(91, 3), (92, 2), (93, 2), (94, 1), (95, 1), (96, 0), (100, 0)]),
@@ -489,11 +488,11 @@ mod tests {
                 "{value}"
             );
         }
-        assert_eq!([scale_two(92, None), scale_two(93, None)], [Some(0), None], "it depends on the oxygen");
+        assert_eq!([scale_two(92, None), scale_two(93, None)], [Some(0), None], "93 % needs the oxygen status");
     }
 
     #[test]
-    fn values_are_rounded_before_they_are_judged() {
+    fn values_are_rounded_before_scoring() {
         let mut signs = WELL;
         for (part, number, rounded) in [
             (Part::SpO2, 91.5, 92),
@@ -506,7 +505,7 @@ mod tests {
             assert_eq!(signs.get(part), Some(rounded), "{number}");
         }
         let refused = signs.set(Part::Temperature, 98.6).unwrap_err().to_string();
-        assert_eq!(refused, "temperature is 20 to 45, not 98.6");
+        assert_eq!(refused, "temperature must be 20 to 45, not 98.6");
         assert!(signs.set(Part::SpO2, f64::NAN).is_err() && signs.set(Part::Pulse, -1.0).is_err());
     }
 
@@ -518,7 +517,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn without_a_sign_there_is_no_score_and_what_is_known_counts(
+        fn missing_parameter_gives_only_a_lower_bound(
             signs in signs(), missing in 0..7_usize, is_two: bool,
         ) {
             let scale = if is_two { Scale::Two } else { Scale::One };

@@ -9,7 +9,7 @@ use thiserror::Error;
 
 use crate::news2::{ADULT, Consciousness, Impossible, Part, Signs};
 
-/// What people observe and has limits, too.
+/// The observed signs that are also checked against alarm limits.
 const LIMITED: [Sign; 7] = [
     Sign::HeartRate,
     Sign::SpO2,
@@ -20,39 +20,39 @@ const LIMITED: [Sign; 7] = [
     Sign::Temperature,
 ];
 
-/// What somebody observed; what they did not is absent.
+/// A set of observations recorded by staff. Values that were not observed are absent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Observation {
     /// Breaths per minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub respiration: Option<f64>,
-    /// Oxygen in the blood, in percent.
+    /// Oxygen saturation in percent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spo2: Option<f64>,
     /// Whether the patient is given oxygen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oxygen: Option<bool>,
-    /// The upper blood pressure, in mmHg.
+    /// Systolic blood pressure in mmHg.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub systolic: Option<f64>,
-    /// The lower one. It is kept; no score needs it.
+    /// Diastolic blood pressure in mmHg. It is recorded, but not used for NEWS2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diastolic: Option<f64>,
     /// Beats per minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pulse: Option<f64>,
-    /// How awake the patient is: A, C, V, P or U.
+    /// Level of consciousness: A, C, V, P or U.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub consciousness: Option<Consciousness>,
-    /// Of the body, in degrees Celsius.
+    /// Body temperature in degrees Celsius.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub temperature: Option<f64>,
 }
 
 impl fmt::Display for Observation {
-    /// `blood pressure 120/80, alert, on air`.
+    /// Lists the observed values, such as `blood pressure 120/80, alert, on air`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { respiration, spo2, oxygen, systolic, diastolic, pulse, consciousness, temperature } = self;
         let lower = diastolic.map_or_else(String::new, |lower| format!("/{lower}"));
@@ -62,7 +62,7 @@ impl fmt::Display for Observation {
             systolic.map(|upper| format!("blood pressure {upper}{lower}")),
             awake.map(|(.., word)| (*word).to_owned()),
             oxygen.map(|given| if given { "on oxygen" } else { "on air" }.into()),
-            respiration.map(|breaths| format!("{breaths} breaths")),
+            respiration.map(|breaths| format!("RESP {breaths}")),
             spo2.map(|percent| format!("SpO2 {percent} %")),
             pulse.map(|beats| format!("pulse {beats}")),
             temperature.map(|degrees| format!("{degrees} °C")),
@@ -71,29 +71,29 @@ impl fmt::Display for Observation {
     }
 }
 
-/// Why an observation is not kept, or there is no score.
+/// Why an observation cannot be recorded, scored or withdrawn.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadObservation {
-    /// Nothing was typed.
-    #[error("say what you observed, for example: gateway observe P001 --bp 120/80 --acvpu A --oxygen no")]
+    /// No value was entered.
+    #[error("enter at least one observation, for example: gateway observe P001 --bp 120/80 --acvpu A --oxygen no")]
     Nothing,
-    /// It cannot be true.
+    /// A value is outside its plausible range.
     #[error(transparent)]
     Impossible(#[from] Impossible),
-    /// The lower blood pressure is above the upper one.
-    #[error("the blood pressure is typed with the higher number first, such as 120/80")]
+    /// The diastolic pressure is implausibly low, or not below the systolic pressure.
+    #[error("enter blood pressure with the higher number first, such as 120/80")]
     Pressure,
-    /// The score is for adults.
-    #[error("{0} is under {ADULT}: NEWS2 says nothing of children")]
+    /// The patient is too young for NEWS2.
+    #[error("{0} is under {ADULT}: NEWS2 does not apply to children")]
     Child(PatientId),
-    /// It was withdrawn already, is of an earlier stay, or never was.
+    /// The observation is already withdrawn, belongs to an earlier stay or does not exist.
     #[error("there is no such observation to withdraw; gateway news2 {0} lists them")]
     NoneToWithdraw(PatientId),
 }
 
 impl Observation {
-    /// As limits judge them, in tenths.
-    #[expect(clippy::cast_possible_truncation, reason = "`signs` refuses what is not some hundreds at most")]
+    /// The values to check against alarm limits, in tenths.
+    #[expect(clippy::cast_possible_truncation, reason = "`signs` rejects values above a few hundred")]
     pub fn limited(&self) -> impl Iterator<Item = (Sign, i16)> {
         let mean =
             self.systolic.zip(self.diastolic).map(|(upper, lower)| ((upper + lower + lower) / 3.0).round());
@@ -105,10 +105,10 @@ impl Observation {
             .filter_map(|(sign, value)| Some((sign, (value? * 10.0).round() as i16)))
     }
 
-    /// As the score judges them.
+    /// Converts the observations to NEWS2 parameters.
     ///
     /// # Errors
-    /// If it is empty or a value is impossible.
+    /// If there are no values or a value is impossible.
     pub fn signs(&self) -> Result<Signs, BadObservation> {
         let typed = [
             (Part::Respiration, self.respiration),

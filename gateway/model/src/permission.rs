@@ -12,60 +12,60 @@ use crate::actor::Role;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Permission {
-    /// To see patients, their vitals and what happens.
+    /// View patients, their vital signs and ward events.
     See,
-    /// To send alerts and messages.
+    /// Send emergency alerts and announcements.
     Alert,
-    /// To read and write conversations with patients, as far as `access` says whose.
+    /// Read and write conversations with the patients to whom the user has access.
     Consult,
-    /// To say who sees a patient, as far as `access` says whom.
+    /// Grant and revoke access to patients, subject to the care team rules.
     Give,
-    /// To take an alarm, pass it on, or silence it.
+    /// Accept, escalate and silence alarms.
     Alarms,
-    /// To write down what was observed of a patient.
+    /// Record observations.
     Observe,
-    /// To change the limits beyond which there is an alarm.
+    /// Change alarm limits.
     Limits,
-    /// To order that a patient's oxygen is judged by other rules.
+    /// Prescribe a patient's SpO2 scale for NEWS2.
     Order,
-    /// To say who is a patient here, and what is known of them.
+    /// Admit patients and edit their details.
     Admit,
-    /// To say that nobody needs to watch over somebody: for a while, or because they leave.
+    /// Put patients on standby or discharge them.
     Unwatch,
-    /// To say who is on duty.
+    /// Put staff on or off duty.
     Duty,
-    /// To say where and when somebody is told of alarms, as far as `channels` says who.
+    /// Manage notification channels and quiet hours. The handlers restrict whose settings a user may change.
     Phone,
-    /// To decide which computers and wearables belong to whom.
+    /// Pair, assign and revoke patient clients and wearables.
     Pair,
-    /// To provision devices, and to change what wearables do.
+    /// Provision devices and configure wearables.
     Equip,
-    /// To make, have and end the keys of a hospital's devices, and to rotate the gateway's own.
+    /// Create, export and revoke the keys of MQTT monitors, and rotate the gateway's own keys.
     Keys,
-    /// To erase a device, with what it has not sent.
+    /// Factory-reset a device, which also erases its unsent samples.
     Erase,
-    /// To look after the gateway itself: its disk, what is kept, which of two copies it is.
+    /// Maintain the gateway: storage, retention and failover.
     Maintain,
-    /// To say who works here and with what other programs get in, and what the clinic is called.
+    /// Manage staff accounts, access tokens and the clinic's details.
     Staff,
-    /// To read everything that was written down, for another system.
+    /// Read the complete journal and sample stream, for export to another system.
     Export,
-    /// To say where everything is copied to, and to have the key of it.
+    /// Configure backups and replication, and view the recovery key.
     Backup,
-    /// To be the owner elsewhere, and to let a network in.
+    /// Create sign-in links for the owner, and open the web interface to the network.
     Open,
-    /// To take a patient's whole record away as a file, as far as `access` says whose.
+    /// Export the complete record of a patient to whom the user has access.
     Record,
-    /// To erase a patient's record for good.
+    /// Permanently erase a patient's record.
     Forget,
 }
 
-/// Whose patient a request is about, as seen by who asks.
+/// Whether the caller is on duty for the patient that a request concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Whose {
-    /// They are on duty for this patient or for the ward.
+    /// The caller is on duty for this patient or for the ward.
     Own,
-    /// They are not.
+    /// The caller is not on duty for this patient.
     Other,
 }
 
@@ -75,12 +75,12 @@ impl Permission {
         Erase, Maintain, Staff, Export, Backup, Open, Record, Forget, Phone,
     ];
 
-    /// Whether what needs it changes nothing.
+    /// Whether the operations that need this permission are read-only.
     pub const fn only_reads(self) -> bool {
         matches!(self, See | Export | Record)
     }
 
-    /// Whether it is about what only the gateway that all follow can do or remember.
+    /// Whether the permission covers changes that would be ineffective or lost on a superseded primary.
     pub const fn is_lost_in_an_old_copy(self) -> bool {
         match self {
             Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Erase
@@ -91,12 +91,12 @@ impl Permission {
 }
 
 impl Role {
-    /// What they may do, at least for their own patients.
+    /// The role's permissions, including those limited to patients for whom the user is on duty.
     pub fn rights(self) -> impl Iterator<Item = Permission> {
         Permission::ALL.into_iter().filter(move |right| self.may(*right, Whose::Own))
     }
 
-    /// The table.
+    /// Whether the role has a permission. This is the only table of permissions by role.
     pub const fn may(self, right: Permission, whose: Whose) -> bool {
         match self {
             Self::Owner => match right {

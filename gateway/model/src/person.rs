@@ -1,4 +1,4 @@
-//! What the clinic writes down about a patient: text as people type it, tidied up and bounded once.
+//! Patient details entered by staff, with their normalisation and length limits.
 
 use std::{fmt, time::Duration};
 
@@ -8,18 +8,18 @@ use protocol::{id::PatientId, own::MAX_NAME, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Longest room and longest date, in bytes.
+/// The maximum length of a room name, in bytes.
 const MAX_ROOM: usize = 40;
-/// Longest standby. Somebody who is away for longer is discharged.
+/// The longest standby. A patient who is away for longer should be discharged.
 pub const LONGEST_STANDBY: Duration = Duration::from_secs(7 * 86_400);
-/// Longest notes.
+/// The maximum length of a patient's notes, in bytes.
 const MAX_NOTES: usize = 4_000;
 
-/// What the clinic knows of a patient. In a change, an absent field is not touched, and an empty one is taken away.
+/// A patient's details. In an update, an omitted field is unchanged and an empty one is cleared.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default)]
 pub struct Details {
-    /// What people call them.
+    /// The patient's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Room or bed.
@@ -31,54 +31,54 @@ pub struct Details {
     /// Date of birth, such as `1950-02-01`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub born: Option<String>,
-    /// Whatever the clinic wrote down.
+    /// Free-text notes about the patient.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notes: Option<String>,
 }
 
-// By hand: names must not reach a log.
+// Implemented manually to keep patient details out of logs.
 impl fmt::Debug for Details {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Details(..)")
     }
 }
 
-/// Why something is not written down.
+/// Why a patient's details were rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Unfit {
-    /// It is too long.
-    #[error("the {what} has at most {most} bytes")]
+    /// A field is too long.
+    #[error("the {what} must be at most {most} bytes long")]
     Long {
-        /// Which field.
+        /// The name of the field.
         what: &'static str,
-        /// Its limit.
+        /// The field's maximum length in bytes.
         most: usize,
     },
-    /// It is no day in the past.
-    #[error("the date of birth is a day such as 1950-02-01")]
+    /// The date of birth is not a valid past date.
+    #[error("the date of birth must be a past date, such as 1950-02-01")]
     Born,
 }
 
-/// A line that people typed: without line breaks, other control characters, and blanks around it.
+/// Normalises text to one trimmed line without control characters, and checks its length.
 fn line(text: &str, what: &'static str, most: usize) -> Result<String, Unfit> {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
     let line = words.collect::<Vec<_>>().join(" ");
     if line.len() > most { Err(Unfit::Long { what, most }) } else { Ok(line) }
 }
 
-/// A name or telephone number of the clinic or of a patient.
+/// Normalises a name or telephone number of the clinic or a patient.
 ///
 /// # Errors
-/// If the text is not a valid name.
+/// If the text is too long.
 pub fn name(text: &str, what: &'static str) -> Result<String, Unfit> {
     line(text, what, MAX_NAME)
 }
 
 impl Details {
-    /// The same as it is kept.
+    /// Validates and normalises the details for storage.
     ///
     /// # Errors
-    /// [`Unfit`].
+    /// [`Unfit`] if a field is too long or the date of birth is invalid.
     pub fn tidied(self, now: UnixMillis) -> Result<Self, Unfit> {
         let Self { name: called, room, phone, born, notes } = self;
         let notes = notes.map(|notes| {
@@ -97,7 +97,7 @@ impl Details {
         })
     }
 
-    /// Takes over what a tidied change says.
+    /// Applies a normalised update to the details.
     pub fn change(&mut self, change: Self) {
         let Self { name, room, phone, born, notes } = change;
         for (field, change) in [
@@ -121,42 +121,42 @@ fn birthday(text: &str, now: UnixMillis) -> Result<String, Unfit> {
     let typed = text.parse::<Date>().ok().filter(|_| text.len() == "1950-02-01".len());
     let typed = typed.or_else(|| strtime::parse("%d.%m.%Y", text).ok()?.to_date().ok());
     let today = i64::try_from(now.0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
-    // Somewhere it is tomorrow already.
+    // Allow one day beyond UTC, because some time zones are already on the next date.
     let today = today.and_then(|now| now.to_zoned(TimeZone::UTC).date().tomorrow().ok());
     let is_past = |day: &Date| day.year() >= 1880 && today.is_none_or(|today| *day <= today);
     typed.filter(is_past).map(|day| day.to_string()).ok_or(Unfit::Born)
 }
 
-/// A patient, and how their stay is.
+/// A patient's details, admission status and prescribed settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Person {
-    /// Who.
+    /// The patient's id.
     pub patient: PatientId,
-    /// What the clinic knows of them.
+    /// The patient's name and other details.
     pub details: Details,
-    /// When they were admitted.
+    /// When the patient was admitted.
     pub admitted: UnixMillis,
-    /// Until when nobody needs to watch over them; a time that is past means nothing.
+    /// When the patient's standby ends. A time in the past is ignored.
     pub standby: Option<UnixMillis>,
-    /// When they were discharged.
+    /// When the patient was discharged.
     pub discharged: Option<UnixMillis>,
-    /// Beyond which values there is an alarm.
+    /// The patient's alarm limits.
     pub limits: Limits,
-    /// Who ordered that they should have less oxygen in the blood than others; NEWS2 then judges it by its second scale.
+    /// The order for a lower target saturation, if any. NEWS2 then uses SpO2 scale 2.
     pub low_oxygen: Option<Order>,
 }
 
-/// Something that a clinician ordered.
+/// The author and time of a clinical order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
-    /// Who.
+    /// The clinician who gave the order.
     pub by: String,
-    /// When.
+    /// When the order was given.
     pub at: UnixMillis,
 }
 
 impl Person {
-    /// Somebody of whom only the id is known.
+    /// Creates a newly admitted patient with no details and default limits.
     #[must_use]
     pub fn new(patient: PatientId, admitted: UnixMillis) -> Self {
         Self {
@@ -170,7 +170,7 @@ impl Person {
         }
     }
 
-    /// Until when nobody needs to watch over them, if that is so now. One that is longer than any was set by a clock that was wrong.
+    /// When the current standby ends, if any. An end beyond `LONGEST_STANDBY` came from a wrong clock and is ignored.
     #[must_use]
     pub fn on_standby(&self, now: UnixMillis) -> Option<UnixMillis> {
         self.standby.filter(|until| *until > now && *until <= now + LONGEST_STANDBY)
@@ -184,7 +184,7 @@ mod tests {
     const NOW: UnixMillis = UnixMillis(1_797_840_000_000);
 
     #[test]
-    fn what_people_type_is_tidied_up() {
+    fn details_are_normalised() {
         let typed = Details {
             name: Some("  Patient\tA\r\n".into()),
             room: Some("12 a".into()),
@@ -200,10 +200,10 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused_with_the_limit() {
+    fn invalid_details_are_rejected_with_guidance() {
         let refused = |details: Details| details.tidied(NOW).unwrap_err().to_string();
         let long = Details { name: Some("x".repeat(201)), ..Details::default() };
-        assert_eq!(refused(long), "the name has at most 200 bytes");
+        assert_eq!(refused(long), "the name must be at most 200 bytes long");
         for born in ["yesterday", "2050-01-01", "1950-02-30", "01/02/1950", "1750-01-01"] {
             let born = Details { born: Some(born.into()), ..Details::default() };
             assert!(refused(born).contains("1950-02-01"));
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_touches_only_what_it_names() {
+    fn update_leaves_omitted_fields_unchanged() {
         let mut details = Details { name: Some("A".into()), room: Some("1".into()), ..Details::default() };
         details.change(Details { room: Some(String::new()), phone: Some("12".into()), ..Details::default() });
         let changed = Details { name: Some("A".into()), phone: Some("12".into()), ..Details::default() };

@@ -1,4 +1,4 @@
-//! PINs: short, so that people type them, and therefore hashed slowly and never kept.
+//! Staff PINs. They are short enough to type, so only a deliberately slow hash is stored.
 
 use std::{fmt, str::FromStr};
 
@@ -11,10 +11,10 @@ use rand_core::Rng;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// Digits of one that the gateway makes up.
+/// The number of digits in a generated PIN.
 const MADE_UP: usize = 6;
 
-/// Digits that only their owner knows.
+/// A staff member's secret PIN.
 #[derive(Clone)]
 pub struct Pin(Zeroizing<String>);
 
@@ -24,15 +24,15 @@ impl fmt::Debug for Pin {
     }
 }
 
-/// Why digits are no PIN.
+/// Why a PIN was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Unfit {
-    /// Too short, too long, or something else than digits.
+    /// The PIN is too short, too long or not all digits.
     #[error("a PIN has 4 to 12 digits")]
     Form,
-    /// One of those that are tried first.
+    /// The PIN is too easy to guess.
     #[error(
-        "this PIN is one of the first that others would try; take three different digits or more that neither repeat nor go in equal steps, as 1212, 1234 and 4826 do"
+        "this PIN is too easy to guess; use at least three different digits, and avoid repeats or equal steps such as 1212, 1234 and 4826"
     )]
     Trivial,
 }
@@ -49,7 +49,7 @@ impl FromStr for Pin {
     }
 }
 
-/// Two digits in turn, the same step from each to the next, or a half twice.
+/// Whether a PIN has fewer than three different digits, a constant step between digits, or two equal halves.
 fn is_trivial(digits: &[u8]) -> bool {
     let different = (b'0'..=b'9').filter(|digit| digits.contains(digit)).count();
     let mut steps = digits.windows(2).map(|pair| match pair {
@@ -62,7 +62,7 @@ fn is_trivial(digits: &[u8]) -> bool {
 }
 
 impl Pin {
-    /// One that nobody can guess.
+    /// Generates a random PIN that is not trivial.
     #[must_use]
     pub fn made_up() -> Self {
         loop {
@@ -74,20 +74,20 @@ impl Pin {
         }
     }
 
-    /// The digits, for the one who gets them.
+    /// The PIN in clear text, for showing to its owner.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0
     }
 
-    /// What is kept of it. Takes as long as it should: not for a thread that others wait for.
+    /// Hashes the PIN for storage. This is deliberately slow, so do not call it on a latency-sensitive thread.
     #[must_use]
     pub fn hash(&self) -> Hash {
         hash(self.0.as_bytes())
     }
 }
 
-/// Every digit as often as any other.
+/// A uniformly distributed random digit.
 fn digit(rng: &mut impl Rng) -> u8 {
     loop {
         let mut byte = [0];
@@ -98,7 +98,7 @@ fn digit(rng: &mut impl Rng) -> u8 {
     }
 }
 
-/// What is kept of a PIN: a PHC string of argon2id, with the parameters that OWASP recommends (19 MiB, 2 passes).
+/// A stored PIN hash: an argon2id PHC string with the parameters that OWASP recommends (19 MiB, 2 passes).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Hash(pub String);
 
@@ -110,12 +110,12 @@ impl fmt::Debug for Hash {
 
 fn hash(typed: &[u8]) -> Hash {
     let salt = random_bytes::<16>();
-    // Without a hash nobody logs in with it.
+    // If hashing fails, the result is an empty hash, which matches no PIN.
     let made = Argon2::default().hash_password_with_salt(typed, &salt);
     Hash(made.map(|made| made.to_string()).unwrap_or_default())
 }
 
-/// Whether what was typed is the PIN of this hash. Where there is none, it takes as long to say no.
+/// Verifies a PIN against its hash. Without a hash it fails equally slowly, so timing does not reveal unknown users.
 #[must_use]
 pub fn is_right(typed: &str, kept: Option<&Hash>) -> bool {
     match kept {
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pins_that_others_would_try_first_are_refused() {
+    fn trivial_and_malformed_pins_are_rejected() {
         for typed in ["1234", "0000", "4321", "7890", "2468", "1212", "1122", "123123", "000001", "987654"] {
             assert_eq!(typed.parse::<Pin>().err(), Some(Unfit::Trivial), "{typed}");
         }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_pin_itself_opens_its_hash_and_nothing_shows_either() {
+    fn hash_verifies_only_its_pin_and_debug_hides_both() {
         let pin = Pin::made_up();
         assert_eq!(pin.expose().len(), 6);
         let kept = pin.hash();

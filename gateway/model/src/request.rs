@@ -115,7 +115,7 @@ pub struct Description {
     pub request: Value,
     /// The JSON schema of the response.
     pub response: Value,
-    /// Example arguments, without the verb.
+    /// Example arguments, without the operation's name.
     pub example: Value,
     pub exposure: Exposure,
 }
@@ -137,7 +137,7 @@ pub fn describe() -> Vec<Description> {
     .collect()
 }
 
-// By hand: requests carry pairing codes and passphrases, which must not reach a log.
+// Implemented manually to keep pairing codes and passphrases out of logs.
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Request(..)")
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn operation_that_names_a_patient_is_scoped_to_that_patient() {
+    fn operation_naming_a_patient_has_that_scope() {
         for Description { verb, request, mut example, .. } in describe() {
             if request["properties"].get("patient").is_some() {
                 (example["verb"], example["patient"]) = (json!(verb), json!("P007"));

@@ -13,10 +13,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::storage::Unrecorded;
 
-/// Name of the database in the data folder.
+/// The file name of the database in the data directory.
 pub const DATABASE: &str = "ward.db";
 
-/// What is known of a gateway besides its ward.
+/// The addresses and start-up settings of a running gateway.
 #[derive(Debug, Clone)]
 pub struct Facts {
     /// The patients' port.
@@ -25,33 +25,33 @@ pub struct Facts {
     pub wearables: SocketAddr,
     /// The port for Prometheus.
     pub metrics: Option<SocketAddr>,
-    /// Under which name or address others reach this machine, if it was said.
+    /// The host name or address at which clients reach this machine, if configured.
     pub address: Option<String>,
     pub data_dir: PathBuf,
-    /// What protects the database key, in words.
+    /// A description of how the database key is protected.
     pub key_protection: &'static str,
-    /// What the last run could not record.
+    /// The number of pending writes that the previous run lost.
     pub left_unrecorded: Unrecorded,
-    /// As `Config::is_temporary`.
+    /// Whether the data directory is discarded on exit, as in the demo, and so needs no backup.
     pub is_temporary: bool,
-    /// Whether it is a backup that somebody looks at: nothing may be changed.
+    /// Whether the gateway is showing a backup in read-only mode.
     pub is_only_shown: bool,
-    /// For how long a device's code is taken.
+    /// How long a device's pairing code is valid.
     pub code_lifetime: Duration,
     /// Whether multicast DNS may leave this machine.
     pub mdns: bool,
-    /// What it is run for.
+    /// The deployment profile, if configured.
     pub profile: Option<Profile>,
 }
 
 impl Facts {
-    /// Where a port is reached from other machines. A port that was said beside the name is the patients'.
+    /// The address at which other machines reach a listener. A port in the configured address applies to patients only.
     pub fn reached_at(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
         let own = nearby::reached_at(listen)?;
         self.said_address(listen, is_patients).or_else(|| Some(own.to_string()))
     }
 
-    /// The same as far as somebody said it.
+    /// A listener's external address, derived from the configured address; `None` if none is configured.
     pub fn said_address(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
         let said = self.address.as_ref()?;
         match parse_address(said) {
@@ -66,24 +66,24 @@ pub const WEB_PORT: u16 = 8443;
 /// Default for how far a client's clock may be off.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 
-/// What a gateway is run for.
+/// The gateway's deployment profile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = GatewayProfile)]
 pub enum Profile {
-    /// For patients: what is unfit for them is refused.
+    /// For real patients: rejects unsafe settings and simulated data.
     Production,
-    /// To try things: provisioning can be simulated, and plain payloads are taken.
+    /// For testing: allows simulated provisioning and unencrypted payloads.
     Development,
 }
 
-/// Where browsers are served, if they are.
+/// The listen address of the web interface, or `off`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum WebListen {
-    /// Nowhere.
+    /// The web interface is disabled.
     Off,
-    /// At this address; port 0 takes a free one.
+    /// Listen on this address. Port 0 selects a free port.
     At(SocketAddr),
 }
 
@@ -94,7 +94,7 @@ impl FromStr for WebListen {
         if typed.trim().eq_ignore_ascii_case("off") {
             return Ok(Self::Off);
         }
-        parse_listen(typed, WEB_PORT).map(Self::At).map_err(|why| format!("{why}; off: for nobody"))
+        parse_listen(typed, WEB_PORT).map(Self::At).map_err(|why| format!("{why}; off disables the web interface"))
     }
 }
 
@@ -115,7 +115,7 @@ impl From<WebListen> for String {
     }
 }
 
-/// A number has no unit, and is refused like a text without one: with an example.
+/// Deserialises a duration as text. A bare number is passed on, so that it gets the usual error about a missing unit.
 ///
 /// # Errors
 /// If the value is neither text nor a number.
@@ -132,24 +132,24 @@ pub fn length<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::E
     }))
 }
 
-/// Where a port listens, as people type it: an address with a port or without, or `localhost`.
+/// Parses a listen address: an IP address or `localhost`, with an optional port.
 ///
 /// # Errors
-/// How it is written.
+/// If the text is invalid. The message shows the accepted forms.
 pub fn parse_listen(text: &str, usual_port: u16) -> Result<SocketAddr, String> {
     let typed = text.trim().replace("localhost", "127.0.0.1");
-    // `::1:7300` is an address, too, but nobody means that one.
+    // `::1:7300` is a valid IPv6 address, but almost certainly a typo for `[::1]:7300`.
     let is_meant = |alone: &IpAddr| alone.is_ipv4() || alone.is_loopback() || alone.is_unspecified();
     let alone = || typed.parse().ok().filter(is_meant).map(|alone| SocketAddr::new(alone, usual_port));
     typed.parse().ok().or_else(alone).ok_or_else(|| {
         format!(
-            "{text:?} is no address to listen on; write 127.0.0.1:{usual_port} for this machine alone, 0.0.0.0:{usual_port} for all \
+            "{text:?} is not a valid listen address; write 127.0.0.1:{usual_port} for this machine only, 0.0.0.0:{usual_port} for all \
              networks, or [::1]:{usual_port}"
         )
     })
 }
 
-/// Words of secrets that nobody has chosen.
+/// Word prefixes that mark a secret as a default or placeholder.
 const DEFAULTS: [&str; 12] = [
     "admin",
     "change",
@@ -165,7 +165,7 @@ const DEFAULTS: [&str; 12] = [
     "12345",
 ];
 
-/// Somebody has paired the wearable, so its patient is real.
+/// The fault for simulated samples in production, where a paired wearable is assumed to belong to a real patient.
 pub const SIMULATED: Fault = Fault::PeerLimit(
     "no SIMULATED samples under the profile production; revoke the device, or start with --profile development",
 );
@@ -178,10 +178,10 @@ pub fn is_simulated(event: &Event) -> bool {
     }
 }
 
-/// The key of a setting that is not fit for patients, and what to do.
+/// The key of a setting that is unsafe for production, and the remedy.
 pub type Unfit = (&'static str, &'static str);
 
-/// Whether a password or secret is short, or from somebody's example.
+/// Whether a password or secret is too short, too repetitive or looks like a placeholder.
 pub fn is_default_secret(secret: &str) -> bool {
     let small = secret.to_lowercase();
     let mut words = small.split(|c: char| !c.is_alphanumeric());
@@ -190,17 +190,19 @@ pub fn is_default_secret(secret: &str) -> bool {
         || words.any(|word| DEFAULTS.iter().any(|default| word.starts_with(default)))
 }
 
-/// While it is there, the folder is a second machine's and no gateway runs on it.
+/// The file that marks a data directory as a replica's. No gateway runs on the directory while it exists.
 pub const FOLLOWS: &str = "follows.json";
 
-/// Whether a data folder is that of a second machine.
+/// Whether a data directory belongs to a replica.
 #[must_use]
 pub fn follows(folder: &Path) -> bool {
     folder.join(FOLLOWS).exists()
 }
 
+/// Deserialises a listen address, with `PORT` as the default port.
+///
 /// # Errors
-/// If the text is not an address or port.
+/// If the text is not a valid listen address.
 pub fn address<'de, D: Deserializer<'de>, const PORT: u16>(from: D) -> Result<Option<SocketAddr>, D::Error> {
     parse_listen(&String::deserialize(from)?, PORT).map(Some).map_err(serde::de::Error::custom)
 }

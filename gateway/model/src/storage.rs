@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::several;
 
-/// What the disk did with the last write.
+/// The outcome of the most recent write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum StoreHealth {
-    /// It was stored.
+    /// The write succeeded.
     #[default]
     Ok,
-    /// There was no space for it.
+    /// The disk is full.
     Full,
     /// The disk or the file system failed.
     Failing,
@@ -25,25 +25,25 @@ impl fmt::Display for StoreHealth {
     }
 }
 
-/// Alerts and receipts that are not on the disk.
+/// Counts of the alerts, receipts and events that could not be stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Unrecorded {
-    /// Alerts that were sent.
+    /// Alerts that were sent but not stored.
     pub alerts: usize,
-    /// Receipts that came back.
+    /// Receipts that were received but not stored.
     pub receipts: usize,
-    /// What else happened.
+    /// Other journal events that were not stored.
     #[serde(default, skip_serializing_if = "is_none")]
     pub events: usize,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "the form that serde takes")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes the field by reference")]
 const fn is_none(count: &usize) -> bool {
     *count == 0
 }
 
 impl Unrecorded {
-    /// Whether all is on the disk.
+    /// Whether everything was stored.
     #[must_use]
     pub fn is_nothing(&self) -> bool {
         *self == Self::default()
@@ -55,7 +55,7 @@ impl fmt::Display for Unrecorded {
         let counts = [(self.alerts, "alert"), (self.receipts, "receipt"), (self.events, "event")];
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
         let all = counts.map(|(count, name)| several(count, name)).collect::<Vec<_>>().join(" and ");
-        write!(f, "{all} NOT RECORDED before the gateway last ended")?;
+        write!(f, "{all} NOT RECORDED before the gateway last stopped")?;
         if self.alerts > 0 {
             f.write_str(
                 ". Check who still lacks an alert, and resend any that is not listed: gateway alerts",

@@ -14,47 +14,47 @@ use unicode_width::UnicodeWidthStr;
 pub use self::alarm::alarm_step;
 use crate::{actor::Actor, view::PatientView};
 
-/// What to do with a wearable after a discharge, when no order reaches it any more.
-pub const NEXT_WEARER: &str = "A wearable can be paired with the next patient here as it is (its old samples never become theirs); before it goes elsewhere, erase it: slide its switch to Configuration, hold its button for 10 s, then press it again.";
+/// Advice on reusing or erasing a wearable after a discharge, when the gateway can no longer send it commands.
+pub const NEXT_WEARER: &str = "You can pair a wearable with the next patient here without erasing it; old samples never enter their record. Before it leaves the clinic, erase it: slide its switch to Configuration, hold its button for 10 s, then press it again.";
 
-/// Why somebody was refused, for people; rows and JSON keep the words that scripts know.
+/// Rewords the reason for a refused connection for display. The journal and JSON retain the original text for scripts.
 pub fn refusal(reason: &str) -> &str {
     let is_unknown = reason == protocol::error::Fault::DeniedUnknown.to_string();
     if is_unknown { "it was revoked, or never paired here" } else { reason }
 }
-/// Said to whoever gives a patient a second one.
-pub const SAME_BODY: &str = "Two devices of one patient must be on the same body: a heart that beats on one hides that it stopped on the other";
+/// The warning shown when a second device is assigned to a patient.
+pub const SAME_BODY: &str = "Both devices must be on the same body: a heartbeat on one device can mask a cardiac arrest on the other";
 
-/// How loudly something is said.
+/// The severity with which a message is displayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tone {
-    /// As it should be, and nothing to do.
+    /// Routine information that needs no action.
     Plain,
-    /// Good news.
+    /// A success or recovery.
     Good,
-    /// Something to look at.
+    /// A problem that needs attention.
     Warning,
-    /// Storage, or a patient without monitoring.
+    /// A serious problem, such as a storage failure or an unmonitored patient.
     Severe,
 }
 
-/// `21 ms`, `2.6 s`.
+/// Formats a short duration, such as `21 ms` or `2.6 s`.
 pub fn short(ms: u64) -> String {
     if ms < 1_000 { format!("{ms} ms") } else { duration(ms) }
 }
 
-/// As the beginning of a sentence.
+/// Capitalises the first letter.
 pub fn begin(words: &str) -> String {
     let mut rest = words.chars();
     rest.next().into_iter().flat_map(char::to_uppercase).chain(rest.clone()).collect()
 }
 
-/// `1 patient`, `3 patients`.
+/// Formats a number of patients: `1 patient`, `3 patients`.
 pub fn patients(count: usize) -> String {
     several(count, "patient")
 }
 
-/// `1 sample`, `3 samples`.
+/// Formats a count with a singular or plural noun: `1 sample`, `3 samples`.
 pub fn several(count: impl TryInto<u64>, one: &str) -> String {
     match count.try_into().unwrap_or(u64::MAX) {
         1 => format!("1 {one}"),
@@ -62,7 +62,7 @@ pub fn several(count: impl TryInto<u64>, one: &str) -> String {
     }
 }
 
-/// `3.2 GB`.
+/// Formats a size in decimal units, such as `3.2 GB`.
 pub fn bytes(count: u64) -> String {
     let tenths = |unit: u64| (count / (unit / 10), count / unit);
     let (name, (tenths, whole)) = match count {
@@ -73,11 +73,11 @@ pub fn bytes(count: u64) -> String {
     if whole < 10 { format!("{whole}.{} {name}", tenths % 10) } else { format!("{whole} {name}") }
 }
 
-/// Whether a text takes more than the screen of a patient, of 80 by 24 characters: then the end is seen only by who scrolls.
+/// Whether a patient would have to scroll to read the whole text on an 80 by 24 terminal.
 pub fn is_longer_than_a_screen(text: &str) -> bool {
     const ROWS: usize = 13;
     const COLUMNS: usize = 72;
-    // Words move on as a whole, and are broken only if they are longer than a row.
+    // Wrap at word boundaries, and split a word only if it is longer than a row.
     let rows = |line: &str| {
         let (mut rows, mut used) = (1, 0);
         for word in line.split_inclusive(' ') {
@@ -99,7 +99,8 @@ pub fn quoted(text: &str) -> String {
     format!("\"{}\"", text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-/// A sentence with names in the place of the ids that `name` knows; what somebody wrote, in quotes, stays as it is.
+/// Replaces ids in a message with the names that `name` returns. Text from the first quote on is user input and is
+/// unchanged.
 pub fn named(sentence: &str, name: impl Fn(&str) -> Option<String>) -> String {
     let (ours, theirs) = sentence.split_at(sentence.find('"').unwrap_or(sentence.len()));
     let is_of_id = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -118,7 +119,7 @@ pub fn named(sentence: &str, name: impl Fn(&str) -> Option<String>) -> String {
     said + rest + theirs
 }
 
-/// What those read who got an alert that no longer counts: which one it is, shortened to what an alert has room for.
+/// The text that cancels an alert. It quotes the original, truncated to fit. The patient client parses its prefix.
 pub fn called_off(text: &str) -> String {
     const CUT: &str = " ..\"";
     let mut said = format!("Called off: {}", quoted(text));
@@ -131,7 +132,7 @@ pub fn called_off(text: &str) -> String {
     said
 }
 
-/// As one word of a shell.
+/// Quotes a path as a single shell argument, if necessary.
 pub fn shell_word(path: &std::path::Path) -> String {
     let path = path.to_string_lossy();
     if path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
@@ -141,33 +142,33 @@ pub fn shell_word(path: &std::path::Path) -> String {
     }
 }
 
-/// The name alone, or the id where there is none.
+/// The patient's name, or their id if no name was entered.
 pub fn bare(patient: &PatientView) -> String {
     let name = patient.name.as_deref().map(|name| harmless(name).trim().to_owned());
     name.filter(|name| !name.is_empty()).unwrap_or_else(|| patient.id.clone())
 }
 
-/// `Ann has it`; without a name where nobody who works here has one.
+/// Names who accepted an alarm: `Ann has it`. The name is omitted if it is not a staff member's.
 pub fn owner(name: &str) -> String {
     if Actor::is_taken(name) { "taken".into() } else { format!("{} has it", harmless(name)) }
 }
 
-/// The same in the least space: `Ann`.
+/// Names who accepted an alarm in the shortest form: `Ann`.
 pub fn short_owner(name: &str) -> String {
     if Actor::is_taken(name) { "taken".into() } else { harmless(name) }
 }
 
-/// `25 h ahead`.
+/// Formats a clock offset, such as `25 h ahead`.
 #[must_use]
 pub fn how_far(ahead_ms: i64) -> String {
     let way = if ahead_ms < 0 { "behind" } else { "ahead" };
-    // What took a second to come is no hour less.
+    // Round to the minute, so that a second of latency does not turn 25 h into 24 h.
     let minutes = ahead_ms.unsigned_abs().saturating_add(30_000) / 60_000;
     let far = if minutes < 3 { ahead_ms.unsigned_abs() } else { minutes * 60_000 };
     format!("{} {way}", duration(far))
 }
 
-/// What people are told of a gateway whose clock is the odd one out.
+/// The warning for a gateway whose clock disagrees with those of its clients.
 #[must_use]
 pub fn own_clock(ahead_ms: i64) -> String {
     format!(
@@ -176,11 +177,11 @@ pub fn own_clock(ahead_ms: i64) -> String {
     )
 }
 
-/// What people are told of a gateway that is an old copy; `since`: RFC 3339.
+/// The warning shown on a superseded primary. `since` is in RFC 3339.
 #[must_use]
 pub fn replaced(since: &str) -> String {
     format!(
-        "this gateway is an OLD COPY: another machine has been the gateway since {since}, and patients and wearables follow that. Switch this one off; if it is the right one: gateway take-over"
+        "this gateway is SUPERSEDED: another machine has been the primary since {since}, and clients connect to it. Switch this one off, or to make it the primary: gateway take-over"
     )
 }
 
@@ -189,7 +190,7 @@ pub(crate) fn prefixed(prefix: &str, value: Option<impl Display>) -> String {
     value.map_or_else(String::new, |value| format!("{prefix}{value}"))
 }
 
-/// Says without a colour how urgent something is.
+/// A text marker that shows priority without relying on colour.
 pub const fn priority_mark(priority: Priority) -> &'static str {
     match priority {
         Priority::High => "!!!",
@@ -213,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_patients_screen_has_thirteen_lines_of_72_columns() {
+    fn patient_screen_fits_13_lines_of_72_columns() {
         let full = ["x".repeat(72), "word ".repeat(14), "漢".repeat(36)].join("\n");
         let lines = |text: &str, count| vec![text; count].join("\n");
         assert!(!is_longer_than_a_screen(&lines(&full, 4)) && !is_longer_than_a_screen(&lines("", 13)));
@@ -229,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_off_names_what_it_calls_off_and_fits_an_alert() {
+    fn cancellation_quotes_the_alert_within_the_size_limit() {
         assert_eq!(called_off("Fire on\nfloor 2"), "Called off: \"Fire on floor 2\"");
         for text in ["é ".repeat(2_000), "漢".repeat(1_365), "x".repeat(4_096)] {
             let said = called_off(&text);

@@ -1,5 +1,4 @@
-//! Times for people: local, to the second, with the day only when it is another one. Every time that a gateway sends is
-//! RFC 3339 in UTC.
+//! Formats times for display in local time, with the date only if it is not today. The gateway sends RFC 3339 in UTC.
 
 use std::time::Duration;
 
@@ -13,18 +12,18 @@ use protocol::time::UnixMillis;
 
 use crate::messages::Language;
 
-/// The time of an RFC 3339 text.
+/// Parses an RFC 3339 timestamp.
 pub fn parsed(text: &str) -> Option<UnixMillis> {
     let timestamp: Timestamp = text.parse().ok()?;
     u64::try_from(timestamp.as_millisecond()).ok().map(UnixMillis)
 }
 
-/// `14:03:22`.
+/// Formats the local time of day, such as `14:03:22`.
 pub fn clock(time: UnixMillis) -> String {
     local(time).map_or_else(|| "--:--:--".into(), |local| local.strftime("%H:%M:%S").to_string())
 }
 
-/// `14:03`, or `20 Nov` if that is not today.
+/// Formats a timestamp as `14:03` if it is today, otherwise as `20 Nov`.
 pub fn shortly(text: &str, now: UnixMillis) -> String {
     match (parsed(text).and_then(local), local(now)) {
         (Some(then), Some(today)) if then.date() == today.date() => then.strftime("%H:%M").to_string(),
@@ -33,12 +32,12 @@ pub fn shortly(text: &str, now: UnixMillis) -> String {
     }
 }
 
-/// `14:03:22`, or `20 Nov 14:03` if that is not today.
+/// Formats a time as `14:03:22` if it is today, otherwise as `20 Nov 14:03`.
 pub fn moment(time: UnixMillis, now: UnixMillis) -> String {
     moment_in(time, now, Language::English)
 }
 
-/// How a day is written, for `strftime`: `20 Nov`, in German `20.11.`.
+/// The `strftime` format for a date: `20 Nov` in English, `20.11.` in German.
 pub const fn day(language: Language) -> &'static str {
     match language {
         Language::English => "%-d %b",
@@ -46,7 +45,7 @@ pub const fn day(language: Language) -> &'static str {
     }
 }
 
-/// Like [`moment`], in somebody's language.
+/// Formats a time like [`moment`], in the given language.
 pub fn moment_in(time: UnixMillis, now: UnixMillis, language: Language) -> String {
     match (local(time), local(now)) {
         (Some(then), Some(today)) if then.date() != today.date() => {
@@ -56,12 +55,12 @@ pub fn moment_in(time: UnixMillis, now: UnixMillis, language: Language) -> Strin
     }
 }
 
-/// Like [`moment`], for a text; what is no time stays as it is.
+/// Formats an RFC 3339 timestamp like [`moment`]. Other text is returned unchanged.
 pub fn moment_of(text: &str, now: UnixMillis) -> String {
     parsed(text).map_or_else(|| text.to_owned(), |time| moment(time, now))
 }
 
-/// A time to come, and how long that is: `14:30 (2 h)`, `tomorrow 14:30 (24 h)`, `24 Dec 14:30 (72 h)`.
+/// Formats a future time with the time remaining: `14:30 (2 h)`, `tomorrow 14:30 (24 h)`, `24 Dec 14:30 (72 h)`.
 pub fn ahead(time: UnixMillis, now: UnixMillis) -> String {
     let said = match (local(time), local(now)) {
         (Some(then), Some(today)) => {
@@ -78,27 +77,27 @@ pub fn ahead(time: UnixMillis, now: UnixMillis) -> String {
     format!("{said} ({})", remaining(time, now))
 }
 
-/// How long it is until then: `45 min`, `24 h`.
+/// Formats the time remaining until `time`: `45 min`, `24 h`.
 pub fn remaining(time: UnixMillis, now: UnixMillis) -> String {
-    // To the nearest: a minute less than a day is a day.
+    // Round to the nearest unit, so that 23 h 59 min reads as 24 h.
     match (time.since(now).as_secs() + 30) / 60 {
         minutes @ 0..120 => format!("{minutes} min"),
         minutes => format!("{} h", (minutes + 30) / 60),
     }
 }
 
-/// `2026-12-21 14:03:22`, for tables.
+/// Formats a timestamp in full for tables, such as `2026-12-21 14:03:22`.
 pub fn exactly(text: &str) -> String {
     let local = parsed(text).and_then(local);
     local.map_or_else(|| text.to_owned(), |local| local.strftime("%Y-%m-%d %H:%M:%S").to_string())
 }
 
-/// A sentence with its times made local.
+/// Replaces the RFC 3339 timestamps in a message with short local times.
 pub fn localised(sentence: &str, now: UnixMillis) -> String {
     with_times(sentence, |time| parsed(time).map(|time| moment(time, now)))
 }
 
-/// The same for what is read on another day: each with its date.
+/// Replaces the RFC 3339 timestamps in a message with full local dates and times, for text that is read later.
 pub fn dated(sentence: &str) -> String {
     with_times(sentence, |time| parsed(time).map(|_| exactly(time)))
 }
@@ -133,7 +132,7 @@ pub fn next(time: Time, now: &Zoned) -> Option<UnixMillis> {
         .find(|at| *at > after)
 }
 
-/// The time that a person means by `14:30` (the next time that a clock shows it), `2 h` or `30 min`. A number alone may mean either.
+/// Parses an end time: `14:30` (its next occurrence), `2 h` or `30 min`. A bare number is rejected as ambiguous.
 pub fn until(text: &str, now: UnixMillis) -> Option<UnixMillis> {
     let text = text.trim().to_lowercase();
     if let Some((hour, minute)) = text.split_once(':') {
@@ -145,13 +144,13 @@ pub fn until(text: &str, now: UnixMillis) -> Option<UnixMillis> {
         "m" | "min" | "minutes" => 1,
         _ => return None,
     };
-    // Longer than a week is no standby.
+    // A standby lasts at most a week.
     let count =
         count.parse::<u64>().ok()?.checked_mul(minutes).filter(|count| (1..=7 * 24 * 60).contains(count))?;
     Some(UnixMillis(now.0 + count * 60_000))
 }
 
-/// Whole milliseconds, saturating.
+/// Converts a duration to whole milliseconds, saturating on overflow.
 pub fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
@@ -172,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn until_when_is_a_time_or_how_long() {
+    fn until_parses_a_time_of_day_or_a_duration() {
         let now = parsed("2026-11-21T12:00:00Z").unwrap();
         let after = |minutes: u64| Some(UnixMillis(now.0 + minutes * 60_000));
         assert_eq!(

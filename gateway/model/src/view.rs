@@ -1,4 +1,4 @@
-//! What verbs, scripts and screens are told: plain serialisable values, made by the ward, formatted elsewhere.
+//! Serialisable views for commands, scripts and screens. The ward creates them, and the front ends format them.
 
 mod alarms;
 mod alerts;
@@ -69,23 +69,23 @@ use crate::{
     text::{own_clock, replaced, several},
 };
 
-/// Older gateways sent nothing that was not recorded.
+/// The serde default for flags that older gateways omit because they were always true.
 pub(crate) const fn yes() -> bool {
     true
 }
 
-/// An open offer to pair.
+/// A pairing code that is waiting to be used.
 #[derive(Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OfferView {
-    /// The code, to be carried to the client by a person.
+    /// The code to enter on the client.
     pub code: String,
-    /// The kind of client that it is for.
+    /// The kind of client: `patient` or `wearable`.
     pub kind: String,
-    /// Whose it will be.
+    /// The patient to whom the client will belong.
     pub patient: String,
-    /// When it closes, RFC 3339.
+    /// When the code expires, in RFC 3339.
     pub expires: String,
-    /// Guesses that remain.
+    /// The number of attempts left to enter the code.
     pub tries_left: u8,
 }
 
@@ -98,11 +98,11 @@ impl fmt::Debug for OfferView {
 /// A row of the journal.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct EntryView {
-    /// Its number.
+    /// The row number.
     pub n: u64,
-    /// When it happened, RFC 3339.
+    /// When the event occurred, in RFC 3339.
     pub time: String,
-    /// What happened.
+    /// The recorded event.
     #[serde(flatten)]
     #[schema(value_type = std::collections::BTreeMap<String, serde_json::Value>)]
     pub happening: JournalEvent,
@@ -114,37 +114,37 @@ impl EntryView {
     }
 }
 
-/// Whether the journal is what was written.
+/// The result of verifying the journal's hash chain.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct JournalProof {
-    /// How many rows follow one another, from the first.
+    /// The number of consecutive valid rows, counted from the first.
     pub rows: u64,
-    /// The last one's hash, in hexadecimal. Kept elsewhere, it proves later that nothing was taken off the end.
+    /// The last valid row's hash, in hexadecimal. Store it elsewhere to detect later truncation of the journal.
     pub hash: String,
     /// The first row that was changed or is missing.
     pub broken_at: Option<u64>,
 }
 
-/// A row of a stream that readers outside follow.
+/// A row of a stream that external readers follow.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(untagged)]
 pub enum Row {
-    /// Of the journal.
+    /// A journal event.
     Happened(EntryView),
-    /// A sample.
+    /// A vital-sign sample.
     Sample {
-        /// Its number in the stream.
+        /// The sample's number in the stream.
         n: u64,
-        /// Whose it is.
+        /// The patient's id.
         patient: String,
-        /// What was measured.
+        /// The measured values.
         #[serde(flatten)]
         sample: SampleView,
     },
 }
 
 impl Row {
-    /// Its number.
+    /// The row's number in its stream.
     #[must_use]
     pub const fn n(&self) -> u64 {
         match self {
@@ -154,64 +154,64 @@ impl Row {
     }
 }
 
-/// Something that was refused.
+/// A refused connection or message.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RefusalView {
-    /// When, RFC 3339.
+    /// The time of the refusal, in RFC 3339.
     pub time: String,
-    /// Where it came from.
+    /// The sender's network address.
     pub source: String,
-    /// Who it said it was, if it came that far.
+    /// The identity that the client claimed, if the handshake got that far.
     pub client: String,
     /// Which check failed.
     pub reason: String,
 }
 
-/// A computer or wearable that came with keys which are not paired here. Nothing proves that it is who it says.
+/// A client that tried to log in with keys that are not paired. Its claimed identity is unverified.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct NotPaired {
-    /// `patient` or `wearable`.
+    /// The kind of client: `patient` or `wearable`.
     pub kind: String,
     /// The patient's id, or the wearable's UUID.
     pub id: String,
-    /// Where it came from.
+    /// The client's network address.
     pub source: String,
 }
 
-/// How far the store is with what it does by itself.
+/// The progress of the store's housekeeping.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Compacted {
-    /// Whether all is done.
+    /// Whether housekeeping is complete.
     pub done: bool,
-    /// Samples that are still in the form of an earlier version.
+    /// The number of samples still to be migrated from an earlier storage format.
     pub to_take_over: u64,
     /// Samples in the store.
     pub samples: u64,
-    /// What the store takes on the disk.
+    /// The store's size on disk.
     pub store_bytes: u64,
 }
 
-/// A patient whose vitals are kept whatever their age.
+/// A retention hold, which exempts a patient's vital signs from deletion.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HoldView {
-    /// Whose.
+    /// The patient's id.
     pub patient: String,
-    /// Since when, RFC 3339.
+    /// When the hold was set, in RFC 3339.
     pub since: String,
 }
 
-/// With fewer days until the disk is full, people are told.
+/// Warn if the disk is expected to be full in fewer than this many days.
 const SHORT_OF_ROOM: u64 = 14;
 
-/// The gateway as a whole.
+/// The gateway's overall status.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Status {
-    /// Its doctor.
+    /// The id of the gateway's doctor.
     pub doctor: String,
-    /// What the clinic is called.
+    /// The clinic's name and telephone number.
     #[serde(default)]
     pub clinic: ClinicView,
-    /// The installation.
+    /// The unique id of this gateway installation.
     pub gateway: String,
     /// Program version.
     pub version: String,
@@ -219,138 +219,137 @@ pub struct Status {
     pub patients_listen: String,
     /// Address of the wearables' port.
     pub wearables_listen: String,
-    /// Where patients' computers elsewhere reach it; null: only programs of this machine do.
+    /// The address for patient apps on other machines; null if only local clients can connect.
     #[serde(default)]
     pub patients_address: Option<String>,
-    /// Where wearables elsewhere reach it.
+    /// The address at which wearables on the network reach the gateway.
     #[serde(default)]
     pub wearables_address: Option<String>,
-    /// What a person should know of it, a sentence for each.
+    /// Warnings about the gateway, one message each.
     #[serde(default)]
     pub worries: Vec<String>,
-    /// Those for the top of the ward's page.
+    /// The warnings shown at the top of the ward page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ward_warnings: Vec<WardWarning>,
-    /// Certificates in use that end within 30 days, or have ended.
+    /// The number of certificates in use that have expired or expire within 30 days.
     #[serde(default)]
     pub certificates_ending: usize,
-    /// Patients with a question or an alarm who were given to nobody on duty.
+    /// Patients with an open question or alarm whose care team has no member on duty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unattended: Vec<String>,
-    /// When alarms find no one on duty, or no phone.
+    /// Gaps in duty and notification coverage.
     #[serde(default)]
     pub coverage: Coverage,
-    /// The port for old devices; absent: there is none, and no patient has such a device.
+    /// The status of the port for legacy devices; absent if it is disabled and no patient has such a device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legacy: Option<LegacyStatus>,
-    /// Devices behind a broker; absent: there are none.
+    /// The status of MQTT monitors; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hospital: Option<HospitalStatus>,
-    /// What it is run for; absent: nobody said.
+    /// The deployment profile; absent if none is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<crate::settings::Profile>,
-    /// The MQTT brokers of the settings.
+    /// The status of each configured MQTT broker.
     #[serde(default)]
     pub mqtt: Vec<MqttStatus>,
-    /// The region's centre; absent: the settings name none.
+    /// The status of the link to the central server; absent if none is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub central: Option<CentralStatus>,
-    /// The channels to people and programs.
+    /// The status of each notification channel.
     #[serde(default)]
     pub channels: Vec<ChannelView>,
-    /// Where browsers of this machine find the ward; null: they are not served.
+    /// The local URL of the web interface; null if it is not running.
     #[serde(default)]
     pub web: Option<String>,
-    /// Why they are not served where they should be.
+    /// Why the web interface is not available at its configured address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_trouble: Option<String>,
     /// Address of the port for `/metrics` and `/health`, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<String>,
-    /// The data folder.
+    /// The data directory.
     pub data_dir: String,
-    /// Its process.
+    /// The gateway's process id.
     #[serde(default)]
     pub pid: u32,
     /// Milliseconds since start.
     pub uptime_ms: u64,
-    /// Patients in session.
+    /// The number of connected patient apps.
     pub patients_connected: usize,
-    /// Patients that are paired.
+    /// The number of paired patient apps.
     pub patients_paired: usize,
-    /// Wearables in session.
+    /// The number of connected wearables.
     pub wearables_connected: usize,
-    /// Wearables that are paired.
+    /// The number of paired wearables.
     pub wearables_paired: usize,
-    /// How many patients an emergency would reach now; absent: an earlier version, which does not know.
+    /// How many patients an emergency alert would reach now; absent in earlier versions.
     #[serde(default)]
     pub reach: Option<ReachView>,
-    /// How the last drill went; null: there was none.
+    /// The result of the last test broadcast; null if there has been none.
     #[serde(default)]
     pub last_drill: Option<LastDrillView>,
-    /// The fingerprint of the key that signs alerts, and with which receipts are proved elsewhere.
+    /// The fingerprint of the key that signs alerts. Third parties use it to verify proofs of receipt.
     #[serde(default)]
     pub alert_key: String,
-    /// The group epoch in force.
+    /// The current epoch of the broadcast group key.
     pub epoch: String,
     /// Whether the storage works.
     pub storage: StoreHealth,
-    /// What of the database is being checked, because the gateway did not close it when it ended.
+    /// The part of the database that is being checked after an unclean shutdown.
     #[serde(default)]
     pub storage_checking: Option<String>,
     /// Where the database is damaged, if that is known.
     #[serde(default)]
     pub storage_damaged: Option<String>,
-    /// What protects the database key, in words.
+    /// A description of how the database key is protected.
     pub key_protection: String,
     /// Samples stored since start.
     pub samples_stored: u64,
     /// Samples in the store.
     #[serde(default)]
     pub samples: u64,
-    /// What the store takes on the disk.
+    /// The store's size on disk.
     #[serde(default)]
     pub store_bytes: u64,
-    /// In how many days the disk is full if samples go on coming as in the last day; absent: not known yet.
+    /// Estimated days until the disk is full, at the last day's sample rate; absent if not known yet.
     #[serde(default)]
     pub days_left: Option<u64>,
-    /// Samples that are still in the form of an earlier version.
+    /// The number of samples still to be migrated from an earlier storage format.
     #[serde(default)]
     pub to_take_over: u64,
-    /// Refusals since start.
+    /// The number of connections and messages refused since start-up.
     pub refused: u64,
-    /// Of these, resumptions: such a client logs in afresh by itself.
+    /// How many refusals were session resumptions. Such clients fall back to a full login automatically.
     #[serde(default)]
     pub refused_resumptions: u64,
-    /// Of these, tries of wearables whose code was not open yet, and that were paired then.
+    /// How many refusals came from wearables that connected before their code was entered, and were paired afterwards.
     #[serde(default)]
     pub refused_before_pairing: u64,
-    /// The last of those who were refused within an hour for not being paired, and have not logged in since.
+    /// The latest clients refused as unpaired within the last hour that have not logged in since.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_paired: Vec<NotPaired>,
-    /// Milliseconds by which this gateway's clock is ahead (negative: behind) of what its clients agree on, when it is the odd one
-    /// out.
+    /// Milliseconds by which the gateway's clock is ahead (negative: behind), if its clients agree on a different time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_clock_ahead_ms: Option<i64>,
-    /// Since when another copy of this gateway is the gateway, RFC 3339: this one serves nobody.
+    /// When another copy became the primary, in RFC 3339. If set, this gateway serves no clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_since: Option<String>,
-    /// When a patient's computer last proved that the journal was rewritten, RFC 3339; for 30 days.
+    /// When a patient app last proved that the journal was rewritten, in RFC 3339. Reported for 30 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit_disputed: Option<String>,
-    /// What the gateway could not record before it last ended.
+    /// The number of pending writes that were lost when the gateway last stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_unrecorded: Option<Unrecorded>,
-    /// The time whose state is in the backup, RFC 3339; null: there is none.
+    /// The time of the latest backup, in RFC 3339; null if there is none.
     #[serde(default)]
     pub last_backup: Option<String>,
-    /// How the backup stands; absent: an earlier version, which has none.
+    /// The backup's status; absent in earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupView>,
-    /// How the second machine stands; absent: there is none.
+    /// The replica's status; absent if there is no replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second: Option<SecondView>,
-    /// How near it is to its limits.
+    /// The gateway's resource usage and limits.
     #[serde(flatten)]
     pub load: Load,
 }
@@ -367,7 +366,7 @@ impl Status {
     /// Fills in `worries` and `ward_warnings` from the other fields.
     pub fn resolve_warnings(&mut self) {
         self.worries = self.all_worries();
-        // The ward's page has a button for this one.
+        // Omit the warning about unassigned legacy devices, because the ward page shows a button for them.
         let unassigned = self.legacy.as_ref().and_then(LegacyStatus::unassigned);
         let warning = |text: &String| WardWarning {
             text: text.clone(),
@@ -385,14 +384,14 @@ impl Status {
         if host::datadir::home().is_ok_and(|home| lies_in(&home)) {
             return format!("gateway --id {doctor}");
         }
-        // Where the package's service has it, which is another user.
+        // This is the data directory of the packaged service, which runs as another user.
         if lies_in(Path::new("/var/lib/vitalward")) {
             return format!("sudo systemctl start vitalward-gateway@{doctor}");
         }
         format!("gateway --id {doctor} --data-dir {}", crate::text::shell_word(data_dir.as_ref()))
     }
 
-    /// What a person should know: a sentence for each.
+    /// All warnings about the gateway, one message each.
     #[must_use]
     pub fn all_worries(&self) -> Vec<String> {
         let storage = storage(self.storage, self.storage_damaged.as_deref());
@@ -404,7 +403,7 @@ impl Status {
         let worries = old_copy.into_iter().chain(storage).chain(room).chain(clock).chain(left);
         let certificates = (self.certificates_ending > 0).then(|| {
             let devices = several(self.certificates_ending as u64, "device");
-            format!("certificate ending or ended on {devices}; switched on, a device renews it. See: gateway cert list")
+            format!("certificate expiring or expired on {devices}; switch each on to renew it. See: gateway cert list")
         });
         let phone = (self.patients_paired > 0 && self.clinic.phone.is_none()).then(|| {
             "patients have no number to telephone for help: gateway clinic --phone NUMBER".to_owned()
@@ -430,33 +429,33 @@ impl Status {
     }
 }
 
-/// What is said when the disk is full in so many days.
+/// The low-disk-space warning, if `days` until the disk is full is below the threshold.
 fn short_of_room(days: u64) -> Option<String> {
     (days < SHORT_OF_ROOM).then(|| {
         format!(
-            "the disk is full in about {}; give it more room, or choose a shorter keep_vitals",
+            "the disk will be full in about {}; add space, or shorten keep_vitals",
             several(days, "day")
         )
     })
 }
 
-/// What a storage that does not work means, and what to do.
+/// The warning for full or failing storage, with its consequences and remedy.
 pub(crate) fn storage(health: StoreHealth, damaged: Option<&str>) -> Option<String> {
     let (what, todo) = match (health, damaged) {
         (StoreHealth::Ok, _) => return None,
-        (StoreHealth::Full, _) => ("IS FULL", "Free space; it goes on by itself"),
+        (StoreHealth::Full, _) => ("IS FULL", "Free space to resume storing"),
         (StoreHealth::Failing, Some(place)) => return Some(damage(place)),
-        (StoreHealth::Failing, None) => ("FAILS", "See to the disk"),
+        (StoreHealth::Failing, None) => ("FAILS", "Check the disk"),
     };
     Some(format!(
-        "STORAGE {what}: nothing new is stored; wearables keep their samples; alarms and emergencies go on. {todo}"
+        "STORAGE {what}: nothing new is stored; wearables keep their samples; alarms and alerts still work. {todo}"
     ))
 }
 
-/// What a damaged database means and what to do.
+/// The warning for a damaged database, with its consequences and remedy.
 fn damage(place: &str) -> String {
     format!(
-        "the database is DAMAGED ({place}), as a copy of a folder in use is. What cannot be stored, wearables keep. Stop the gateway and put a backup back"
+        "the database is DAMAGED ({place}), possibly from being copied while in use. Wearables keep unstored samples. Stop the gateway and restore a backup"
     )
 }
 
@@ -465,7 +464,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_are_told_two_weeks_before_the_disk_is_full() {
+    fn warns_two_weeks_before_the_disk_is_full() {
         assert!(short_of_room(13).is_some_and(|said| said.contains("13 days")));
         assert_eq!(short_of_room(14), None);
     }

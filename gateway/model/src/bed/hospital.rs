@@ -1,4 +1,4 @@
-//! What a hospital's device adds to a bed or a sample, in words: blood pressure, values of breath and blood, and the anomaly score.
+//! Formats the extra values of MQTT monitors: blood pressure, respiratory and laboratory values, and the anomaly score.
 
 use alarms::Sign;
 use protocol::vitals::KnownQuantity;
@@ -6,11 +6,11 @@ use protocol::vitals::KnownQuantity;
 use super::{Bed, Number};
 use crate::event::QuantityView;
 
-/// What the anomaly score is, and is not.
+/// The explanation shown with the anomaly score.
 pub const ABOUT_ANOMALY: &str =
     "how unusual the values are together, 0 to 1. It never replaces NEWS2 or an alarm.";
 
-/// What has no column on the ward.
+/// The quantities that have no column in the ward overview.
 const FURTHER: [KnownQuantity; 6] = [
     KnownQuantity::MEAN_PRESSURE,
     KnownQuantity::ETCO2,
@@ -20,7 +20,7 @@ const FURTHER: [KnownQuantity; 6] = [
     KnownQuantity::GLUCOSE,
 ];
 
-/// `120/80`, of quantities by their names.
+/// The blood pressure for display, such as `120/80`. `of` looks up a quantity by name.
 pub fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Number {
     let both = [KnownQuantity::SYSTOLIC, KnownQuantity::DIASTOLIC].map(|known| of(known.name));
     let values = both.map(|quantity| Some(quantity?.measured()?.value));
@@ -37,13 +37,13 @@ pub fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Number {
     }
 }
 
-/// `0.42`, likewise. With its decimals it never looks like NEWS2.
+/// The anomaly score for display, such as `0.42`. The decimals distinguish it from NEWS2.
 pub fn anomaly<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Option<String> {
     Some(format!("{:.2}", of(KnownQuantity::ANOMALY_SCORE.name)?.measured()?.value))
 }
 
 impl Bed<'_> {
-    /// Whether it ever came, however old it is now.
+    /// Whether the bed has a reading of this quantity, however old.
     pub fn has(&self, known: KnownQuantity) -> bool {
         self.patient.readings.iter().any(|reading| reading.quantity.name == known.name)
     }
@@ -54,12 +54,13 @@ impl Bed<'_> {
             || self.spot_pressure().is_some()
     }
 
-    /// Whether a hospital's device sends for it: each of its samples has a score, or says that it has none.
+    /// Whether the bed has an MQTT monitor, recognised by the anomaly score field in all of its samples.
     pub fn is_of_hospital(&self) -> bool {
         self.has(KnownQuantity::ANOMALY_SCORE)
     }
 
-    /// Other beds were entered by a person, who may go by ids on purpose.
+    /// Whether to prompt for the name of an MQTT monitor's patient. Staff admit other patients, and may omit names on
+    /// purpose.
     pub fn wants_name(&self) -> bool {
         self.patient.name.is_none() && self.is_of_hospital()
     }
@@ -75,7 +76,7 @@ impl Bed<'_> {
         anomaly(|name| self.quantity(name))
     }
 
-    /// `blood pressure 120/80 mmHg`, `EtCO2 38 mmHg`: all that is current beside the four numbers and the score.
+    /// The current values other than the four main signs and the score, such as `blood pressure 120/80 mmHg`.
     pub fn further(&self) -> Vec<String> {
         let pressure = self.pressure().value.map(|both| format!("blood pressure {both} mmHg"));
         let others = FURTHER.iter().filter_map(|known| self.quantity(known.name));

@@ -30,7 +30,7 @@ impl Bed<'_> {
         (!is_named).then(|| rhythm.to_string())
     }
 
-    /// Reduced monitoring, then spot readings, then the other prescribed limits.
+    /// The bed's notes: warnings of reduced monitoring, then spot readings, then other prescribed limits.
     pub fn notes(&self) -> Vec<String> {
         let ordinary = self.patient.monitoring.own_limits.iter().filter(|own| own.risk.is_none());
         let ordinary = ordinary.map(|own| format!("{} limits {}", own.sign.label(), own.range));
@@ -66,7 +66,7 @@ impl Bed<'_> {
         }
     }
 
-    /// `60/30`, and whether it is beyond its limits.
+    /// The last spot blood pressure, such as `60/30`, and whether it is outside its limits.
     pub fn spot_pressure(&self) -> Option<(String, bool)> {
         let all = &self.patient.monitoring.spot;
         let find = |sign| all.iter().find(|spot| spot.sign == sign).map(|spot| spot.value.round());
@@ -75,7 +75,7 @@ impl Bed<'_> {
         Some((format!("{}{lower}", find(Sign::Systolic)?), is_beyond))
     }
 
-    /// `BP 60/30! (5 min ago)`; those beyond their limits first.
+    /// The spot readings as text, such as `BP 60/30! (5 min ago)`. Readings outside their limits come first.
     fn spots(&self) -> impl Iterator<Item = String> {
         let all = &self.patient.monitoring.spot;
         let describe = |spot: &SpotView| {

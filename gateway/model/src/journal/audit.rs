@@ -1,11 +1,11 @@
-//! What the journal has of who read what, and of itself.
+//! Journal events about reads of patient data and about the journal itself.
 
 use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
 
-/// What somebody was shown.
+/// The kind of patient data that a user viewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Shown {
@@ -15,42 +15,42 @@ pub enum Shown {
     Vitals,
     /// Alarms, with their ECG.
     Alarms,
-    /// Emergencies and announcements that were sent to them, with their receipts.
+    /// The emergency alerts and announcements sent to the patient, with receipts.
     Alerts,
     /// The early warning score, with observations.
     Score,
-    /// Limits of alarms.
+    /// The patient's alarm limits.
     Limits,
-    /// Their part of a handover.
+    /// The patient's section of a shift handover.
     Handover,
-    /// Of no one patient: a list or screen of all beds that the person may see.
+    /// An overview of all beds to which the user has access.
     Ward,
-    /// Of no one patient: the stream of all samples.
+    /// The stream of all patients' samples.
     Samples,
 }
 
-/// What becomes of the journal itself.
+/// An event that concerns the journal itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum AuditStep {
-    /// Rows are in a file, and leave the disk.
+    /// Journal rows were archived to a file and deleted from the database.
     Archived {
-        /// From this one.
+        /// The first archived row.
         first: u64,
-        /// Up to this one.
+        /// The last archived row.
         last: u64,
-        /// By whom.
+        /// Who archived the rows.
         by: Actor,
     },
-    /// A patient's computer has shown a head that this gateway has signed, and that is not in its history.
+    /// A patient client presented a Merkle tree head that this gateway signed, but that contradicts its journal.
     Disputed {
-        /// Whose.
+        /// The patient whose client presented the tree head.
         patient: PatientId,
-        /// The head's size.
+        /// The number of rows that the tree head covers.
         rows: u64,
-        /// When it was signed, RFC 3339.
+        /// When the tree head was signed, in RFC 3339.
         signed: String,
-        /// Whether the gateway was restored since.
+        /// Whether the gateway has been restored since signing, which would explain the mismatch.
         restored: bool,
     },
 }

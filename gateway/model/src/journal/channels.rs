@@ -1,42 +1,42 @@
-//! What becomes of channels to people and programs. Addresses stay out of it.
+//! Journal events about notification channels. They never contain addresses.
 
 use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
 
-/// What became of a channel.
+/// A change to a notification channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum ChannelStep {
-    /// A code waits for a chat.
+    /// A code was issued for linking a chat.
     Offered {
-        /// Who made it.
+        /// Who issued the code.
         by: Actor,
     },
-    /// Alarms go there from now on.
+    /// The channel was added and now receives alarms.
     Added {
-        /// Whether with the names of patients.
+        /// Whether notifications include patients' names.
         names: bool,
-        /// By whom.
+        /// Who added the channel.
         by: Actor,
     },
-    /// They do not any more.
+    /// The channel was removed.
     Removed {
-        /// By whom.
+        /// Who removed the channel.
         by: Actor,
     },
-    /// Somebody sent a test message.
+    /// A test message was sent.
     Tested {
-        /// Whether the other side confirmed it.
+        /// Whether the channel's server confirmed the test message.
         confirmed: bool,
-        /// Who.
+        /// Who sent the test message.
         by: Actor,
     },
-    /// It confirms nothing.
+    /// The channel has stopped confirming notifications.
     Down {
-        /// Why, and what to do.
+        /// The cause of the failure and its remedy.
         trouble: String,
     },
-    /// It does again.
+    /// The channel has recovered.
     Works {},
 }

@@ -1,86 +1,86 @@
-//! What the journal has of conversations, and of who may see whom: numbers of messages, never their words.
+//! Journal events about conversations and access to patients. They contain message numbers, never message content.
 
 use serde::{Deserialize, Serialize};
 
-/// What becomes of a conversation. `message`, `first` and `last` are numbers of its messages.
+/// An event in a conversation. `message`, `first` and `last` are message numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum ConsultationStep {
-    /// Somebody has written.
+    /// A message was written.
     Written {
-        /// Which.
+        /// The message number.
         message: u64,
     },
-    /// Its author has taken one back.
+    /// A message was withdrawn by its author.
     Withdrawn {
-        /// Which.
+        /// The message number.
         message: u64,
     },
-    /// One of the clinic that a backup lacked has come back from the patient's computer.
+    /// A staff message that was missing from a restored backup was recovered from the patient client.
     Recovered {
-        /// Which it is now.
+        /// The message's new number.
         message: u64,
     },
-    /// The word of an emergency access is in it.
+    /// A notice of emergency access was added to the conversation.
     Notified {
-        /// Which.
+        /// The notice's message number.
         message: u64,
     },
-    /// They are on the patient's computer.
+    /// Messages were delivered to the patient client.
     Delivered {
-        /// Up to this one.
+        /// The last delivered message.
         last: u64,
     },
-    /// Somebody was shown them.
+    /// Messages were read.
     Read {
-        /// From this one; absent: all that the patient had not read.
+        /// The first message read; absent if the patient read all of their unread messages.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         first: Option<u64>,
-        /// Up to this one.
+        /// The last message read.
         last: u64,
     },
-    /// All of a file has come.
+    /// An attachment was received in full.
     FileCame {
-        /// Whose.
+        /// The message that the attachment belongs to.
         message: u64,
-        /// Whether it is what its message says; if not, it was deleted.
+        /// Whether the file matches its description in the message. If not, it was deleted.
         is_good: bool,
     },
-    /// Somebody was given a file.
+    /// An attachment was opened.
     FileOpened {
-        /// Whose.
+        /// The message that the attachment belongs to.
         message: u64,
     },
-    /// What the patient has written needs no answer.
+    /// The patient's messages were marked as needing no reply.
     NeedsNoAnswer {},
 }
 
-/// What becomes of who may see a patient.
+/// A change or denial of access to a patient.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum AccessStep {
-    /// Somebody was given the patient.
+    /// Access to the patient was granted.
     Granted {
-        /// Who.
+        /// The staff member or token that gained access.
         who: String,
     },
-    /// They have them no more.
+    /// Access to the patient was revoked.
     Revoked {
-        /// Who.
+        /// The staff member or token that lost access.
         who: String,
     },
-    /// The patient is the whole ward's again.
+    /// All ward staff have access to the patient again.
     Opened {},
-    /// Somebody has taken access in an emergency.
+    /// A staff member used emergency access.
     Emergency {
-        /// Why.
+        /// The reason that the staff member gave.
         reason: String,
-        /// Until when, RFC 3339.
+        /// When the emergency access expires, in RFC 3339.
         until: String,
     },
-    /// Somebody asked for something of the conversation, or to change who has access, and may not.
+    /// A request concerning the patient's conversation, record or care team was denied.
     Refused {
-        /// The request, such as `messages` or `grant_access`.
+        /// The denied operation, such as `messages` or `grant_access`.
         verb: String,
     },
 }

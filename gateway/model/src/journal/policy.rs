@@ -8,7 +8,7 @@ use super::{AccessStep, AuditStep, ChannelStep, ConsultationStep, JournalEvent, 
 enum Subject<'a> {
     NoPatient,
     Patient(&'a PatientId),
-    /// The patient's own audit log has it too, in full, so it must not mention another patient.
+    /// The event also appears in full in the patient's own audit log, so it must not mention another patient.
     Disclosed(&'a PatientId),
 }
 
@@ -24,7 +24,7 @@ enum Audience {
 /// When the change must reach the backup.
 #[derive(PartialEq)]
 enum Backup {
-    /// Losing it would change who can connect, who is called, or what staff and patients rely on.
+    /// Immediately, because losing the change would affect who can connect, who is called, or what people rely on.
     Now,
     Periodic,
 }
@@ -150,7 +150,7 @@ impl JournalEvent {
         }
     }
 
-    /// The patient whom it concerns.
+    /// The patient whom the event concerns.
     pub fn patient(&self) -> Option<&PatientId> {
         match self.policy().0 {
             Subject::NoPatient => None,
@@ -158,12 +158,12 @@ impl JournalEvent {
         }
     }
 
-    /// The patient whose audit log has it. That is decided when the row is written.
+    /// The patient whose audit log includes the event. This is decided when the row is written.
     pub fn shown_to(&self) -> Option<&PatientId> {
         if let Subject::Disclosed(patient) = self.policy().0 { Some(patient) } else { None }
     }
 
-    /// Whether the console lists it.
+    /// Whether the console lists the event.
     pub fn is_for_ward(&self) -> bool {
         self.policy().1 >= Audience::Console
     }
@@ -172,7 +172,7 @@ impl JournalEvent {
         self.policy().1 == Audience::Nurses
     }
 
-    /// Whether it starts a backup at once.
+    /// Whether the event triggers an immediate backup.
     pub fn needs_backup_now(&self) -> bool {
         self.policy().2 == Backup::Now
     }

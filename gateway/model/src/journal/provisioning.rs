@@ -1,52 +1,52 @@
-//! The steps of a provisioning, as the journal keeps them and the view `provisioning_events` shows them.
+//! Provisioning steps, as stored in the journal and shown by the SQL view `provisioning_events`.
 
 use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
 
-/// Which step.
+/// A step in provisioning a device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProvisioningStep {
-    /// A technician began.
+    /// A technician started provisioning.
     ProvisioningModeEntered,
     /// A code that a device generated was scanned or typed.
     PairingCodeGenerated,
-    /// The device proved it.
+    /// The device proved that it knows the pairing code.
     PairingCodeValidated,
-    /// It found its configuration good.
+    /// The device received and validated its configuration.
     ConfigurationReceived,
-    /// It kept it.
+    /// The device stored its configuration.
     ConfigurationApplied,
-    /// It logged in with it, or could not.
+    /// The device tried to log in with its new configuration.
     ConnectionTested,
-    /// It is provisioned.
+    /// Provisioning completed successfully.
     ProvisioningCompleted,
-    /// It failed, was refused, or was called off.
+    /// Provisioning failed, was refused or was cancelled.
     ProvisioningFailed,
-    /// A technician confirmed that a device is provisioned again.
+    /// A technician confirmed the re-provisioning of a device.
     ReprovisioningStarted,
 }
 
-/// One step.
+/// The journal record of one provisioning step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provisioning {
-    /// Which.
+    /// The step that was reached.
     pub step: ProvisioningStep,
     /// The device's id; empty while that is not known.
     pub device: String,
-    /// A hash of the code under a key that is never written down: it tells which steps belong together, and tests no guess.
+    /// A keyed hash of the pairing code, which correlates steps. The key is never stored, so guesses cannot be tested.
     pub code_hash: Option<String>,
-    /// Names the configuration.
+    /// A hash that identifies the device's configuration.
     pub configuration_hash: Option<String>,
     /// Why the step failed, if it did.
     pub error: Option<String>,
-    /// Who asked; null: the device did it by itself.
+    /// Who requested the step; null if the device acted on its own.
     pub by: Option<Actor>,
 }
 
 impl Provisioning {
-    /// A step of which nothing else is known.
+    /// Creates a record with only the step and the actor.
     #[must_use]
     pub const fn new(step: ProvisioningStep, by: Option<Actor>) -> Self {
         Self { step, device: String::new(), code_hash: None, configuration_hash: None, error: None, by }

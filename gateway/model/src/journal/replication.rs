@@ -1,30 +1,30 @@
-//! What becomes of the second machine.
+//! Journal events about the replica.
 
 use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
 
-/// What became of the second machine.
+/// A change in the replica's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum SecondStep {
-    /// It gets all records from now on.
+    /// A replica was added, and now receives all records.
     Added {
-        /// Where it is called.
+        /// The replica's network address.
         address: String,
-        /// By whom.
+        /// Who added the replica.
         by: Actor,
     },
-    /// It does not any more.
+    /// The replica was removed.
     Removed {
-        /// By whom.
+        /// Who removed the replica.
         by: Actor,
     },
-    /// What is acknowledged from now on is on this machine alone.
+    /// The replica is lagging, so newly acknowledged writes exist only on the primary.
     Behind {
-        /// Why.
+        /// Why the replica is lagging.
         reason: String,
     },
-    /// It has all that was acknowledged.
+    /// The replica is in sync: it has every acknowledged write.
     InStep {},
 }

@@ -1,4 +1,4 @@
-//! What becomes of something that takes several steps: a stay, a pairing, the staff, the backup.
+//! Subtypes of the journal events for patient stays, pairing, staff, backups and device keys.
 
 use protocol::id::{ClientId, KeyId, PatientId};
 use serde::{Deserialize, Serialize};
@@ -6,104 +6,104 @@ use serde::{Deserialize, Serialize};
 use super::text;
 use crate::actor::{Actor, Role};
 
-/// How a heart is, where that is news.
+/// A change in a patient's heartbeat, as earlier versions recorded it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Heart {
-    /// It does not beat.
+    /// The heartbeat stopped.
     Stopped,
-    /// It beats again.
+    /// The heartbeat returned.
     Beats,
-    /// Nobody knows any more: the patient is on standby, has left, or has no wearable.
+    /// The heart is no longer monitored: the patient is on standby, was discharged or has no wearable.
     Unwatched,
 }
 
-/// What becomes of a patient's stay.
+/// A change to a patient's stay.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum Stay {
-    /// Entered, or admitted again.
+    /// The patient was admitted or readmitted.
     Admitted {},
-    /// Something about them was changed.
+    /// The patient's details were edited.
     Edited {},
-    /// They have another room or bed.
+    /// The patient moved to another room or bed.
     Moved {},
-    /// Nobody needs to watch over them for a while.
+    /// The patient was put on standby, which pauses monitoring.
     Standby {
-        /// Until then, RFC 3339.
+        /// When the standby ends, in RFC 3339.
         until: String,
     },
-    /// Somebody does again.
+    /// Monitoring resumed after a standby.
     Watched {},
-    /// They left.
+    /// The patient was discharged.
     Discharged {},
 }
 
-/// What becomes of a member of the staff, or of a token.
+/// A change to a staff account or an access token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum StaffStep {
-    /// They work here from now on, or again.
+    /// A staff member was added or reinstated.
     Added {
-        /// As what.
+        /// The staff member's role.
         role: Role,
     },
-    /// They have another PIN.
+    /// The staff member's PIN was changed.
     PinChanged {},
-    /// After wrong PINs nobody logs in under their name for a while from where those came.
+    /// After too many wrong PINs, sign-in to this account is temporarily blocked from the source of those attempts.
     Locked {},
-    /// They do not work here any more.
+    /// The staff member was removed.
     Removed {},
-    /// Whoever has this token may ask.
+    /// An access token was created.
     TokenMade {
-        /// As what.
+        /// The token's role.
         role: Role,
-        /// Until then, RFC 3339.
+        /// When the token expires, in RFC 3339.
         expires: String,
     },
-    /// It is worth nothing any more.
+    /// An access token was revoked.
     TokenRevoked {},
 }
 
-/// How far a pairing is.
+/// A step in pairing or revoking a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum Step {
-    /// A code waits for a client.
+    /// A pairing code was issued.
     Offered {
-        /// Who offered it.
+        /// Who issued the code.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<Actor>,
-        /// The network that a wearable is given with it.
+        /// The Wi-Fi network that the wearable receives when it pairs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         network: Option<String>,
     },
-    /// The code is good for nothing any more.
+    /// The pairing code was cancelled.
     Cancelled {
-        /// Who called it off.
+        /// Who cancelled the code.
         by: Actor,
     },
-    /// A client has taken it.
+    /// A client paired using the code.
     Enrolled {
-        /// Its id.
+        /// The client's id.
         #[serde(default, with = "text::option", skip_serializing_if = "Option::is_none")]
         client: Option<ClientId>,
-        /// The fingerprint of its key.
+        /// The fingerprint of the client's key.
         #[serde(default, with = "text::option", skip_serializing_if = "Option::is_none")]
         key: Option<KeyId>,
-        /// The address that it came from.
+        /// The client's network address.
         #[serde(default)]
         source: String,
     },
-    /// The client may not log in any more.
+    /// The client was revoked and can no longer log in.
     Revoked {
-        /// Its id.
+        /// The client's id.
         #[serde(default, with = "text::option", skip_serializing_if = "Option::is_none")]
         client: Option<ClientId>,
-        /// Who took that back.
+        /// Who revoked the client.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<Actor>,
-        /// Whether they said that it is lost.
+        /// Whether the client was reported lost.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         lost: bool,
     },
@@ -113,85 +113,85 @@ pub enum Step {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum BackupStep {
-    /// Somebody chose where it lies.
+    /// The backup location was set.
     SetUp {
-        /// The folder that its folder is in.
+        /// The parent directory of the backup.
         folder: String,
-        /// Who.
+        /// Who set the location.
         by: Actor,
     },
-    /// Nothing can be copied.
+    /// Backups are failing.
     Fails {
-        /// Why, and what to do.
+        /// The cause of the failure and its remedy.
         reason: String,
     },
-    /// It goes on.
+    /// Backups are working again.
     Works {},
-    /// All of it was read, and something was damaged.
+    /// A full verification found damage in the backup.
     Damaged {
-        /// What, and what to do.
+        /// The damage found and its remedy.
         found: String,
     },
-    /// Somebody saw the recovery key.
+    /// The recovery key was displayed.
     KeyShown {
-        /// Who.
+        /// Who viewed the key.
         by: Actor,
     },
-    /// Somebody made another recovery key, and saw it.
+    /// A new recovery key was created and displayed.
     KeyMade {
-        /// Who.
+        /// Who created the key.
         by: Actor,
     },
 }
 
-/// What became of an old device.
+/// A change to a legacy device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum LegacyStep {
-    /// Its key was taken, or another one.
+    /// The device's key was imported or replaced.
     Imported {
-        /// By whom.
+        /// Who imported the key.
         by: Actor,
     },
-    /// It sends, and is nobody's.
+    /// The device is sending, but is not assigned to a patient.
     Waiting {
-        /// From which address.
+        /// The device's network address.
         source: String,
     },
-    /// It is a patient's.
+    /// The device was assigned to a patient.
     Assigned {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
-        /// By whom.
+        /// Who assigned the device.
         by: Actor,
     },
-    /// Its key is forgotten.
+    /// The device's key was deleted.
     Removed {
-        /// By whom.
+        /// Who deleted the key.
         by: Actor,
     },
 }
 
-/// What became of the key of a hospital's device.
+/// An operation on an MQTT monitor's key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum KeyStep {
-    /// It was made here.
+    /// The gateway generated the key.
     Provisioned {},
-    /// It was taken from a file.
+    /// The key was imported from a file.
     Imported {},
-    /// It is another one.
+    /// The key was rotated.
     Rotated {
-        /// For how many seconds the one before is taken.
+        /// The grace period during which the previous key is still accepted, in seconds.
         grace_s: u64,
     },
-    /// It opens nothing any more.
+    /// The key was revoked.
     Revoked {},
-    /// Somebody was given it.
+    /// The key was exported.
     Exported {},
-    /// What it opens is a patient's.
+    /// The monitor that uses the key was assigned to a patient.
     Assigned {
-        /// Whose.
+        /// The patient's id.
         patient: PatientId,
     },
 }

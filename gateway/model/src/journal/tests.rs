@@ -1,4 +1,4 @@
-//! What happened, as it is kept and said: each kind survives its way to the disk, and has a sentence.
+//! Tests that every kind of journal event survives serialisation and has a message.
 
 use alarms::Standing;
 use protocol::id::KeyId;
@@ -11,7 +11,7 @@ use crate::{
     view::{EntryView, Row},
 };
 
-/// One of each.
+/// An example of each kind of journal event.
 fn all() -> Vec<JournalEvent> {
     let by = Actor::program("a test");
     let device = DeviceId::from_bytes([7; 16]);
@@ -237,7 +237,7 @@ fn released_journal_rows_decode_and_keep_every_field() {
 }
 
 #[test]
-fn every_happening_comes_back_from_the_journal_from_a_stream_and_from_an_event_line() {
+fn events_round_trip_in_every_serialised_form() {
     for happening in all() {
         let entry = EntryView { n: 9, time: "then".into(), happening: happening.clone() };
         let line = serde_json::to_string(&entry).unwrap();
@@ -254,7 +254,7 @@ fn every_happening_comes_back_from_the_journal_from_a_stream_and_from_an_event_l
 }
 
 #[test]
-fn nurses_read_of_an_alert_what_kind_it_was_and_who_sent_it() {
+fn alert_message_for_nurses_names_kind_and_sender() {
     let mut alert = all().into_iter().find(|one| matches!(one, JournalEvent::Alert { .. })).unwrap();
     if let JournalEvent::Alert { cancels, kind, by, .. } = &mut alert {
         (*cancels, *kind, *by) = (None, Some(crate::view::AlertKind::Emergency), Some(Actor::program("Ann")));
@@ -263,7 +263,7 @@ fn nurses_read_of_an_alert_what_kind_it_was_and_who_sent_it() {
 }
 
 #[test]
-fn nurses_are_told_of_care_and_not_of_machines() {
+fn nurses_see_care_events_but_not_technical_ones() {
     let talk = [ConsultationStep::Written { message: 1 }, ConsultationStep::Delivered { last: 1 }]
         .map(|step| JournalEvent::Consultation { patient: "P001".parse().unwrap(), step, by: None });
     let told: Vec<String> =
@@ -275,7 +275,7 @@ fn nurses_are_told_of_care_and_not_of_machines() {
     }
 }
 
-/// The store's searches find a patient's rows by that field.
+/// The store's searches find a patient's rows by the JSON field `patient`.
 #[test]
 fn declared_patient_is_the_stored_patient_field() {
     for event in all() {

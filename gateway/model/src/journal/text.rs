@@ -1,4 +1,4 @@
-//! Values that are written as people write them.
+//! Serde adapters that store a value as its `Display` string and parse it with `FromStr`.
 
 use std::{fmt::Display, str::FromStr};
 

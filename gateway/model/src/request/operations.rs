@@ -35,7 +35,7 @@ operations! {
     }
     /// Lists the patients' records.
     People {
-        /// Also who was.
+        /// Include discharged patients.
         #[serde(default)]
         all: bool,
     } -> Vec<view::PersonView> {
@@ -48,9 +48,9 @@ operations! {
     }
     /// Admits a patient, or readmits a discharged one.
     Admit {
-        /// The id; absent: the next free one.
+        /// The patient's id. Defaults to the next free id.
         patient: Option<String>,
-        /// What is known of them.
+        /// The patient's details.
         person: Details,
     } -> view::PersonView {
         permission: Permission::Admit, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
@@ -59,7 +59,7 @@ operations! {
     /// Changes a patient's record.
     EditPatient {
         patient: String,
-        /// What is to be changed; an empty text takes it away.
+        /// The details to change. An empty string clears a field.
         person: Details,
     } -> view::PersonView {
         permission: Permission::Admit, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
@@ -68,7 +68,7 @@ operations! {
     /// Pauses or resumes a patient's monitoring.
     Standby {
         patient: String,
-        /// Until when nobody needs to watch over them, in milliseconds since 1970; absent: from now on somebody does.
+        /// When the standby ends, in milliseconds since 1970. Omit it to resume monitoring now.
         until_ms: Option<u64>,
     } -> view::PersonView {
         permission: Permission::Unwatch, scope: Patient(patient), audit: Handler, exposure: Browser,
@@ -81,9 +81,9 @@ operations! {
     }
     /// Returns or changes the clinic's name and telephone number.
     Clinic {
-        /// Its name; an empty text takes it away.
+        /// The clinic's new name. An empty string clears it.
         name: Option<String>,
-        /// Its telephone number; the same.
+        /// The clinic's new telephone number. An empty string clears it.
         phone: Option<String>,
     } -> view::ClinicView {
         permission: if name.is_none() && phone.is_none() { Permission::See } else { Permission::Staff }, scope: Ward,
@@ -95,13 +95,13 @@ operations! {
     }
     /// Adds a staff member. The response includes a generated PIN.
     AddStaff {
-        /// What people call them.
+        /// The staff member's name.
         name: String,
-        /// `nurse`, `doctor`, `technician` or `administrator`.
+        /// The role: `nurse`, `doctor`, `technician` or `administrator`.
         role: String,
-        /// Their PIN; absent: one is made up.
+        /// The staff member's PIN. If omitted, one is generated.
         pin: Option<String>,
-        /// Whether it is the one who had this name before.
+        /// Reinstate the former staff member who had this name.
         #[serde(default)]
         again: bool,
     } -> view::MemberView {
@@ -116,7 +116,7 @@ operations! {
     /// Changes a PIN. The response includes a generated PIN.
     ChangePin {
         name: String,
-        /// The new one; absent: one is made up.
+        /// The new PIN. If omitted, one is generated.
         pin: Option<String>,
     } -> view::MemberView {
         permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser,
@@ -124,11 +124,12 @@ operations! {
     }
     /// Puts a staff member on or off duty.
     Duty {
-        /// Who comes or goes.
+        /// The staff member's name.
         name: String,
-        /// Whether they are on duty from now on.
+        /// True to go on duty, false to go off duty.
         on: bool,
-        /// For whom alone; absent: for the whole ward, and who goes, for nobody any more.
+        /// The patient that the duty covers. If omitted, going on duty covers the ward, and going off duty ends all
+        /// duties.
         patient: Option<String>,
     } -> view::DutyView {
         permission: Permission::Duty, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
@@ -179,11 +180,11 @@ operations! {
     }
     /// Creates an access token. Its secret is returned only once.
     CreateToken {
-        /// What it may do: as in `AddStaff`, or `scorer` for `POST /predict` alone.
+        /// The token's role: a staff role, or `scorer` for access to `POST /predict` only.
         role: String,
-        /// For how long it works, in milliseconds.
+        /// How long the token is valid, in milliseconds.
         valid_ms: u64,
-        /// What it is for.
+        /// A description of the token's purpose.
         label: Option<String>,
     } -> view::TokenView {
         permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser,
@@ -196,13 +197,14 @@ operations! {
     /// Summarises a patient's vital signs over a period.
     Trend {
         patient: String,
-        /// Since when, in milliseconds since 1970.
+        /// The start of the period, in milliseconds since 1970.
         since_ms: u64,
-        /// Until when.
+        /// The end of the period, in milliseconds since 1970.
         until_ms: u64,
-        /// How much time a point stands for, in milliseconds.
+        /// The interval that each point covers, in milliseconds.
         step_ms: u64,
-        /// The ward's screen draws it beside all beds, and nobody has opened this one. Counts only for the owner, and for an hour at most.
+        /// Audit the request as a view of the ward overview, not of this patient. Applies only to the owner, and to at
+        /// most the last hour of data.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         overview: bool,
     } -> view::TrendView {
@@ -220,9 +222,9 @@ operations! {
     }
     /// Lists the open alarms, most urgent first, or past alarms.
     Alarms {
-        /// Instead so many of all that there ever were, newest first.
+        /// Return this many alarms from the history instead, newest first.
         past: Option<u32>,
-        /// Of these only those of a patient.
+        /// Restrict the history to this patient.
         patient: Option<String>,
     } -> Vec<view::AlarmView> {
         permission: Permission::See, scope: Scope::of(patient.as_deref()),
@@ -236,16 +238,16 @@ operations! {
     /// Accepts an alarm.
     TakeAlarm {
         alarm: u64,
-        /// Who, if it is somebody who is asked now; absent: who sends this.
+        /// The staff member who accepts, who must be one that the alarm is calling. Defaults to the caller.
         name: Option<String>,
     } -> view::AlarmView {
         permission: Permission::Alarms, scope: Scope::Alarm(*alarm), audit: Handler,
         exposure: if name.is_some() { Unattended } else { Browser }, example: { "alarm": 9 },
     }
-    /// Passes an alarm to the next person.
+    /// Escalates an alarm to the next person.
     PassAlarm {
         alarm: u64,
-        /// As in `TakeAlarm`.
+        /// The staff member who escalates, who must be one that the alarm is calling. Defaults to the caller.
         name: Option<String>,
     } -> view::AlarmView {
         permission: Permission::Alarms, scope: Scope::Alarm(*alarm), audit: Handler,
@@ -253,7 +255,7 @@ operations! {
     }
     /// Silences alarm sounds, and returns for how many milliseconds.
     Silence {
-        /// For how long somebody wants none; at most two minutes. 0: from now on there is sound.
+        /// How long to silence alarms, in milliseconds; at most two minutes. 0 ends the silence.
         time_ms: u64,
     } -> u64 {
         permission: Permission::Alarms, scope: Ward, audit: Handler, exposure: Unattended,
@@ -262,9 +264,9 @@ operations! {
     /// Returns or changes a patient's alarm limits.
     Limits {
         patient: String,
-        /// Begin with these rules, and without limits of the patient's own.
+        /// Reset the limits to this profile, removing the patient's overrides.
         profile: Option<Profile>,
-        /// Limits of the patient's own; of one sign null: as the rules say.
+        /// Patient-specific limits by sign. Null restores a sign's default.
         #[serde(default)]
         #[schema(value_type = Option<BTreeMap<String, String>>)]
         own: Option<BTreeMap<Sign, Option<Range>>>,
@@ -277,9 +279,9 @@ operations! {
     /// Returns the limits and risks that a change would give, without making it.
     PreviewLimits {
         patient: String,
-        /// As in `Limits`.
+        /// The profile to preview, which removes the patient's overrides.
         profile: Option<Profile>,
-        /// As in `Limits`.
+        /// The patient-specific limits to preview, by sign. Null restores a sign's default.
         #[serde(default)]
         #[schema(value_type = BTreeMap<String, String>)]
         own: BTreeMap<Sign, Option<Range>>,
@@ -306,7 +308,7 @@ operations! {
     /// Prescribes the SpO2 scale for NEWS2.
     OxygenScale {
         patient: String,
-        /// 1, or 2 for who should have 88 to 92 %.
+        /// The SpO2 scale: 1, or 2 for a target saturation of 88 to 92 %.
         scale: u8,
     } -> view::News2View {
         permission: Permission::Order, scope: Patient(patient), audit: Handler, exposure: Browser,
@@ -314,14 +316,14 @@ operations! {
     }
     /// Backtests other limits on stored samples.
     Rehearse {
-        /// Whose; absent: all patients'.
+        /// The patients to backtest. Defaults to all.
         #[serde(default)]
         patients: Vec<String>,
-        /// Since when, in milliseconds since 1970; at most 31 days.
+        /// The start of the period, in milliseconds since 1970; at most 31 days ago.
         since_ms: u64,
-        /// As in `Limits`.
+        /// The profile to backtest, which removes the patients' overrides.
         profile: Option<Profile>,
-        /// As in `Limits`.
+        /// The limits to backtest, by sign. Null restores a sign's default.
         #[serde(default)]
         #[schema(value_type = BTreeMap<String, String>)]
         own: BTreeMap<Sign, Option<Range>>,
@@ -335,7 +337,7 @@ operations! {
     }
     /// Returns or changes the escalation times.
     AlarmTimes {
-        /// After which times alarms go on from now on.
+        /// The new escalation times.
         times: Option<Times>,
     } -> Times {
         permission: if times.is_none() { Permission::See } else { Permission::Limits }, scope: Ward, audit: Handler,
@@ -353,7 +355,7 @@ operations! {
     /// Marks a sign as not monitored until a device measures it again. Returns all such signs.
     Unmonitor {
         patient: String,
-        /// The sign, named as in `Limits`.
+        /// The vital sign to stop monitoring, such as `heart_rate`.
         #[schema(value_type = String)]
         sign: Sign,
     } -> Vec<Sign> {
@@ -362,7 +364,7 @@ operations! {
     }
     /// Lists alerts, newest first.
     Alerts {
-        /// How many at most.
+        /// The maximum number of alerts to return.
         limit: u32,
     } -> Vec<view::AlertReport> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "limit": 1 },
@@ -373,14 +375,14 @@ operations! {
     }
     /// Returns the file that proves who received an alert or drill.
     Proof {
-        /// Its id, or the beginning of it.
+        /// The alert's id, or a prefix of it.
         alert: String,
     } -> String {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "alert": "0190" },
     }
-    /// Tests whether an emergency would arrive. Patients see nothing.
+    /// Sends a test broadcast to check that emergency alerts arrive. Patients see nothing.
     Drill {
-        /// Longest wait for answers.
+        /// How long to wait for receipts, in milliseconds.
         wait_ms: u64,
     } -> view::DrillView {
         permission: Permission::Alert, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
@@ -388,14 +390,14 @@ operations! {
     }
     /// Lists rejected connections, newest first.
     Refusals {
-        /// How many at most.
+        /// The maximum number of entries to return.
         limit: usize,
     } -> Vec<view::RefusalView> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "limit": 1 },
     }
     /// Lists the open pairing codes.
     Offers {
-        /// Only this patient's.
+        /// Return only this patient's codes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         patient: Option<String>,
     } -> Vec<view::OfferView> {
@@ -408,16 +410,17 @@ operations! {
     }
     /// Opens a pairing code.
     Pair {
-        /// `patient` or `wearable`.
+        /// The kind of client: `patient` or `wearable`.
         kind: String,
         patient: String,
-        /// Take the place of the patient's present computer.
+        /// Replace the patient's currently paired computer.
         replace: bool,
         /// The code that a device shows.
         code: Option<String>,
-        /// Name and passphrase of the network that a wearable is given.
+        /// The name and passphrase of the Wi-Fi network for a wearable.
         network: Option<(String, String)>,
-        /// For how long the code works, in milliseconds; absent: 10 minutes. Earlier gateways know nothing of it.
+        /// How long the code is valid, in milliseconds; 10 minutes by default. Earlier gateways do not support this
+        /// field.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         valid_ms: Option<u64>,
     } -> view::OfferView {
@@ -434,7 +437,7 @@ operations! {
     }
     /// Starts a provisioning job.
     ProvisionStart {
-        /// Whose it will be.
+        /// The patient and Wi-Fi network to assign to the device.
         #[serde(default)]
         assignment: Assignment,
     } -> view::JobView {
@@ -443,9 +446,9 @@ operations! {
     }
     /// Provisions the device that shows a QR code.
     ProvisionScan {
-        /// What the QR code says.
+        /// The text of the QR code.
         text: String,
-        /// Start in the same step.
+        /// Also start the provisioning job, with this assignment.
         start: Option<Assignment>,
     } -> view::JobView {
         permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
@@ -454,11 +457,11 @@ operations! {
     /// Provisions a device from three fields of its QR code; for a new bed unless a job was started.
     #[serde(rename_all = "camelCase")]
     ProvisionPair {
-        /// As in the QR code.
+        /// The device id from the QR code.
         device_id: String,
-        /// As in the QR code.
+        /// The pairing code from the QR code.
         pairing_code: String,
-        /// As in the QR code.
+        /// The pairing token from the QR code.
         pairing_token: String,
     } -> view::JobView {
         permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
@@ -466,13 +469,13 @@ operations! {
     }
     /// Provisions a device from a typed code.
     ProvisionEnter {
-        /// The code, or the text of an earlier QR code with it, whose address and key count.
+        /// The pairing code, or the text of an earlier QR code that contains it, whose address and key are then used.
         code: String,
-        /// Where the device listens; absent: the network is asked.
+        /// The device's network address. If omitted, the gateway searches the network.
         address: Option<String>,
-        /// The only serial that is taken.
+        /// Accept only the device with this serial number.
         serial: Option<String>,
-        /// Start in the same step.
+        /// Also start the provisioning job, with this assignment.
         start: Option<Assignment>,
     } -> view::JobView {
         permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
@@ -494,12 +497,12 @@ operations! {
     }
     /// Starts a provisioning job for a paired device.
     Reprovision {
-        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        /// A wearable's name or UUID prefix, or a patient's id for their computer.
         device: String,
-        /// Whose it will be.
+        /// The patient and Wi-Fi network to assign to the device.
         #[serde(default)]
         assignment: Assignment,
-        /// Without it nothing is done, and the refusal `unconfirmed` says what would be.
+        /// Must be true to proceed. Otherwise the error `unconfirmed` describes what would happen.
         #[serde(default)]
         confirmed: bool,
     } -> view::JobView {
@@ -508,9 +511,9 @@ operations! {
     }
     /// Revokes a device and its certificates.
     ProvisionReset {
-        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        /// A wearable's name or UUID prefix, or a patient's id for their computer.
         device: String,
-        /// Without it nothing is done, and the refusal `unconfirmed` says what would be.
+        /// Must be true to proceed. Otherwise the error `unconfirmed` describes what would happen.
         #[serde(default)]
         confirmed: bool,
     } -> view::ResetView {
@@ -519,9 +522,9 @@ operations! {
     }
     /// Revokes a device and erases its data.
     FactoryReset {
-        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        /// A wearable's name or UUID prefix, or a patient's id for their computer.
         device: String,
-        /// Without it nothing is done, and the refusal `unconfirmed` says what would be.
+        /// Must be true to proceed. Otherwise the error `unconfirmed` describes what would happen.
         #[serde(default)]
         confirmed: bool,
     } -> view::ResetView {
@@ -530,9 +533,9 @@ operations! {
     }
     /// Imports a manufacturer's manifest.
     ImportManifest {
-        /// The text of the file.
+        /// The contents of the manifest file.
         manifest: String,
-        /// The maker's public key, in hexadecimal.
+        /// The manufacturer's public key, in hexadecimal.
         key: Option<String>,
     } -> view::ManifestView {
         permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "manifest": "" },
@@ -543,16 +546,16 @@ operations! {
     }
     /// Imports keys of legacy devices.
     LegacyImport {
-        /// The text of a file of keys.
+        /// The contents of the key file.
         keys: String,
     } -> view::ImportView {
         permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "keys": "" },
     }
     /// Assigns a legacy device to a patient.
     LegacyAssign {
-        /// An old device that is nobody's.
+        /// The name of an unassigned legacy device.
         name: String,
-        /// Who wears it from now on.
+        /// The patient who will wear the device.
         patient: String,
     } -> view::LegacyDeviceView {
         permission: Permission::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
@@ -614,7 +617,7 @@ operations! {
     }
     /// Renews a device's certificate.
     RotateCertificate {
-        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        /// A wearable's name or UUID prefix, or a patient's id for their computer.
         device: String,
     } -> view::CertificateView {
         permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
@@ -622,11 +625,11 @@ operations! {
     }
     /// Sets a wearable's sampling and upload intervals.
     Settings {
-        /// The wearable, by name or start of UUID.
+        /// The wearable's name or UUID prefix.
         name: String,
-        /// How often it shall measure, in milliseconds.
+        /// The sampling interval in milliseconds.
         sample_ms: u32,
-        /// How often it shall send, in milliseconds.
+        /// The upload interval in milliseconds.
         upload_ms: u32,
     } -> view::SettingsView {
         permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser,
@@ -634,18 +637,18 @@ operations! {
     }
     /// Sets wearables' clocks to the gateway's time.
     SetClock {
-        /// The wearable, by name or start of UUID; absent: all that have no time.
+        /// The wearable's name or UUID prefix. Defaults to all wearables whose clock is not set.
         name: Option<String>,
     } -> Vec<view::ClockSet> {
         permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "name": "W" },
     }
     /// Requests a live waveform. Its samples arrive as events.
     Waveform {
-        /// The wearable, by name or start of UUID.
+        /// The wearable's name or UUID prefix.
         name: String,
-        /// The signal, by name.
+        /// The signal's name, such as `ecg`.
         signal: String,
-        /// For how long; 0: stop.
+        /// How long to stream the waveform; 0 stops it.
         seconds: u16,
     } -> view::WaveformAsked {
         permission: Permission::See, scope: Scope::Client { kind: "wearable", name }, audit: Handler,
@@ -653,11 +656,11 @@ operations! {
     }
     /// Publishes a firmware image.
     PublishFirmware {
-        /// Header and body, in hexadecimal.
+        /// The image's header and body, in hexadecimal.
         image: String,
-        /// The maker's public key, in hexadecimal.
+        /// The manufacturer's public key, in hexadecimal.
         key: Option<String>,
-        /// The wearables to try it on, by name or start of UUID; absent: it is for all.
+        /// The wearables for a trial rollout, by name or UUID prefix. Defaults to all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         only: Vec<String>,
     } -> view::ImageView {
@@ -679,17 +682,17 @@ operations! {
     }
     /// Sends an emergency or announcement, and waits for receipts.
     Alert {
-        /// What people will read.
+        /// The text shown to patients.
         text: String,
-        /// Patients; absent: the whole ward.
+        /// The ids of the recipients. Defaults to the whole ward.
         to: Option<Vec<String>>,
-        /// Longest wait for receipts.
+        /// How long to wait for receipts, in milliseconds.
         wait_ms: u64,
-        /// How long it matters.
+        /// The time until the alert expires, in milliseconds.
         expires_ms: u64,
-        /// The alert that it calls off.
+        /// The id of an earlier alert to cancel.
         cancels: Option<String>,
-        /// Whether it is a message and no emergency.
+        /// Send an announcement instead of an emergency alert.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         message: bool,
     } -> view::AlertReport {
@@ -703,9 +706,9 @@ operations! {
     /// Returns messages of a conversation and marks them as read.
     Messages {
         patient: String,
-        /// How many at most, up to 200: the last ones.
+        /// The number of most recent messages to return, up to 200.
         last: u32,
-        /// Only those before this number.
+        /// Return only messages before this message number.
         before: Option<u64>,
     } -> view::ConversationView {
         permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Polled,
@@ -714,13 +717,13 @@ operations! {
     /// Sends a message to a patient.
     Message {
         patient: String,
-        /// What they will read.
+        /// The text of the message.
         text: String,
-        /// A UUID that who asks has drawn: asked again with it, nothing is sent twice.
+        /// A UUID chosen by the caller. Repeating a request with the same id does not send a duplicate.
         id: String,
-        /// The name of the file that `Attach` has brought under this id.
+        /// The name of the file uploaded with `Attach` under the same id.
         attachment: Option<String>,
-        /// Longest wait until it is on the patient's computer.
+        /// How long to wait for delivery to the patient app, in milliseconds.
         #[serde(default)]
         wait_ms: u64,
     } -> view::MessageView {
@@ -731,13 +734,13 @@ operations! {
     /// Uploads part of an attachment, and returns the offset to continue from.
     Attach {
         patient: String,
-        /// As in `Message`.
+        /// The UUID of the message that will carry the attachment.
         id: String,
-        /// Bytes of the whole file.
+        /// The size of the whole file in bytes.
         size: u64,
-        /// Where this piece begins.
+        /// The byte offset of this chunk in the file.
         offset: u32,
-        /// The piece in base64: a multiple of 32 KiB or the last, up to 1 MiB.
+        /// The chunk in base64: up to 1 MiB, and a multiple of 32 KiB unless it is the last.
         data: String,
     } -> u32 {
         permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
@@ -748,7 +751,7 @@ operations! {
         patient: String,
         /// The message's number.
         message: u64,
-        /// From where.
+        /// The byte offset at which to start reading.
         #[serde(default)]
         offset: u32,
     } -> view::PieceView {
@@ -775,7 +778,7 @@ operations! {
     }
     /// Grants access to a patient. After the first grant, only staff with a grant see that patient.
     GrantAccess {
-        /// A member of the staff, or `token 3`.
+        /// A staff member's name, or a token such as `token 3`.
         name: String,
         patient: String,
     } -> view::AccessView {
@@ -784,7 +787,7 @@ operations! {
     }
     /// Revokes a grant.
     RevokeAccess {
-        /// As in `GrantAccess`.
+        /// A staff member's name, or a token such as `token 3`.
         name: String,
         patient: String,
     } -> view::AccessView {
@@ -799,7 +802,7 @@ operations! {
     /// Gives the caller access for an hour, and notifies the patient.
     EmergencyAccess {
         patient: String,
-        /// Why, for the patient and the journal.
+        /// The reason for emergency access, shown to the patient and recorded in the journal.
         reason: String,
     } -> view::AccessView {
         permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
@@ -808,16 +811,17 @@ operations! {
     /// Lists stored samples, newest first.
     Vitals {
         patient: String,
-        /// How many at most.
+        /// The maximum number of samples to return.
         last: u32,
-        /// Only those that were stored before this cursor, which the last one of the answer before had.
+        /// Return only samples stored before this cursor. Use the cursor of the previous page's last sample.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         before: Option<u64>,
-        /// Only those taken since then, in milliseconds since 1970; and before `until_ms`, or at it and stored before `before`. The newest
-        /// that was taken comes first.
+        /// Return only samples taken since this time, in milliseconds since 1970. Results are then ordered by time
+        /// taken.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         since_ms: Option<u64>,
-        /// See `since_ms`.
+        /// With `since_ms`, return only samples taken before this time, or exactly at it and stored before the cursor
+        /// `before`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         until_ms: Option<u64>,
     } -> Vec<SampleView> {
@@ -836,10 +840,10 @@ operations! {
     }
     /// Returns a page of a FHIR search: `resources`, and in `next` the following `_page`.
     Fhir {
-        /// Of which resources.
+        /// The FHIR resource type to search.
         kind: Kind,
         patient: Option<String>,
-        /// Names and values, as in an address.
+        /// The search parameters, as the name-value pairs of a URL query.
         #[serde(default)]
         parameters: Vec<(String, String)>,
     } -> view::FhirPage {
@@ -863,7 +867,7 @@ operations! {
     /// Sets or lifts a retention hold.
     Hold {
         patient: String,
-        /// Whether nothing of them may be thinned out or deleted.
+        /// True exempts the patient's data from thinning and deletion; false lifts the hold.
         held: bool,
     } -> Vec<view::HoldView> {
         permission: Permission::Maintain, scope: Patient(patient), audit: Handler, exposure: Browser,
@@ -871,11 +875,11 @@ operations! {
     }
     /// Revokes a client and returns its id.
     Revoke {
-        /// `patient` or `wearable`.
+        /// The kind of client: `patient` or `wearable`.
         kind: String,
-        /// Its id, name or start of UUID.
+        /// The client's id, name or UUID prefix.
         name: String,
-        /// It is lost: if a wearable turns up, what it has not sent goes into no record.
+        /// Mark the client as lost. If a lost wearable is found, its unsent samples are discarded.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         lost: bool,
     } -> String {
@@ -893,7 +897,7 @@ operations! {
     }
     /// Lists journal events, newest first.
     Journal {
-        /// How many at most.
+        /// The maximum number of events to return.
         last: u32,
     } -> Vec<view::EntryView> {
         permission: Permission::Export, scope: Ward, audit: Handler, exposure: Browser, example: { "last": 1 },
@@ -911,34 +915,34 @@ operations! {
     AuditList {
         #[serde(default)]
         filter: Filter,
-        /// Only those before this number.
+        /// Return only rows before this row number.
         before: Option<u64>,
-        /// How many at most.
+        /// The maximum number of rows to return.
         last: u32,
     } -> view::AuditMatches {
         permission: Permission::Export, scope: Ward, audit: Handler, exposure: Browser, example: { "last": 1 },
     }
     /// Returns a page of the stored journal and its Merkle tree.
     AuditRows {
-        /// After this number.
+        /// Return the rows after this row number.
         after: u64,
     } -> view::AuditPage {
         permission: Permission::Export, scope: Ward, audit: Handler, exposure: Local, example: { "after": 0 },
     }
     /// Returns a signed head of the Merkle tree.
     AuditHead {
-        /// Of so many rows; absent: of all.
+        /// The number of rows that the tree head covers. Defaults to all.
         size: Option<u64>,
     } -> view::HeadView {
         permission: Permission::Export, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
     /// Deletes journal rows that are in a verified archive.
     AuditArchive {
-        /// Up to this one.
+        /// The last row to delete.
         last: u64,
-        /// The root of the file's head, in hexadecimal.
+        /// The Merkle root of the archive file, in hexadecimal.
         root: String,
-        /// Also those that a reader outside has not dealt with.
+        /// Also delete rows that an external reader has not processed yet.
         #[serde(default)]
         even_unread: bool,
     } -> () {
@@ -947,14 +951,14 @@ operations! {
     }
     /// Returns the next rows of a stream for an external reader.
     Follow {
-        /// The reader's name; the gateway remembers how far it is.
+        /// The reader's name, under which the gateway stores its position.
         reader: String,
         stream: Stream,
-        /// The number up to which the reader has dealt with all; absent: as far as the gateway remembers.
+        /// The last row that the reader has processed. Defaults to its stored position.
         done: Option<u64>,
-        /// How many at most.
+        /// The maximum number of rows to return.
         limit: u32,
-        /// Longest wait for the next, where there is none yet.
+        /// How long to wait if there are no new rows, in milliseconds.
         wait_ms: u64,
     } -> Vec<view::Row> {
         permission: Permission::Export, scope: Ward,
@@ -964,10 +968,10 @@ operations! {
     }
     /// Returns the backup's status.
     Backup {
-        /// When this copy was made or tried; 0: at once.
+        /// Wait until the backup with this number has finished or failed; 0 returns immediately.
         #[serde(default)]
         copy: u64,
-        /// Longest wait for that.
+        /// How long to wait for the backup, in milliseconds.
         #[serde(default)]
         wait_ms: u64,
     } -> view::BackupView {
@@ -976,7 +980,7 @@ operations! {
     }
     /// Starts a backup. Returns the number to wait for with `backup`.
     BackUp {
-        /// Where copies are kept from now on, an absolute path; absent: where they are.
+        /// The absolute path for this and future backups. Defaults to the current location.
         folder: Option<String>,
     } -> u64 {
         permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Browser,
@@ -992,9 +996,9 @@ operations! {
     }
     /// Adds the replica that shows this code.
     AddSecond {
-        /// Its name or address, with a port or without.
+        /// The replica's host name or address, with an optional port.
         address: String,
-        /// What it shows.
+        /// The pairing code that the replica displays.
         code: String,
     } -> Option<view::SecondView> {
         permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE,
@@ -1006,16 +1010,16 @@ operations! {
     }
     /// Returns the recovery key, until the gateway has deleted its copy.
     RecoveryKey {
-        /// Make another one.
+        /// Generate a new recovery key.
         new: bool,
     } -> view::RecoveryKeyView {
         permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, example: { "new": false },
     }
     /// Returns the shift handover as an HTML page.
     Handover {
-        /// Since when, in milliseconds since 1970.
+        /// The start of the period, in milliseconds since 1970.
         since_ms: u64,
-        /// In German.
+        /// Write the handover in German.
         #[serde(default)]
         german: bool,
     } -> String {
@@ -1024,10 +1028,10 @@ operations! {
     }
     /// Returns or changes where the web interface is served.
     Web {
-        /// Make a link that signs in who asks, once.
+        /// Create a single-use sign-in link for the caller.
         #[serde(default)]
         link: bool,
-        /// Whether browsers of the clinic's network are let in from now on; absent: as it is.
+        /// Allow or block browsers on the clinic's network. If omitted, the setting is unchanged.
         network: Option<bool>,
     } -> view::PagesView {
         permission: if !link && network.is_none() { Permission::See } else { Permission::Open }, scope: Ward,
@@ -1039,13 +1043,13 @@ operations! {
     }
     /// Streams events, one per line, until the connection closes.
     Watch {
-        /// Instead of samples, how everything stands as that changes: what a screen needs.
+        /// Stream ward snapshots for a screen instead of individual samples.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         picture: bool,
-        /// Whether the screen can join the parts in which the picture of a large ward comes.
+        /// Whether the client can reassemble a large snapshot that is sent in parts.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         parts: bool,
-        /// Only the signals of this wearable, by UUID; somebody has to ask the device for them with `Waveform`.
+        /// Stream only the waveforms of the wearable with this UUID. They must be requested separately with `Waveform`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signals_of: Option<String>,
     } -> () {

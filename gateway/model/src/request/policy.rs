@@ -47,13 +47,13 @@ impl<'a> Scope<'a> {
 /// What the API journals about a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audit {
-    /// Nothing. The handler journals its changes, and any patient data that it returns.
+    /// The API records nothing. The handler journals its changes, and any patient data that it returns.
     Handler,
-    /// That the caller read this data of the patient in scope.
+    /// The API records that the caller read this kind of data about the patient in scope.
     Read(Shown),
     /// A read of the ward's overview if the owner requests at most [`OVERVIEW_MS`]; otherwise a read of vitals.
     Overview { since_ms: u64 },
-    /// A failed provisioning step, if the caller is not authorised.
+    /// The API records a failed provisioning step if the caller is not authorised.
     Provisioning,
 }
 
@@ -72,7 +72,7 @@ impl Audit {
 /// Where a request may come from. The control socket accepts all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exposure {
-    /// Not over HTTPS.
+    /// Available only on the control socket, not over HTTPS.
     Local,
     /// Also over HTTPS. An idle browser must sign in again, unless the permission is [`Permission::See`].
     Browser,
@@ -100,22 +100,22 @@ impl Request {
         self.policy().exposure != Exposure::Local
     }
 
-    /// Whether an idle browser may send it.
+    /// Whether an idle browser may send the request without signing in again.
     pub fn is_for_any_time(&self) -> bool {
         self.policy().exposure == Exposure::Unattended || self.right() == Permission::See
     }
 
-    /// Whether it counts as user activity.
+    /// Whether the request counts as user activity.
     pub fn is_by_hand(&self) -> bool {
         !self.is_for_any_time() && self.policy().exposure != Exposure::Polled
     }
 
-    /// The patient that it names, as typed.
+    /// The id of the patient that the request names, as typed.
     pub fn patient(&self) -> Option<&str> {
         if let Scope::Patient(patient) = self.policy().scope { Some(patient) } else { None }
     }
 
-    /// The read to journal once it has succeeded, and the patient as typed.
+    /// The read to journal once the request has succeeded, and the patient's id as typed.
     pub fn shows(&self, by: &Actor, now: UnixMillis) -> Option<(Shown, Option<String>)> {
         let what = match self.policy().audit {
             Audit::Handler | Audit::Provisioning => return None,

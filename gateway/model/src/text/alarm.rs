@@ -1,4 +1,4 @@
-//! What became of an alarm, in words and tone.
+//! The message and severity of each step in an alarm's history.
 
 use alarms::{Condition, Priority, Standing, Step};
 
@@ -19,9 +19,9 @@ pub(super) fn said(condition: Condition, step: &Step) -> String {
     let what = condition.said();
     match step {
         Step::Began {} => format!("ALARM: {what}"),
-        Step::Worse {} => format!("ALARM, worse than before: {what}"),
+        Step::Worse {} => format!("ALARM worsened: {what}"),
         Step::Again {} => format!("ALARM again: {what}"),
-        Step::Ended {} => format!("the alarm \"{what}\" is over"),
+        Step::Ended {} => format!("alarm \"{what}\" resolved"),
         Step::Gone {} | Step::Dismissed {} | Step::Reminder {} | Step::Interrupted { .. } => {
             format!("{what}: {}", alarm_step(step))
         }
@@ -33,26 +33,26 @@ pub(super) fn said(condition: Condition, step: &Step) -> String {
     }
 }
 
-/// What became of an alarm.
+/// Describes a step in an alarm's history.
 pub fn alarm_step(step: &Step) -> String {
     match step {
-        Step::Began {} => "it began".into(),
-        Step::Worse {} => "worse than before".into(),
-        Step::Again {} => "it is so again".into(),
-        Step::Gone {} => "over now, and nobody has seen it yet".into(),
-        Step::Reminder {} => "reminder: the cause lasts".into(),
-        Step::Interrupted { reason, by: Some(by) } => format!("{reason} by {by}; the cause may last"),
-        Step::Interrupted { reason, by: None } => format!("{reason}; the cause may last"),
-        Step::Ended {} => "over".into(),
-        Step::Dismissed {} => "ended by a standby or the discharge".into(),
-        Step::Resumed {} => "the gateway runs again; it may have been over meanwhile".into(),
-        Step::Call { standing: Standing::Taken { by } } => format!("{by} takes it"),
-        Step::Call { standing: Standing::Asked { who } } => format!("{who} is asked to take it"),
-        Step::Call { standing: Standing::Everybody {} } => "everybody is asked to take it".into(),
-        Step::Call { standing: Standing::Unanswered {} } => "NOBODY ANSWERS the alarm".into(),
-        Step::Passed { by, left: true } => format!("{by} is off duty, and has it no more"),
-        Step::Passed { by, .. } => format!("{by} passes it on"),
-        Step::Told { who, channel } => format!("{who} was told by {channel}"),
-        Step::NotTold { who, channel, why } => format!("{who} was NOT told by {channel}: {why}"),
+        Step::Began {} => "alarm raised".into(),
+        Step::Worse {} => "condition worsened".into(),
+        Step::Again {} => "raised again".into(),
+        Step::Gone {} => "condition ended, not yet accepted".into(),
+        Step::Reminder {} => "reminder: condition persists".into(),
+        Step::Interrupted { reason, by: Some(by) } => format!("{reason} by {by}; condition may persist"),
+        Step::Interrupted { reason, by: None } => format!("{reason}; condition may persist"),
+        Step::Ended {} => "resolved".into(),
+        Step::Dismissed {} => "closed by standby or discharge".into(),
+        Step::Resumed {} => "gateway restarted; the condition may have ended meanwhile".into(),
+        Step::Call { standing: Standing::Taken { by } } => format!("{by} accepted the alarm"),
+        Step::Call { standing: Standing::Asked { who } } => format!("{who} was called to the alarm"),
+        Step::Call { standing: Standing::Everybody {} } => "alarm escalated to all staff".into(),
+        Step::Call { standing: Standing::Unanswered {} } => "alarm UNANSWERED".into(),
+        Step::Passed { by, left: true } => format!("escalated because {by} went off duty"),
+        Step::Passed { by, .. } => format!("{by} escalated the alarm"),
+        Step::Told { who, channel } => format!("{who} was notified by {channel}"),
+        Step::NotTold { who, channel, why } => format!("{who} was NOT notified by {channel}: {why}"),
     }
 }

@@ -22,7 +22,7 @@ use crate::{
 };
 
 impl JournalEvent {
-    /// What people are told of it; `name`: what they call a device.
+    /// The event's severity and message. `name` returns a device's display name.
     pub fn sentence(&self, name: impl Fn(&DeviceId) -> String) -> (Tone, String) {
         let who = |Client { id, patient }: &Client| match id {
             ClientId::Patient(_) => patient.to_string(),
@@ -32,7 +32,7 @@ impl JournalEvent {
             ClientId::Patient(patient) => format!("{patient}'s computer"),
             ClientId::Wearable(device) => format!("device {}", name(device)),
         };
-        let by = |by: &Option<_>| prefixed(", by ", by.as_ref());
+        let by = |by: &Option<_>| prefixed(" by ", by.as_ref());
         match self {
             Self::Started { version, is_new, left_unrecorded } => {
                 let new = if *is_new { ", for the first time" } else { "" };
@@ -41,18 +41,18 @@ impl JournalEvent {
                     None => (Plain, format!("the gateway started (version {version}){new}")),
                 }
             }
-            // A hospital's device has no login.
+            // MQTT monitors do not log in.
             Self::Session { client, source, .. } if source.starts_with("mqtt") => {
-                (Good, format!("{}'s device sends through the broker", client.patient))
+                (Good, format!("{}'s device is sending through the broker", client.patient))
             }
             Self::Session { client, resumed, post_quantum, .. } => {
-                let how = if *resumed { "is back, session resumed" } else { "logged in" };
+                let how = if *resumed { "reconnected, session resumed" } else { "logged in" };
                 let quantum = if *post_quantum { "" } else { " (NOT post-quantum)" };
                 (Good, format!("{} {how}{quantum}", who(client)))
             }
             Self::Disconnected { client, reason, on_purpose } => {
                 let tone = if *on_purpose { Plain } else { Warning };
-                // The row keeps its words; people read those of the alarm.
+                // Display the same wording as the alarm. The stored reason is unchanged.
                 let is_out = *on_purpose && matches!(client.id, ClientId::Patient(_));
                 let reason = if is_out { "signed out" } else { reason.as_str() };
                 (tone, format!("{} disconnected: {reason}", who(client)))
@@ -66,17 +66,17 @@ impl JournalEvent {
                 (Warning, format!("refused {source}{who}: {}", refusal(reason)))
             }
             Self::MoreRefused { count } => {
-                (Warning, format!("{} more, too many to tell one by one", several(*count, "refusal")))
+                (Warning, format!("{} more, too many to list individually", several(*count, "refusal")))
             }
             Self::Pairing { step, kind, patient } => {
                 let what = if *kind == ClientKind::Patient { "computer" } else { "device" };
                 match step {
                     Step::Offered { by: who, network } => {
-                        let network = prefixed(", with the network ", network.as_ref());
-                        (Plain, format!("a code for {patient}'s {what} is open{network}{}", by(who)))
+                        let network = prefixed(" with the network ", network.as_ref());
+                        (Plain, format!("a pairing code for {patient}'s {what} was issued{network}{}", by(who)))
                     }
                     Step::Cancelled { by } => {
-                        (Plain, format!("the code for {patient}'s {what} was taken back, by {by}"))
+                        (Plain, format!("the pairing code for {patient}'s {what} was cancelled by {by}"))
                     }
                     Step::Enrolled { .. } => (Good, format!("{patient}'s {what} is paired")),
                     Step::Revoked { client, by: who, lost } => {
@@ -85,7 +85,7 @@ impl JournalEvent {
                             _ => String::new(),
                         };
                         let lost = if *lost { " as lost" } else { "" };
-                        (Plain, format!("{patient}'s {what}{which} is revoked{lost}{}", by(who)))
+                        (Plain, format!("{patient}'s {what}{which} was revoked{lost}{}", by(who)))
                     }
                 }
             }
@@ -96,8 +96,8 @@ impl JournalEvent {
                     ProvisioningStep::ReprovisioningStarted => {
                         format!("re-provisioning of {device} started{by}")
                     }
-                    ProvisioningStep::PairingCodeGenerated => format!("the code of {device} was given{by}"),
-                    ProvisioningStep::PairingCodeValidated => format!("{device} proved its code"),
+                    ProvisioningStep::PairingCodeGenerated => format!("the pairing code of {device} was entered{by}"),
+                    ProvisioningStep::PairingCodeValidated => format!("the pairing code of {device} was verified"),
                     ProvisioningStep::ConfigurationReceived => format!("{device} received its configuration"),
                     ProvisioningStep::ConfigurationApplied => format!("{device} applied its configuration"),
                     ProvisioningStep::ConnectionTested => format!("{device} tested its connection"),
@@ -112,103 +112,103 @@ impl JournalEvent {
                 }
             }
             Self::CertificateRenewed { client, expires, by: who } => {
-                (Plain, format!("{} has a new certificate until {expires}{}", device(client), by(who)))
+                (Plain, format!("the certificate of {} was renewed until {expires}{}", device(client), by(who)))
             }
             Self::FactoryReset { client, unsent, by, .. } => {
                 let unsent = several(*unsent, "unsent sample");
-                (Warning, format!("{} is told to erase itself, with {unsent}, by {by}", device(client)))
+                (Warning, format!("{by} sent a factory reset to {}, which had {unsent}", device(client)))
             }
             Self::ManifestImported { serial, by, .. } => {
-                (Plain, format!("the manifest of {serial} was imported, by {by}"))
+                (Plain, format!("the manifest of {serial} was imported by {by}"))
             }
             Self::Legacy { step, name } => match step {
-                LegacyStep::Imported { by } => (Plain, format!("the key of {name} was imported, by {by}")),
-                LegacyStep::Waiting { .. } => (Warning, format!("{name} sends, and is no patient's")),
+                LegacyStep::Imported { by } => (Plain, format!("the key of {name} was imported by {by}")),
+                LegacyStep::Waiting { .. } => (Warning, format!("{name} is sending but is not assigned to a patient")),
                 LegacyStep::Assigned { patient, by } => {
-                    (Good, format!("{name} was given to {patient}, by {by}"))
+                    (Good, format!("{name} was assigned to {patient} by {by}"))
                 }
-                LegacyStep::Removed { by } => (Plain, format!("the key of {name} was removed, by {by}")),
+                LegacyStep::Removed { by } => (Plain, format!("the key of {name} was removed by {by}")),
             },
             Self::Key { step, device, by } => {
-                // In quotes, since its id may be a patient's too, which screens replace with a name.
-                let was = |tone, what: &str| (tone, format!("the key of \"{device}\" was {what}, by {by}"));
+                // The device id is quoted because it may equal a patient id, which screens would replace with a name.
+                let was = |tone, what: &str| (tone, format!("the key of \"{device}\" was {what} by {by}"));
                 match step {
-                    KeyStep::Provisioned {} => was(Plain, "made"),
+                    KeyStep::Provisioned {} => was(Plain, "created"),
                     KeyStep::Imported {} => was(Plain, "imported"),
                     KeyStep::Rotated { .. } => was(Plain, "rotated"),
                     KeyStep::Revoked {} => was(Warning, "revoked"),
                     KeyStep::Exported {} => was(Plain, "exported"),
                     KeyStep::Assigned { patient } => {
-                        (Good, format!("{patient} was given \"{device}\", by {by}"))
+                        (Good, format!("{patient} was assigned \"{device}\" by {by}"))
                     }
                 }
             }
             Self::Dropped { reason, count, devices } => {
                 let others = if devices.len() > 1 { " and others" } else { "" };
                 let whose =
-                    devices.first().map(|device| format!(" of \"{device}\"{others}")).unwrap_or_default();
+                    devices.first().map(|device| format!(" from \"{device}\"{others}")).unwrap_or_default();
                 let each = if *count == 1 { "was dropped" } else { "were dropped, each" };
                 (Warning, format!("{}{whose} {each} because {reason}", several(*count, "message")))
             }
             Self::Patient { step, patient, by } => {
                 let said = match step {
                     Stay::Admitted {} => "was admitted".into(),
-                    Stay::Edited {} => "has other details".into(),
-                    Stay::Moved {} => "has another room".into(),
-                    Stay::Standby { until } => format!("is on standby until {until}"),
-                    Stay::Watched {} => "is watched over again".into(),
+                    Stay::Edited {} => "had their details updated".into(),
+                    Stay::Moved {} => "was moved to another room".into(),
+                    Stay::Standby { until } => format!("was put on standby until {until}"),
+                    Stay::Watched {} => "was taken off standby".into(),
                     Stay::Discharged {} => "was discharged".into(),
                 };
-                (Plain, format!("{patient} {said}, by {by}"))
+                (Plain, format!("{patient} {said} by {by}"))
             }
             Self::Alarm { patient, condition, priority, step, .. } => {
                 let whose = patient.as_ref().map_or_else(|| "the gateway".into(), ToString::to_string);
                 (alarm::tone(*priority, step), format!("{whose}: {}", alarm::said(*condition, step)))
             }
-            Self::Silenced { seconds: 0, by } => (Plain, format!("alarms sound again, by {by}")),
+            Self::Silenced { seconds: 0, by } => (Plain, format!("alarm sound restored by {by}")),
             Self::Silenced { seconds, by } => {
-                (Plain, format!("no alarm sounds for {}, by {by}", short(seconds * 1_000)))
+                (Plain, format!("alarms silenced for {} by {by}", short(seconds * 1_000)))
             }
             Self::Limits { patient, limits, by } => {
                 let own = limits.own.iter().map(|(sign, range)| format!("{} {range}", sign.label()));
                 let own: Vec<String> = own.collect();
-                let own = if own.is_empty() { String::new() } else { format!(" and {}", own.join(", ")) };
-                (Plain, format!("{patient} has the {} limits{own}, by {by}", limits.profile))
+                let own = if own.is_empty() { String::new() } else { format!(" with {}", own.join(", ")) };
+                (Plain, format!("{by} set {patient}'s alarm limits to the {} profile{own}", limits.profile))
             }
             Self::Observed { patient, observation, news2, by } => {
                 let score = prefixed(": NEWS2 ", *news2);
-                (Plain, format!("{patient} was observed ({observation}), by {by}{score}"))
+                (Plain, format!("observations of {patient} ({observation}) recorded by {by}{score}"))
             }
             Self::ObservationWithdrawn { patient, observation, by, .. } => (
                 Plain,
                 format!(
-                    "an observation of {patient} ({observation}) was a mistake, and is withdrawn by {by}"
+                    "observations of {patient} ({observation}) withdrawn by {by} as entered in error"
                 ),
             ),
             Self::OxygenScale { patient, scale, by } => {
-                (Plain, format!("{patient}'s oxygen is judged by scale {scale} of NEWS2, by order of {by}"))
+                (Plain, format!("{by} prescribed NEWS2 SpO2 scale {scale} for {patient}"))
             }
             Self::AlarmReminders { by, .. } => (Plain, format!("{by} changed the alarm reminder times")),
             Self::Unmonitored { patient, sign, by } => {
                 (Warning, format!("{patient}: {by} marked {} as no longer monitored", sign.label()))
             }
-            Self::AlarmTimes { by, .. } => (Plain, format!("alarms go on after other times, by {by}")),
+            Self::AlarmTimes { by, .. } => (Plain, format!("{by} changed the alarm escalation times")),
             Self::Heartbeat { patient, heart } => match heart {
-                Heart::Stopped => (Severe, format!("{patient}: HEARTBEAT GONE")),
-                Heart::Beats => (Good, format!("{patient}: the heart beats again")),
-                Heart::Unwatched => (Warning, format!("{patient}: nobody watches over the heart any more")),
+                Heart::Stopped => (Severe, format!("{patient}: HEARTBEAT LOST")),
+                Heart::Beats => (Good, format!("{patient}: heartbeat returned")),
+                Heart::Unwatched => (Warning, format!("{patient}: cardiac monitoring stopped")),
             },
             Self::Staff { step, who, by } => match step {
-                StaffStep::Added { role } => (Plain, format!("{who} works here as {role}, by {by}")),
-                StaffStep::PinChanged {} => (Plain, format!("{who} has another PIN, by {by}")),
+                StaffStep::Added { role } => (Plain, format!("{who} was added as {role} by {by}")),
+                StaffStep::PinChanged {} => (Plain, format!("{who}'s PIN was changed by {by}")),
                 StaffStep::Locked {} => {
-                    (Warning, format!("too many wrong PINs for {who}, typed by {by}: locked for a while"))
+                    (Warning, format!("too many wrong PINs for {who}, entered by {by}: sign-in temporarily locked"))
                 }
-                StaffStep::Removed {} => (Plain, format!("{who} does not work here any more, by {by}")),
+                StaffStep::Removed {} => (Plain, format!("{who} was removed from the staff by {by}")),
                 StaffStep::TokenMade { role, expires } => {
-                    (Plain, format!("{who} has the role {role} until {expires}, by {by}"))
+                    (Plain, format!("{who} was created by {by} with the role {role}, valid until {expires}"))
                 }
-                StaffStep::TokenRevoked {} => (Plain, format!("{who} is revoked, by {by}")),
+                StaffStep::TokenRevoked {} => (Plain, format!("{who} was revoked by {by}")),
             },
             Self::Duty { who, on, patient, by } => {
                 let whose = match (on, patient) {
@@ -217,20 +217,20 @@ impl JournalEvent {
                     (false, None) => String::new(),
                 };
                 let state = if *on { "is on duty" } else { "is off duty" };
-                (Plain, format!("{who} {state}{whose}, by {by}"))
+                (Plain, format!("{who} {state}{whose}, set by {by}"))
             }
             Self::Channel { channel, step } => step.sentence(channel),
             Self::Hours { who, kind, hours, by } => kind.sentence(who, hours.as_deref(), by),
             Self::Consultation { patient, step, by } => step.sentence(patient, by.as_ref()),
             Self::Access { patient, step, by } => step.sentence(patient, by),
-            Self::ClinicNamed { by } => (Plain, format!("the clinic's name and number were set, by {by}")),
+            Self::ClinicNamed { by } => (Plain, format!("the clinic's name and number were set by {by}")),
             Self::Pages { on_network: true, by } => {
-                (Plain, format!("browsers of the clinic's network are let in, by {by}"))
+                (Plain, format!("{by} opened the web interface to the clinic's network"))
             }
             Self::Pages { on_network: false, by } => {
-                (Plain, format!("only browsers of this machine are let in, by {by}"))
+                (Plain, format!("{by} restricted the web interface to this machine"))
             }
-            Self::SessionsEnded { by } => (Plain, format!("all patients were disconnected, by {by}")),
+            Self::SessionsEnded { by } => (Plain, format!("all patients were disconnected by {by}")),
             Self::Gap { patient, device, first, last, between } => {
                 let when = between
                     .as_ref()
@@ -240,7 +240,7 @@ impl JournalEvent {
             }
             Self::NobodysSamples { patient, device, count } => {
                 let said = format!(
-                    "{} of {} NOT stored: without a time, and worn by others than {patient}; reset it before it changes hands",
+                    "{} of {} NOT stored: undated, and possibly from a wearer other than {patient}; reset the device between patients",
                     several(*count, "sample"),
                     name(device)
                 );
@@ -248,7 +248,7 @@ impl JournalEvent {
             }
             Self::UnwornSamples { device, count } => {
                 let (samples, device) = (several(*count, "sample"), name(device));
-                (Plain, format!("{samples} of {device} not stored: taken while it was lost or nobody's"))
+                (Plain, format!("{samples} of {device} not stored: taken while it was lost or unassigned"))
             }
             Self::LateSamples { patient, device, count } => {
                 let samples = several(*count, "late sample");
@@ -256,31 +256,31 @@ impl JournalEvent {
             }
             Self::Renumbered { patient, device, .. } => {
                 let said = format!(
-                    "{patient}: {} began its sample numbers again (its memory is an older copy, or was wiped); nothing is lost",
+                    "{patient}: {} restarted its sample numbering (its memory was rolled back or wiped); nothing is lost",
                     name(device)
                 );
                 (Warning, said)
             }
             Self::BrokenChain { patient, device } => {
                 let said = format!(
-                    "{patient}: a batch of {} does not follow the one before: one was lost or altered (a restore from a backup loses some), or the device has a fault",
+                    "{patient}: the chain of sample batches from {} is broken: a batch was altered or lost (as after a restore from backup), or the device is faulty",
                     name(device)
                 );
                 (Warning, said)
             }
             Self::Drill { recipients, reached, by, .. } => {
                 let tone = if reached == recipients { Good } else { Warning };
-                (tone, format!("drill: {reached} of {recipients} patients were reached, by {by}"))
+                (tone, format!("test broadcast by {by}: {reached} of {recipients} patients were reached"))
             }
             Self::Overdue { device } => (Warning, format!("the upload of {} is overdue", name(device))),
             Self::Settings { device, sample_ms, upload_ms, by: who } => {
                 let why = if who.is_some() { by(who) } else { ", after a new pairing".into() };
                 let seconds = |ms: &u32| f64::from(*ms) / 1_000.0;
                 let (sample, upload) = (seconds(sample_ms), seconds(upload_ms));
-                (Plain, format!("{} measures every {sample} s and sends every {upload} s{why}", name(device)))
+                (Plain, format!("{} was set to measure every {sample} s and upload every {upload} s{why}", name(device)))
             }
             Self::ClockSet { device, set_to, by } => {
-                (Plain, format!("{} was told the time {set_to}, by {by}", name(device)))
+                (Plain, format!("{by} sent {} a command to set its clock to {set_to}", name(device)))
             }
             Self::WaveformAsked { patient, device, signal, seconds, by, .. } => {
                 let did = if *seconds == 0 { "stopped watching" } else { "watched" };
@@ -292,10 +292,10 @@ impl JournalEvent {
                 let whom =
                     if only.is_empty() { String::new() } else { format!(" to {} only", names.join(", ")) };
                 let checked = if *verified { "" } else { " (signature NOT checked)" };
-                (Plain, format!("firmware {version} for {hardware} is published{whom}{checked}, by {by}"))
+                (Plain, format!("firmware {version} for {hardware} was published{whom}{checked} by {by}"))
             }
             Self::FirmwareWithdrawn { image, by } => {
-                (Plain, format!("firmware image {image} is not offered any more, by {by}"))
+                (Plain, format!("firmware image {image} was withdrawn by {by}"))
             }
             Self::Firmware { device, update } => {
                 let UpdateView { state, version, refusal, failed, .. } = update;
@@ -313,10 +313,10 @@ impl JournalEvent {
                 (Severe, storage(*health, damaged.as_deref()).unwrap_or_default())
             }
             Self::Hold { patient, held: true, by } => {
-                (Plain, format!("all vitals of {patient} are kept, by {by}"))
+                (Plain, format!("{by} placed a retention hold on {patient}'s vitals"))
             }
             Self::Hold { patient, held: false, by } => {
-                (Plain, format!("vitals of {patient} go when their time comes, by {by}"))
+                (Plain, format!("{by} lifted the retention hold on {patient}'s vitals"))
             }
             Self::RecordExported { patient, conversation, by, .. } => {
                 let with = if *conversation { "with" } else { "without" };
@@ -324,54 +324,54 @@ impl JournalEvent {
             }
             Self::PatientErased { patient, by } => (Warning, format!("{by} ERASED the record of {patient}")),
             Self::Pruned { samples } => {
-                (Plain, format!("thinned out or deleted, as is set: {}", several(*samples, "old sample")))
+                (Plain, format!("the retention policy thinned or deleted {}", several(*samples, "old sample")))
             }
             Self::Mqtt { broker, topics, trouble, .. } => match trouble {
-                Some(why) => (Warning, format!("trouble with MQTT broker {broker} ({topics}): {why}")),
+                Some(why) => (Warning, format!("problem with MQTT broker {broker} ({topics}): {why}")),
                 None => (Good, format!("connected to MQTT broker {broker} ({topics})")),
             },
             Self::Central { trouble, .. } => match trouble {
-                Some(why) => (Warning, format!("trouble with the region's centre: {why}")),
-                None => (Good, "connected to the region's centre".into()),
+                Some(why) => (Warning, format!("problem with the central server: {why}")),
+                None => (Good, "connected to the central server".into()),
             },
             Self::Replaced { since } => (Severe, replaced(since)),
-            Self::TookOver { by } => (Warning, format!("this copy of the gateway took over, by {by}")),
+            Self::TookOver { by } => (Warning, format!("{by} made this gateway the primary")),
             Self::Second { step } => step.sentence(),
             Self::Restored { reaches, second } => {
-                let reaches = reaches.as_deref().unwrap_or("a time that is not known");
-                let how = if *second { "moved to its second machine" } else { "was restored" };
+                let reaches = reaches.as_deref().unwrap_or("an unknown time");
+                let how = if *second { "failed over to its replica" } else { "was restored" };
                 let said = format!(
-                    "the gateway {how} as it was at {reaches}; keys and logins that were revoked after that work again"
+                    "the gateway {how} with data as of {reaches}; keys and logins revoked after that are valid again"
                 );
                 (Warning, said)
             }
             Self::Backup { step } => match step {
                 BackupStep::SetUp { folder, by } => {
-                    (Good, format!("the backup goes to {folder} now, by {by}"))
+                    (Good, format!("{by} set the backup location to {folder}"))
                 }
-                BackupStep::Fails { reason } => (Warning, format!("NO BACKUP at the moment: {reason}")),
+                BackupStep::Fails { reason } => (Warning, format!("BACKUP FAILING: {reason}")),
                 BackupStep::Works {} => (Good, "the backup works again".into()),
-                BackupStep::Damaged { found } => (Warning, format!("the backup was read again: {found}")),
+                BackupStep::Damaged { found } => (Warning, format!("backup verification: {found}")),
                 BackupStep::KeyShown { by } => (Plain, format!("the recovery key was shown to {by}")),
                 BackupStep::KeyMade { by } => (Plain, format!("{by} made a new recovery key")),
             },
             Self::KeyRotated {} => (Plain, "the database has a new key".into()),
             Self::KeyProtected { protection, interrupted } => {
-                let cut = if *interrupted { "a change of the key was cut off; " } else { "" };
-                (Plain, format!("{cut}what protects the database key: {protection}"))
+                let cut = if *interrupted { "a key change was interrupted; " } else { "" };
+                (Plain, format!("{cut}database key protection: {protection}"))
             }
             Self::OwnKeysRotated { keys, by } => {
                 let keys: Vec<&str> = keys.iter().map(|key| key.as_str()).collect();
-                (Plain, format!("{by} gave the gateway new keys: {}", keys.join(", ")))
+                (Plain, format!("{by} rotated the gateway's keys: {}", keys.join(", ")))
             }
             Self::NotKept { count } => {
                 let said =
-                    format!("{count} more happened while the disk took nothing, and are not in the journal");
+                    format!("{count} more events occurred during the storage failure and are not in the journal");
                 (Severe, said)
             }
             Self::Stopping { by } => {
-                let by = by.as_ref().map_or_else(String::new, |by| format!(", as {by} asked"));
-                (Warning, format!("the gateway stops{by}"))
+                let by = by.as_ref().map_or_else(String::new, |by| format!(", as requested by {by}"));
+                (Warning, format!("the gateway is stopping{by}"))
             }
             Self::Read { patient, what, by } => what.sentence(patient.as_ref(), by),
             Self::Audit { step } => step.sentence(),
@@ -405,16 +405,16 @@ impl AuditStep {
     fn sentence(&self) -> (Tone, String) {
         match self {
             Self::Archived { first, last, by } => {
-                (Plain, format!("rows {first} to {last} of the journal left the disk for a file, by {by}"))
+                (Plain, format!("journal rows {first} to {last} were moved to an archive by {by}"))
             }
             Self::Disputed { patient, rows, restored: true, .. } => (
                 Plain,
-                format!("{patient}'s computer knew the journal up to row {rows}; the backup lacked its end"),
+                format!("{patient}'s computer has seen the journal up to row {rows}, but the restored backup ended earlier"),
             ),
             Self::Disputed { patient, rows, signed, .. } => (
                 Severe,
                 format!(
-                    "THE JOURNAL WAS REWRITTEN: {patient}'s computer proves that its first {rows} rows were others at {signed}"
+                    "THE JOURNAL WAS REWRITTEN: {patient}'s computer has proof that the first {rows} rows were different at {signed}"
                 ),
             ),
         }
@@ -424,14 +424,14 @@ impl AuditStep {
 impl ChannelStep {
     fn sentence(&self, channel: &str) -> (Tone, String) {
         match self {
-            Self::Offered { by } => (Plain, format!("a code for {channel} is open, by {by}")),
+            Self::Offered { by } => (Plain, format!("{by} issued a code to link {channel}")),
             Self::Added { names, by } => {
-                let names = if *names { ", with the names of patients" } else { "" };
-                (Good, format!("{channel} was added{names}, by {by}"))
+                let names = if *names { " (with patient names)" } else { "" };
+                (Good, format!("{channel} was added{names} by {by}"))
             }
-            Self::Removed { by } => (Plain, format!("{channel} was removed, by {by}")),
-            Self::Tested { confirmed: true, by } => (Plain, format!("{channel} confirmed a test, by {by}")),
-            Self::Tested { by, .. } => (Warning, format!("{channel} did NOT confirm a test, by {by}")),
+            Self::Removed { by } => (Plain, format!("{channel} was removed by {by}")),
+            Self::Tested { confirmed: true, by } => (Plain, format!("{channel} confirmed a test sent by {by}")),
+            Self::Tested { by, .. } => (Warning, format!("{channel} did NOT confirm a test sent by {by}")),
             Self::Down { trouble } => (Warning, format!("{channel} is DOWN: {trouble}")),
             Self::Works {} => (Good, format!("{channel} works again")),
         }
@@ -442,8 +442,8 @@ impl HoursKind {
     fn sentence(self, who: &str, hours: Option<&str>, by: &Actor) -> (Tone, String) {
         let what = if self == Self::Rota { "rota" } else { "quiet hours" };
         match hours {
-            Some(hours) => (Plain, format!("{who} has the {what} {hours}, by {by}")),
-            None => (Plain, format!("{who} has no {what} any more, by {by}")),
+            Some(hours) => (Plain, format!("{by} set {who}'s {what} to {hours}")),
+            None => (Plain, format!("{by} removed {who}'s {what}")),
         }
     }
 }
@@ -459,30 +459,30 @@ impl ConsultationStep {
             Self::Written { message } => format!("{who} wrote message {message} to the clinic"),
             Self::Withdrawn { message } => format!("{who} withdrew message {message}{of}"),
             Self::Recovered { message } => {
-                format!("message {message}, which the backup lacked, is back from {who}'s computer")
+                format!("message {message}, missing from the backup, was recovered from {who}'s computer")
             }
             Self::Notified { message } => {
-                format!("message {message} tells {patient} of the emergency access of {who}")
+                format!("message {message} notifies {patient} of emergency access by {who}")
             }
-            Self::Delivered { last } => format!("{who}'s computer has the messages up to {last}"),
+            Self::Delivered { last } => format!("{who}'s computer received the messages up to {last}"),
             Self::Read { first: None, last } => format!("{who} has read the messages up to {last}"),
             Self::Read { first: Some(first), last } if first == last => {
                 format!("{who} read message {last}{of}")
             }
             Self::Read { first: Some(first), last } => format!("{who} read messages {first} to {last}{of}"),
             Self::FileCame { message, is_good: true } => {
-                format!("the file of {who}'s message {message} is here")
+                format!("the attachment of {who}'s message {message} was received")
             }
             Self::FileCame { message, is_good: false } => {
                 return (
                     Warning,
                     format!(
-                        "the file of {who}'s message {message} is not what it was said to be, and was deleted"
+                        "the attachment of {who}'s message {message} failed verification and was deleted"
                     ),
                 );
             }
-            Self::FileOpened { message } => format!("{who} opened the file of message {message}{of}"),
-            Self::NeedsNoAnswer {} => format!("what {patient} wrote needs no answer, says {who}"),
+            Self::FileOpened { message } => format!("{who} opened the attachment of message {message}{of}"),
+            Self::NeedsNoAnswer {} => format!("{who} marked {patient}'s messages as needing no reply"),
         };
         (Plain, said)
     }
@@ -491,9 +491,9 @@ impl ConsultationStep {
 impl AccessStep {
     fn sentence(&self, patient: &PatientId, by: &Actor) -> (Tone, String) {
         match self {
-            Self::Granted { who } => (Plain, format!("{who} has access to {patient}, by {by}")),
-            Self::Revoked { who } => (Plain, format!("{who} has no access to {patient} any more, by {by}")),
-            Self::Opened {} => (Plain, format!("{patient} is the whole ward's patient again, by {by}")),
+            Self::Granted { who } => (Plain, format!("{who} was granted access to {patient} by {by}")),
+            Self::Revoked { who } => (Plain, format!("{who}'s access to {patient} was revoked by {by}")),
+            Self::Opened {} => (Plain, format!("{by} opened access to {patient} to all ward staff")),
             Self::Emergency { reason, .. } => {
                 (Warning, format!("{by} took EMERGENCY ACCESS to {patient}: {reason}"))
             }
@@ -507,7 +507,7 @@ impl AccessStep {
                     "erase" => "erase",
                     _ => "write in the conversation of",
                 };
-                (Warning, format!("{by} may not {wanted} {patient}, and tried to"))
+                (Warning, format!("{by} was denied permission to {wanted} {patient}"))
             }
         }
     }
@@ -516,10 +516,10 @@ impl AccessStep {
 impl SecondStep {
     fn sentence(&self) -> (Tone, String) {
         match self {
-            Self::Added { address, by } => (Good, format!("{address} is the second machine now, by {by}")),
-            Self::Removed { by } => (Warning, format!("the second machine was removed, by {by}")),
-            Self::Behind { reason } => (Warning, format!("the second machine is BEHIND: {reason}")),
-            Self::InStep {} => (Good, "the second machine is in step".into()),
+            Self::Added { address, by } => (Good, format!("{address} was added as the replica by {by}")),
+            Self::Removed { by } => (Warning, format!("the replica was removed by {by}")),
+            Self::Behind { reason } => (Warning, format!("the replica is LAGGING: {reason}")),
+            Self::InStep {} => (Good, "the replica is in sync".into()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What is told of alarms.
+//! Views of alarms and alarm limits.
 
 use std::{
     cmp::{Ordering, Reverse},
@@ -24,68 +24,69 @@ use crate::{
     time,
 };
 
-/// An alarm.
+/// An alarm, as shown to staff and scripts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AlarmView {
-    /// Its number, by which it is answered.
+    /// The alarm number, used to accept or escalate it.
     pub alarm: u64,
-    /// Whose; null: the gateway's own.
+    /// The patient's id; null for an alarm about the gateway itself.
     pub patient: Option<String>,
-    /// What people call the patient.
+    /// The patient's name.
     #[serde(default)]
     pub name: Option<String>,
     /// Room or bed.
     #[serde(default)]
     pub room: Option<String>,
-    /// The patient's telephone number, while they call for help, or need somebody and have no room to go to.
+    /// The patient's telephone number, for a call for help, or if the alarm needs a response and the patient has no
+    /// room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<String>,
-    /// What it tells of, such as `no_heartbeat` or `heart_rate_high`.
+    /// The alarm's condition, such as `no_heartbeat` or `heart_rate_high`.
     #[schema(value_type = String)]
     pub condition: Condition,
-    /// How soon somebody must come.
+    /// How urgently staff must respond.
     pub priority: Priority,
-    /// `on`, `latched` (it is over, and nobody has seen it), `ack` (somebody has taken it, and it lasts) or `off`.
+    /// The alarm's state: `on`, `latched` (ended but not accepted), `ack` (accepted and ongoing) or `off`.
     #[schema(value_type = String)]
     pub state: State,
-    /// Since when, RFC 3339.
+    /// When the condition began, in RFC 3339.
     pub since: String,
-    /// For how long it has been so, in milliseconds; for who looks back, until its cause was over.
+    /// How long the condition has lasted, in milliseconds. For a past alarm, its total duration.
     pub for_ms: u64,
-    /// Who has taken it.
+    /// The staff member who accepted the alarm.
     pub owner: Option<String>,
-    /// With whom it is; null: nobody has to answer it.
+    /// The escalation stage; null if the alarm needs no response.
     #[serde(default)]
     #[schema(value_type = Option<Object>)]
     pub call: Option<Standing>,
-    /// What people are told, without how long it has been so: `NO HEARTBEAT`, `HR 132 > 120`.
+    /// The alarm's display text without its duration, such as `HR 132 > 120`.
     pub text: String,
-    /// What it tells of, where `text` also says what is to be done about it, or that it may be ending: `HR 35 < 50`, `NEWS2 7`.
+    /// The finding alone, such as `HR 35 < 50`. Present if `text` also contains advice or a qualification.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
-    /// `insecure link`: it rests on a value of an old device. `after a mistaken observation`: it got its urgency from one that was withdrawn.
-    /// `perhaps shorter: the gateway was off meanwhile`: nobody knows whether it ended during a restart.
+    /// A caveat about the alarm: it is based on a legacy device (`insecure link`) or on an observation that was later
+    /// withdrawn, or its condition may have ended while the gateway was down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// The sign that it tells of, as screens call it: `HR`.
+    /// The display label of the alarm's vital sign, such as `HR`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign: Option<String>,
-    /// The last value.
+    /// The latest value of the alarm's sign or score.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<f64>,
-    /// What that calls for, if it is a score.
+    /// The clinical risk band, for a NEWS2 alarm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub risk: Option<Risk>,
-    /// The worst value.
+    /// The worst value during the alarm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worst: Option<f64>,
-    /// Whether a score is low again, and its alarm only stands until that has lasted.
+    /// Whether NEWS2 has fallen again, so that the alarm will resolve if the improvement lasts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub better: bool,
-    /// When it ended, RFC 3339.
+    /// When the alarm ended, in RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
-    /// What else is known about its course.
+    /// Further details, such as recurrences and latching.
     #[serde(flatten)]
     pub course: AlarmCourse,
 }
@@ -95,20 +96,20 @@ pub struct AlarmView {
 #[serde(default)]
 #[non_exhaustive]
 pub struct AlarmCourse {
-    /// How often its condition has occurred, if more than once.
+    /// How often the alarm's condition has occurred, if more than once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u32>,
-    /// Its condition is absent at the moment, and the alarm is kept open in case it returns.
+    /// The condition is currently absent, but the alarm is kept open in case it returns.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub settling: bool,
-    /// It was accepted, and calls again because its cause lasts.
+    /// The alarm was accepted, but is calling again because its condition persists.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reminder: bool,
-    /// Why it is latched or ended although no recovery was seen.
+    /// Why the alarm was latched or ended without an observed recovery.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub latch: Option<Latch>,
-    /// Who made that administrative change.
+    /// Who made the administrative change that latched the alarm.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latched_by: Option<String>,
     /// How long a single late episode lasted, in milliseconds.
@@ -119,7 +120,7 @@ pub struct AlarmCourse {
     pub figures: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<Advice>,
-    /// The missing sign, which `unmonitor` can stop.
+    /// The sign that is not being measured. The operation `unmonitor` stops monitoring it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_sign: Option<Sign>,
 }
@@ -176,7 +177,7 @@ impl AlarmCourse {
         }
     }
 
-    /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
+    /// The suffix for the alarm's text, such as ` for 25 s, reported late` or ` (3 times)`; may be empty.
     pub fn suffix(&self) -> String {
         let parts = [
             self.lasted_ms.map(|lasted| format!(" for {}", duration(lasted))),
@@ -188,21 +189,21 @@ impl AlarmCourse {
     }
 }
 
-/// Everything that there is to tell of one alarm.
+/// An alarm with its history and ECG.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct EpisodeView {
-    /// How it is, or was in the end.
+    /// The alarm's current or final state.
     #[serde(flatten)]
     pub alarm: AlarmView,
-    /// What became of it, the oldest first.
+    /// The alarm's history, oldest first.
     pub history: Vec<StepView>,
-    /// The ECG that was asked for when it began.
+    /// The ECG strip that was requested when the alarm began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ecg: Option<EcgView>,
 }
 
 impl EpisodeView {
-    /// Who had it, one after the other, and how soon the first took it.
+    /// The staff who accepted the alarm, in order, and the time until it was first accepted.
     pub fn takers(&self) -> Option<(Vec<&str>, Duration)> {
         let taken = self.history.iter().filter_map(|step| match &step.step {
             Step::Call { standing: Standing::Taken { by } } => Some((by.as_str(), &step.time)),
@@ -216,31 +217,31 @@ impl EpisodeView {
     }
 }
 
-/// A step of an alarm.
+/// An entry in an alarm's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct StepView {
-    /// When, RFC 3339.
+    /// When the step occurred, in RFC 3339.
     pub time: String,
-    /// What.
+    /// The kind of step and its details.
     #[serde(flatten)]
     #[schema(value_type = std::collections::BTreeMap<String, serde_json::Value>)]
     pub step: Step,
 }
 
-/// A signal of an alarm.
+/// An ECG strip recorded for an alarm.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct EcgView {
-    /// When the first sample was taken, RFC 3339; null: the device had no time.
+    /// When the first sample was taken, in RFC 3339; null if the device's clock was not set.
     pub time: Option<String>,
     /// Samples per second.
     pub rate_hz: f64,
-    /// What 1 of a sample is worth, in `unit`.
+    /// The factor that converts a raw sample to `unit`.
     pub scale: f64,
     /// UCUM unit.
     pub unit: String,
-    /// Whether it was simulated.
+    /// Whether the ECG is simulated.
     pub simulated: bool,
-    /// The samples; null where some were lost on the way.
+    /// The raw samples; null for those lost in transit.
     pub samples: Vec<Option<i32>>,
     /// Seconds from the first sample to the beginning of the alarm; absent without a dated strip from the device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -251,33 +252,33 @@ pub struct EcgView {
     pub later: Vec<Self>,
 }
 
-/// The limits of a patient.
+/// A patient's alarm limits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LimitsView {
-    /// The rules that hold where nothing else is said.
+    /// The profile that supplies the default limits.
     pub profile: Profile,
-    /// Of each vital sign that is judged.
+    /// The alarm rule for each vital sign that has one.
     #[schema(value_type = BTreeMap<String, RuleView>)]
     pub limits: BTreeMap<Sign, RuleView>,
 }
 
-/// How a vital sign is judged.
+/// The alarm limits and delays for one vital sign.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RuleView {
-    /// What is no alarm, such as `50..120`.
+    /// The values that raise no alarm, such as `50..120`.
     #[schema(value_type = String)]
     pub range: Range,
-    /// Whether it is the patient's own.
+    /// Whether the limits were set specifically for this patient.
     pub own: bool,
-    /// For how long a value is beyond before there is an alarm, in milliseconds.
+    /// How long a value must be outside the limits to raise an alarm, in milliseconds.
     pub held_ms: u64,
-    /// The same for a value that is hardly beyond, by no more than it must be back to end an alarm.
+    /// The alarm delay for a value that is outside the limits by no more than the hysteresis margin, in milliseconds.
     #[serde(default)]
     pub held_barely_ms: u64,
-    /// Beyond this an alarm is of high priority; null: never.
+    /// The range outside which an alarm has high priority; null if it never does.
     #[schema(value_type = Option<String>)]
     pub far: Option<Range>,
-    /// For how long that has to be so, in milliseconds.
+    /// The delay of a high-priority alarm, in milliseconds.
     pub held_far_ms: u64,
     /// Why these limits need a confirmation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -315,21 +316,22 @@ impl LimitsView {
 /// All alarms at this moment, for screens.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AlarmList {
-    /// The most urgent first; among equals a stopped heart, then the oldest.
+    /// The open alarms, most urgent first. Within a priority, cardiac arrest comes first, then the oldest.
     pub alarms: Vec<AlarmView>,
-    /// How urgent the sound is that there should be; null: none.
+    /// The priority of the alarm sound to play; null for no sound.
     pub sound: Option<Priority>,
-    /// For how long somebody wants none, in milliseconds.
+    /// The time for which alarms remain silenced, in milliseconds.
     pub silent_ms: Option<u64>,
     /// Who is on duty for the ward.
     pub on_duty: Vec<String>,
-    /// Everybody who works here, by name, and as what.
+    /// The role of each staff member, by name.
     #[serde(default)]
     pub staff: BTreeMap<String, Role>,
 }
 
 impl AlarmView {
-    /// `device`: what people call the device that told, where the patient wears several; `without`: why there are no vitals.
+    /// Creates an alarm's view. `device` names the reporting device if the patient wears several; `without` is the
+    /// reason for missing vital signs.
     pub fn new(
         alarm: &Alarm,
         person: Option<&Person>,
@@ -382,7 +384,7 @@ impl AlarmView {
         view
     }
 
-    /// Adds a doubt to its text.
+    /// Adds a caveat to the alarm's text.
     pub fn qualify(&mut self, doubt: Advice) {
         let code = format!("alarm.{}", serde_json::json!(doubt).as_str().unwrap_or_default());
         let text = Language::English.get(&code).unwrap_or("{text}").replace("{text}", &self.text);
@@ -390,7 +392,7 @@ impl AlarmView {
         self.course.advice.get_or_insert(doubt);
     }
 
-    /// What people are told, `later` after the gateway said it.
+    /// The alarm's text with its duration and origin. `later` is the time since the gateway sent this view.
     #[must_use]
     pub fn sentence(&self, later: Duration) -> String {
         let said = match self.lasts(later) {
@@ -409,13 +411,14 @@ impl AlarmView {
         (Reverse(urgency), self.condition)
     }
 
-    /// Whether its condition is present now.
+    /// Whether the alarm's condition is present now.
     pub fn is_ongoing(&self) -> bool {
         self.state != State::Latched && !self.course.settling
     }
 
-    /// The clinical term, where the text uses everyday words: ` (asystole)`, or nothing. The alarm stays open when asystole
-    /// turns into fibrillation, which is treated differently, so the term gives way to that among the `open` alarms.
+    /// The suffix ` (asystole)` for a no-heartbeat alarm, otherwise empty. That alarm stays open when asystole turns
+    /// into fibrillation, which is treated differently, so the suffix is omitted while the patient has VF among the
+    /// `open` alarms.
     pub fn term(&self, open: &[Self]) -> &'static str {
         let is_vf = |other: &Self| {
             other.patient == self.patient
@@ -429,24 +432,24 @@ impl AlarmView {
         }
     }
 
-    /// Its text for who reads it later, without what was to be done.
+    /// The alarm's text without advice, for records that are read later.
     pub fn plain_text(&self) -> &str {
         self.what.as_deref().unwrap_or(&self.text)
     }
 
-    /// ` (insecure link)`, or nothing.
+    /// The alarm's origin as a suffix, such as ` (insecure link)`; may be empty.
     #[must_use]
     pub fn whence(&self) -> String {
         self.origin.as_ref().map_or_else(String::new, |origin| format!(" ({origin})"))
     }
 
-    /// `, telephone 030 1234`, or nothing.
+    /// The patient's telephone number as a suffix, such as `, telephone 030 1234`; may be empty.
     #[must_use]
     pub fn telephone(&self) -> String {
         prefixed(", telephone ", self.phone.as_ref())
     }
 
-    /// For how long it has been so, where that matters: how a device's battery came to be empty tells nobody anything.
+    /// How long the condition has lasted, if that is clinically relevant. For a low battery, for example, it is not.
     #[must_use]
     pub fn lasts(&self, later: Duration) -> Option<Duration> {
         let matters = self.is_ongoing()
@@ -462,14 +465,14 @@ impl AlarmView {
         matters.then(|| Duration::from_millis(self.for_ms) + later)
     }
 
-    /// Who is asked, or has it: `asking Ann`, `Ann has it`.
+    /// The escalation stage as text, such as `asking Ann` or `Ann has it`.
     #[must_use]
     pub fn with(&self) -> Option<String> {
         Some(match self.call.as_ref()? {
             Standing::Taken { by } => format!("{by} has it"),
             Standing::Asked { who } => format!("asking {who}"),
-            Standing::Everybody {} => "asking everybody".into(),
-            Standing::Unanswered {} => "NOBODY ANSWERS".into(),
+            Standing::Everybody {} => "asking all staff".into(),
+            Standing::Unanswered {} => "UNANSWERED".into(),
         })
     }
 }
@@ -489,7 +492,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
         }
         Condition::TooLow(sign) => format!("{} {value} < {limit}", sign.label()),
         Condition::TooHigh(sign) => format!("{} {value} > {limit}", sign.label()),
-        Condition::Observed(sign) => format!("observed {} {value}: beyond its limit", sign.label()),
+        Condition::Observed(sign) => format!("observed {} {value}: outside limits", sign.label()),
         Condition::NoData => match without {
             Some(reason @ (Without::Disk | Without::ClockChanged)) => reason.sentence(None),
             _ if alarm.recurrences > 0 => "unstable connection, no data".into(),
@@ -497,13 +500,13 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
         },
         Condition::Battery => format!("{whose}battery {value} %"),
         Condition::Score => format!("NEWS2 {}", said(alarm.worst, alarm)),
-        Condition::DeviceOff if device.is_some() => format!("device {} is off", device.unwrap_or_default()),
+        Condition::DeviceOff if device.is_some() => format!("device {} offline", device.unwrap_or_default()),
         Condition::Rhythm(_) => alarm.condition.said() + &per_minute(alarm.value.map(Level::to_f64)),
         condition => whose + &condition.said(),
     }
 }
 
-/// The text of an alarm that says what is to be done.
+/// The alarm's text with advice added, if any applies.
 fn advice(alarm: &Alarm, what: &str) -> Option<String> {
     let value = said(alarm.value, alarm);
     let over = match alarm.condition {
@@ -520,22 +523,22 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
         }
         _ if alarm.state() != State::Latched => return None,
         _ if alarm.is_late => return Some(format!("{what}, {}: check the patient", Latch::Late)),
-        Condition::NoHeartbeat => "the heart beats again".into(),
-        Condition::Help => "took back a call for help".into(),
+        Condition::NoHeartbeat => "heartbeat returned".into(),
+        Condition::Help => "call for help cancelled".into(),
         Condition::TooLow(sign) | Condition::TooHigh(sign) => {
             format!("{} was {}", sign.label(), said(alarm.worst, alarm))
         }
-        _ => format!("{what}, over now"),
+        _ => format!("{what}, ended"),
     };
-    Some(over + ": go soon")
+    Some(over + ": check soon")
 }
 
-/// A score changes at once, and with it what it calls for. Its alarm's mark rises only when that lasts or somebody has observed it, and
-/// never falls: the words say why the two differ.
+/// The text of a NEWS2 alarm. The score and advice update immediately, but the priority rises only once the score is
+/// sustained or observed, and never falls. The text explains any difference.
 fn score(alarm: &Alarm, value: &str) -> String {
     let worst = said(alarm.worst, alarm);
     if let Some((_, now)) = alarm.better {
-        return format!("NEWS2 {}, was {worst}: over if this lasts a minute", said(Some(now), alarm));
+        return format!("NEWS2 {}, was {worst}: clears if stable for 1 min", said(Some(now), alarm));
     }
     let risk = Total::of_alarm(alarm.value).risk();
     let marked = match alarm.priority {

@@ -1,66 +1,68 @@
-//! How far an alert has come.
+//! Views of alerts and their delivery.
 
 use protocol::{alert::Priority, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 
 use crate::time;
 
-/// How far an alert has come.
+/// An alert and its delivery status.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AlertReport {
-    /// Its id.
+    /// The alert's id.
     pub alert: String,
-    /// What it says.
+    /// The alert's text.
     pub text: String,
-    /// Whether it is an emergency or a message.
+    /// Whether the alert is an emergency or an announcement.
     #[serde(default)]
     pub kind: AlertKind,
-    /// When it was raised, RFC 3339.
+    /// When the alert was sent, in RFC 3339.
     pub created: String,
-    /// When it ceases to matter, RFC 3339.
+    /// When the alert expires, in RFC 3339.
     pub expires: String,
-    /// The group epoch of its broadcast; absent if it went to chosen patients, or before this start.
+    /// The group key epoch of the broadcast; absent if the alert went to selected patients or predates the last
+    /// restart.
     pub epoch: Option<String>,
-    /// Enrolled patients of its audience.
+    /// The number of addressed patients who have a paired app.
     pub recipients: usize,
-    /// Those whose device opened it.
+    /// The number of patients whose app received and decrypted the alert.
     pub decrypted: usize,
-    /// Those who confirmed having read it.
+    /// The number of patients who confirmed reading the alert.
     pub acknowledged: usize,
-    /// The same by id.
+    /// The ids of the patients who confirmed reading the alert.
     #[serde(default)]
     pub read: Vec<String>,
-    /// Those whose device did not open it, and why.
+    /// The patients whose app has not received the alert, with reasons.
     pub missing: Vec<Missing>,
-    /// Those who have not confirmed that they read it, and why, as far as is known.
+    /// The patients who have not confirmed reading the alert, with reasons where known.
     #[serde(default)]
     pub unread: Vec<Missing>,
-    /// Patients whom it concerns and who have no computer: somebody must tell them.
+    /// Addressed patients who have no paired app. Staff must inform them another way.
     #[serde(default)]
     pub no_computer: Vec<String>,
-    /// How many it was for, with those who had no computer; absent if all had one.
+    /// The number of addressed patients, including those without an app; absent if all had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addressed: Option<usize>,
-    /// Median time from raising to the stored receipt, in milliseconds.
+    /// The median time from sending the alert to storing a receipt, in milliseconds.
     pub p50_ms: Option<u64>,
-    /// 99th percentile of it.
+    /// The 99th percentile of the time to a receipt, in milliseconds.
     pub p99_ms: Option<u64>,
-    /// The last of them.
+    /// The longest time to a receipt, in milliseconds.
     pub last_ms: Option<u64>,
-    /// The alert that this one calls off.
+    /// The earlier alert that this one cancels.
     pub cancels: Option<String>,
-    /// The alert that called this one off.
+    /// The later alert that cancelled this one.
     pub cancelled_by: Option<String>,
-    /// Whether it is on the gateway's disk. If not, it was sent all the same, and is recorded when that is possible.
+    /// Whether the alert has been stored. If not, it was still sent, and is stored as soon as possible.
     #[serde(default = "super::yes")]
     pub recorded: bool,
-    /// As in [`Status`](super::Status).
+    /// The gateway's suspected clock error in milliseconds; see [`Status`](super::Status).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_clock_ahead_ms: Option<i64>,
 }
 
 impl AlertReport {
-    /// Who should still read it or be told of it, and why they have not; nobody once it was called off or is too old.
+    /// The patients who still need to read the alert or be informed, with reasons. Empty once it is cancelled or
+    /// expired.
     pub fn awaited(&self, now: UnixMillis) -> impl Iterator<Item = (&str, &str)> {
         let holds =
             self.cancelled_by.is_none() && time::parsed(&self.expires).is_none_or(|expires| expires > now);
@@ -70,19 +72,19 @@ impl AlertReport {
     }
 }
 
-/// Two kinds of what patients are sent.
+/// The kind of alert sent to patients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AlertKind {
-    /// It takes the patient's whole screen.
+    /// An emergency alert, which fills the patient's screen.
     #[default]
     Emergency,
-    /// It waits until somebody looks.
+    /// An announcement, which waits until the patient opens it.
     Message,
 }
 
 impl AlertKind {
-    /// What a signed priority means to patients.
+    /// The kind of alert that a protocol priority represents.
     pub const fn of(priority: Priority) -> Self {
         match priority {
             Priority::High => Self::Emergency,
@@ -94,19 +96,19 @@ impl AlertKind {
 /// A recipient without a receipt.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Missing {
-    /// Who.
+    /// The patient's id.
     pub patient: String,
-    /// Why, as far as is known.
+    /// Why there is no receipt, if known.
     pub reason: String,
-    /// The parts of `reason`, for an unread alert.
+    /// The `reason` in structured form, for an unread alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<UnreadCause>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct UnreadCause {
-    /// Its message is `unread.CODE` in the catalogue, if it is translated.
+    /// The reason's code. Its translation, if any, is `unread.CODE` in the catalogue.
     pub code: String,
-    /// RFC 3339.
+    /// Since when the reason has applied, in RFC 3339.
     pub since: Option<String>,
 }

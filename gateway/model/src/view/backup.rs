@@ -1,53 +1,54 @@
-//! What is told of the backup and its recovery key.
+//! Views of the backup and its recovery key.
 
 use std::{fmt, time::Duration};
 
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
 
-/// A backup older than this is no comfort.
+/// A backup of this age triggers a warning.
 const OLD_BACKUP: Duration = Duration::from_secs(2 * 86_400);
 
-/// How the backup stands.
+/// The backup's status.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct BackupView {
-    /// The folder that its folder is in; null: none is set up.
+    /// The parent directory of the backup; null if no backup is set up.
     pub folder: Option<String>,
-    /// The time whose state is in it, RFC 3339; null: there is no copy yet.
+    /// The time of the latest backup, in RFC 3339; null if there is none yet.
     pub last: Option<String>,
-    /// How long ago that is, in milliseconds.
+    /// The age of the latest backup, in milliseconds.
     pub age_ms: Option<u64>,
-    /// Samples that an earlier version stored and that were received until then are not in it yet, RFC 3339; null: all are.
+    /// The backup still lacks samples that an earlier version received up to this time, in RFC 3339; null if it lacks
+    /// none.
     pub lacks_samples_until: Option<String>,
-    /// Its size; null: not known since the start.
+    /// The backup's size; null if it has not been measured since start-up.
     pub bytes: Option<u64>,
-    /// Whether it lies on the disk of what it is for.
+    /// Whether the backup is on the same disk as the gateway's data.
     pub same_disk: bool,
-    /// Why nothing can be copied now.
+    /// Why backups are currently failing.
     pub trouble: Option<String>,
-    /// When all of it was last read again, RFC 3339.
+    /// When the backup was last fully verified, in RFC 3339.
     pub checked: Option<String>,
-    /// What was wrong then.
+    /// The problem that the last verification found, if any.
     pub found: Option<String>,
-    /// Whether nobody has the recovery key yet, without which no backup can be opened.
+    /// Whether the recovery key has yet to be saved. No backup can be opened without it.
     pub recovery_key_waits: bool,
-    /// Patients who were erased, and whose records it still has.
+    /// Erased patients whose records are still in the backup.
     #[serde(default)]
     pub erased_patients: Vec<String>,
-    /// What is being copied or read at the moment.
+    /// The progress of a running backup or verification.
     pub copying: Option<CopyProgress>,
-    /// How many of the copies that somebody asked for were made or tried.
+    /// The number of requested backups that have finished or failed.
     pub copies: u64,
 }
 
-/// How far a copy is.
+/// The progress of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CopyProgress {
-    /// Bytes of samples that are done.
+    /// Bytes of samples processed so far.
     pub done: u64,
-    /// Bytes of samples that there are to copy; 0: only the database is copied.
+    /// Total bytes of samples to copy; 0 if only the database is copied.
     pub all: u64,
-    /// How long nothing has moved, in milliseconds.
+    /// The time since the backup last made progress, in milliseconds.
     pub silent_ms: u64,
 }
 
@@ -56,7 +57,7 @@ impl BackupView {
         self.age_ms.map(Duration::from_millis)
     }
 
-    /// What a person should know: a sentence for each.
+    /// Warnings about the backup, one message each.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
         let Some(folder) = &self.folder else {
@@ -70,17 +71,17 @@ impl BackupView {
         let same = format!(
             "the backup in {folder} is ON THE SAME DISK as the gateway's data, and would be lost with it"
         );
-        let key = "nobody has the recovery key, without which no backup can be opened: gateway recovery-key";
-        let found = self.found.as_ref().map(|found| format!("the backup was read again: {found}"));
+        let key = "save the recovery key, without which no backup can be opened: gateway recovery-key";
+        let found = self.found.as_ref().map(|found| format!("backup verification: {found}"));
         let same = self.same_disk.then_some(same);
         let key = self.recovery_key_waits.then(|| key.to_owned());
         let erased = Some(self.erased_patients.join(", ")).filter(|ids| !ids.is_empty());
         let erased =
-            erased.map(|ids| format!("the backup STILL HAS what was erased of {ids}, until its next copy"));
+            erased.map(|ids| format!("the backup STILL HAS the erased records of {ids}, until the next backup"));
         [old, self.trouble.clone(), erased, same, found, key].into_iter().flatten().collect()
     }
 
-    /// The same in a few letters, and whether it is bad: there is none, it is old, or it would be lost with what it is for.
+    /// A short backup status label, and whether it is a warning: the backup is missing, old or on the same disk.
     #[must_use]
     pub fn shortly(&self) -> (String, bool) {
         match self.age() {
@@ -96,9 +97,9 @@ impl BackupView {
 /// A recovery key, to be written down.
 #[derive(Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RecoveryKeyView {
-    /// Its words.
+    /// The recovery key as a list of words.
     pub words: String,
-    /// The text of its QR code.
+    /// The recovery key as text for a QR code.
     pub qr: String,
 }
 

@@ -1,33 +1,34 @@
-//! What is told of a region's centre.
+//! The view of the link to the central server.
 
 use serde::{Deserialize, Serialize};
 
 use super::mqtt::FAR_BEHIND;
 use crate::text::several;
 
-/// How the bridge to the centre stands; counted once a second.
+/// The status of the link to the central server, updated once a second.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CentralStatus {
-    /// The servers that are called.
+    /// The addresses of the NATS servers.
     pub nats: Vec<String>,
-    /// What the centre calls this gateway.
+    /// This gateway's name on the central server.
     pub clinic: String,
-    /// Whether the stream takes records and the centre answers.
+    /// Whether the NATS stream accepts records and the central server responds.
     pub connected: bool,
-    /// About how many samples the centre's database lacks; before its first answer, `unsent`.
+    /// The approximate number of samples not yet in the central database. Equals `unsent` until the server first
+    /// responds.
     pub behind: u64,
-    /// How many rows of the journal it lacks.
+    /// The number of journal rows not yet in the central database.
     pub journal_behind: u64,
-    /// About how many samples the stream has not acknowledged.
+    /// The approximate number of samples that the NATS stream has not acknowledged.
     pub unsent: u64,
-    /// About how many records were deleted here before they could be sent, found since the start.
+    /// The approximate number of records that were deleted locally before they could be sent, counted since start-up.
     pub gone: u64,
-    /// What is wrong, and what to do; null: nothing, or the first call is under way.
+    /// The current error and its remedy; null if there is none or the first connection attempt is in progress.
     pub trouble: Option<String>,
 }
 
 impl CentralStatus {
-    /// In a line.
+    /// A one-line summary of the link's status.
     pub fn said(&self) -> String {
         let stands = match (self.connected, &self.trouble) {
             (true, _) => "connected",
@@ -38,13 +39,13 @@ impl CentralStatus {
         format!("as {}: {stands}, {samples} and {rows} of the journal behind", self.clinic)
     }
 
-    /// What a person should know.
+    /// Warnings about the link to the central server.
     pub(crate) fn worries(&self) -> impl Iterator<Item = String> {
         let late = (self.behind >= FAR_BEHIND).then(|| "it is catching up".to_owned());
-        let stuck = self.trouble.as_ref().map(|why| format!("{why}. The ward goes on, and keeps all for it"));
+        let stuck = self.trouble.as_ref().map(|why| format!("{why}. Monitoring continues, and records will be sent later"));
         let gone = (self.gone > 0).then(|| {
-            format!("about {} had been deleted here before it got them", several(self.gone, "record"))
+            format!("about {} had been deleted here before being sent", several(self.gone, "record"))
         });
-        stuck.or(late).into_iter().chain(gone).map(|worry| format!("the region's centre: {worry}"))
+        stuck.or(late).into_iter().chain(gone).map(|worry| format!("central server: {worry}"))
     }
 }

@@ -1,4 +1,4 @@
-//! What is told of channels, rotas and quiet hours.
+//! Views of notification channels, rotas and quiet hours.
 
 use std::{fmt, str::FromStr};
 
@@ -7,7 +7,7 @@ use serde::{
     de::{IntoDeserializer, value::Error},
 };
 
-/// By what somebody is told.
+/// The kind of notification channel.
 #[derive(
     Debug,
     Clone,
@@ -27,20 +27,20 @@ pub enum ChannelKind {
     Telegram,
     /// A topic of an ntfy server.
     Ntfy,
-    /// A mailbox.
+    /// An email address.
     Mail,
-    /// Another program; it is nobody's.
+    /// A webhook to another program, not tied to a staff member.
     #[value(skip)]
     Webhook,
 }
 
-/// What some hours of a week are.
+/// The purpose of a weekly schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum HoursKind {
-    /// Somebody is on duty.
+    /// The hours during which a staff member is on duty.
     Rota,
-    /// Off duty, their phone stays quiet.
+    /// The hours during which an off-duty staff member is not notified.
     Quiet,
 }
 
@@ -63,32 +63,32 @@ macro_rules! by_their_names_in_json {
 }
 by_their_names_in_json!(ChannelKind, HoursKind);
 
-/// How a server of the settings stands, or the way through it to one person.
+/// The status of a configured notification server, or of one staff member's channel on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelView {
-    /// `telegram`, `Ann's telegram`, `webhook archive`.
+    /// The channel's name, such as `telegram`, `Ann's telegram` or `webhook archive`.
     pub channel: String,
-    /// By what.
+    /// The kind of channel.
     pub kind: ChannelKind,
-    /// Whose; null: it is the server itself.
+    /// The staff member who owns the channel; null for the server itself.
     pub who: Option<String>,
-    /// A server's host. A person's chat, topic or mailbox is told only to them and to administrators.
+    /// The server's host, or a person's chat, topic or email address, which only they and administrators can see.
     pub address: Option<String>,
-    /// Whether it gets names of patients, and not only their initials.
+    /// Whether notifications include patients' names instead of initials.
     pub names: bool,
-    /// When it last confirmed something since the gateway started, RFC 3339.
+    /// When the channel last confirmed a message since start-up, in RFC 3339.
     pub confirmed: Option<String>,
-    /// Why it is down, and what to do; null: it is not known to be.
+    /// Why the channel is down, and the remedy; null if no failure is known.
     pub trouble: Option<String>,
-    /// Rows of the journal that a webhook has yet to go through.
+    /// The number of journal rows that a webhook has yet to process.
     pub behind: u64,
 }
 
 impl ChannelView {
-    /// What a person should know of all of them. A server that is down speaks for all who are behind it.
+    /// Warnings about failed channels. A server's failure is reported once, not for each of its users.
     pub fn worries(all: &[Self]) -> impl Iterator<Item = String> {
         let mut sorted = Vec::from_iter(all);
-        // A screen has room for the first few.
+        // Put the most important channels first, because screens show only a few warnings.
         sorted.sort_by_key(|one| (one.kind == ChannelKind::Webhook, one.kind != ChannelKind::Telegram));
         sorted.into_iter().filter_map(|one| {
             let is_its_server = |other: &Self| other.kind == one.kind && other.who.is_none();
@@ -100,7 +100,7 @@ impl ChannelView {
         })
     }
 
-    /// In a few words.
+    /// A short summary of the channel's status.
     pub fn said(&self) -> String {
         let stands = match (&self.trouble, &self.confirmed) {
             (Some(_), _) => "DOWN",
@@ -111,14 +111,14 @@ impl ChannelView {
     }
 }
 
-/// Gaps that staff, rota and channel settings leave between them.
+/// Gaps in alarm coverage that result from the staff, rota and channel settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Coverage {
     /// Hours that the rotas leave with no one on duty, such as `14:00-06:00`.
     pub uncovered: Option<String>,
     /// Rotas or quiet hours are set, and no one is on duty for the ward now.
     pub none_on_duty: bool,
-    /// A server for phones is configured, but no nurse or doctor has a channel.
+    /// A notification server is configured, but no nurse or doctor has a channel.
     pub no_phone: bool,
 }
 
@@ -137,54 +137,55 @@ impl Coverage {
     }
 }
 
-/// Somebody's rota or quiet hours.
+/// A staff member's rota or quiet hours.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HoursView {
-    /// Whose.
+    /// The staff member's name.
     pub who: String,
-    /// Which.
+    /// Whether the schedule is a rota or quiet hours.
     pub kind: HoursKind,
-    /// Such as `Mon-Fri 06:00-14:00`, by the gateway's local time.
+    /// The schedule in the gateway's local time, such as `Mon-Fri 06:00-14:00`.
     pub hours: String,
-    /// Whether they are now.
+    /// Whether the current time is within the schedule.
     pub now: bool,
-    /// When they were set, RFC 3339.
+    /// When the schedule was set, in RFC 3339.
     pub changed: String,
-    /// By whom.
+    /// Who set the schedule.
     pub by: String,
 }
 
-/// A channel that was added, or waits for its chat.
+/// A notification channel that was added, or is waiting for a chat to be linked.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AddedChannel {
-    /// Whose.
+    /// The staff member who owns the channel.
     pub who: String,
-    /// The topic or mailbox.
+    /// The ntfy topic or email address.
     pub address: Option<String>,
-    /// What they send to the bot, once.
+    /// The single-use code to send to the Telegram bot.
     pub code: Option<String>,
-    /// Until when it works, RFC 3339.
+    /// When the code expires, in RFC 3339.
     pub expires: Option<String>,
-    /// The link that sends it, or that of the topic; null also while the bot's name is not known.
+    /// A link that sends the code to the bot, or opens the topic. Null if there is none or the bot's name is not known
+    /// yet.
     pub link: Option<String>,
 }
 
-// By hand: codes and topics must not reach a log.
+// Implemented manually to keep codes and topics out of logs.
 impl fmt::Debug for AddedChannel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "AddedChannel({})", self.who)
     }
 }
 
-/// How a test message went.
+/// The result of sending a test message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelTest {
-    /// As in [`ChannelView`].
+    /// The channel's name, as in [`ChannelView`].
     pub channel: String,
-    /// Whether the other side confirmed it.
+    /// Whether the server confirmed the test message.
     pub confirmed: bool,
-    /// What it answered, or why there is no answer.
+    /// The server's response, or the reason why there was none.
     pub answer: String,
-    /// After how many milliseconds.
+    /// How long the test took, in milliseconds.
     pub after_ms: u64,
 }

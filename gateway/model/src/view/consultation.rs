@@ -1,4 +1,4 @@
-//! What is told of conversations, and of who may see whom.
+//! Views of conversations and of access to patients.
 
 use std::fmt;
 
@@ -8,122 +8,123 @@ use serde::{Deserialize, Serialize};
 /// The conversation with a patient.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ConversationView {
-    /// With whom.
+    /// The patient's id.
     pub patient: String,
-    /// What people call them.
+    /// The patient's name.
     pub name: Option<String>,
-    /// How their computer stands.
+    /// The connection state of the patient app.
     pub computer: Computer,
-    /// When the last message came, RFC 3339; null: there is none.
+    /// When the last message arrived, in RFC 3339; null if there is none.
     pub last: Option<String>,
-    /// How many of the patient's nobody at the clinic has read.
+    /// The number of the patient's messages that staff have not read.
     pub unread: usize,
-    /// Since when one of them waits for an answer, RFC 3339.
+    /// Since when a message from the patient has been awaiting a reply, in RFC 3339.
     pub question_since: Option<String>,
-    /// Those that were asked for, the oldest first.
+    /// The requested messages, oldest first.
     #[serde(default)]
     pub messages: Vec<MessageView>,
-    /// What to ask for as `before` to get the ones before these; null: there are none.
+    /// The value to pass as `before` to get older messages; null if there are none.
     pub before: Option<u64>,
 }
 
-/// How a patient's computer stands for a conversation.
+/// Whether the patient app can receive and reply to messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Computer {
-    /// It is in session.
+    /// The app is connected.
     Connected,
-    /// It is in session with an older program, which shows text as notices, gets no files and cannot answer.
+    /// An older app is connected. It shows messages as notices, receives no attachments and cannot reply.
     CannotAnswer,
-    /// It gets them when it is back.
+    /// The app is offline, and receives messages when it reconnects.
     Away,
-    /// None is paired; the next one gets them.
+    /// No app is paired. Messages are delivered once one is.
     None,
 }
 
-/// An entry of a conversation. A withdrawal is told at the message that it takes back, so numbers may skip.
+/// A message in a conversation. Numbers may skip, because a withdrawal is shown on the original message, not
+/// separately.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MessageView {
-    /// Its place in the conversation.
+    /// The message's number in the conversation.
     pub number: u64,
-    /// Its UUID.
+    /// The message's UUID.
     pub id: String,
-    /// When it came to the gateway, RFC 3339.
+    /// When the gateway received the message, in RFC 3339.
     pub time: String,
-    /// When it was written, by its author's clock, if that was more than five minutes before.
+    /// When the message was written, by the author's clock, if that was over five minutes before it was received.
     pub written: Option<String>,
-    /// Who at the clinic wrote it, empty for the owner of the data folder; null: the patient did.
+    /// The staff member who wrote the message; empty for the owner of the data directory, null for the patient.
     pub by: Option<String>,
-    /// What it is.
+    /// The kind of message.
     pub kind: MessageKind,
-    /// What it says, without what would turn its direction or move a cursor; null: it was withdrawn.
+    /// The text, without bidirectional or terminal control characters; null if the message was withdrawn.
     pub text: Option<String>,
-    /// Its file.
+    /// The attached file, if any.
     pub attachment: Option<AttachmentView>,
-    /// How far it has come.
+    /// The message's delivery state.
     pub state: MessageState,
-    /// Since when it is so, RFC 3339.
+    /// When the message entered its current state, in RFC 3339.
     pub state_since: String,
-    /// Who at the clinic read it first.
+    /// The staff member who first read the message.
     pub read_by: Option<String>,
-    /// Whether it went, or goes now, as a notice to an older program: without its file, and the patient cannot answer.
+    /// Whether the message is delivered as a notice to an older app, with no attachment and no way to reply.
     pub as_notice: bool,
-    /// Whether it waits for an answer.
+    /// Whether the message is awaiting a reply.
     pub waits: bool,
 }
 
-// By hand: what is confidential must not reach a log.
+// Implemented manually to keep message content out of logs.
 impl fmt::Debug for MessageView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "MessageView({}, {:?})", self.number, self.state)
     }
 }
 
-/// What an entry is.
+/// The kind of entry in a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageKind {
-    /// A message.
+    /// An ordinary message.
     Text,
-    /// Its author took access in an emergency; the text is the reason.
+    /// A notice that the author used emergency access. The text is their reason.
     EmergencyAccess,
 }
 
-/// How far a message has come.
+/// The delivery state of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageState {
-    /// The patient's computer does not have it yet.
+    /// The message has not reached the patient app yet.
     Waiting,
-    /// It is with the other side, where nobody has read it.
+    /// The message was delivered, but has not been read.
     Delivered,
-    /// Somebody has.
+    /// The message has been read.
     Read,
-    /// Its author took it back.
+    /// The author withdrew the message.
     Withdrawn,
 }
 
-/// The file of a message.
+/// A file attached to a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AttachmentView {
-    /// A name under which it is safe to save.
+    /// A sanitised file name that is safe to save under.
     pub name: String,
-    /// What it is.
+    /// The file type.
     #[schema(value_type = String)]
     pub kind: FileKind,
-    /// Its bytes.
+    /// The file size in bytes.
     pub size: u32,
-    /// How many of them are here; null: what came was not this file.
+    /// The number of bytes received so far; null if the received file failed verification.
     pub received: Option<u32>,
 }
 
-/// A piece of a file.
+/// A chunk of an attachment.
 #[derive(Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PieceView {
-    /// Of which.
+    /// The attachment that the chunk belongs to.
     #[serde(flatten)]
     pub of: AttachmentView,
-    /// Its bytes, in base64.
+    /// The chunk's content, in base64.
     pub data: String,
 }
 
@@ -136,35 +137,35 @@ impl fmt::Debug for PieceView {
 /// Who may see a patient.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AccessView {
-    /// Which.
+    /// The patient's id.
     pub patient: String,
-    /// What people call them; null also where who asks may not see them.
+    /// The patient's name; null if it is not set or the caller has no access.
     pub name: Option<String>,
-    /// Whether they are the whole ward's: nobody was given them.
+    /// Whether all ward staff have access, because no care team is assigned.
     pub whole_ward: bool,
-    /// Who was, and who has taken access in an emergency.
+    /// The care team, and staff with emergency access.
     pub grants: Vec<GrantView>,
 }
 
-/// Somebody has access to a patient.
+/// A grant of access to a patient.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct GrantView {
-    /// Who.
+    /// The staff member or token that has access.
     pub name: String,
-    /// Since when, RFC 3339.
+    /// When access was granted, in RFC 3339.
     pub since: String,
-    /// Who said so.
+    /// Who granted access.
     pub by: String,
-    /// Until when, if it was taken in an emergency.
+    /// When the grant expires, for emergency access.
     pub emergency_until: Option<String>,
 }
 
-/// What all staff are told of patients whom nobody on duty can see.
+/// The warning to all staff about waiting patients to whom no one on duty has access.
 pub(super) fn unattended(patients: &[String]) -> Option<String> {
     const NAMED: usize = 5;
     let more = if patients.len() > NAMED { " and more" } else { "" };
     let named = patients.chunks(NAMED).next()?.join(", ");
     Some(format!(
-        "{named}{more}: a question or an alarm waits, and nobody on duty has access. See: gateway access list"
+        "{named}{more}: a question or alarm is open, but no one on duty has access. See: gateway access list"
     ))
 }

@@ -1,4 +1,4 @@
-//! What is told of a hospital's devices, and of keys.
+//! Views of MQTT monitors and device keys.
 
 use std::collections::BTreeMap;
 
@@ -9,52 +9,52 @@ use serde::{Deserialize, Serialize};
 use super::LegacyDeviceView;
 use crate::text::several;
 
-/// How the hospital's devices stand.
+/// The status of the MQTT monitors.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HospitalStatus {
-    /// Whether the settings name a broker to read from.
+    /// Whether a broker subscription is configured.
     pub subscribed: bool,
-    /// Devices whose keys are not revoked.
+    /// The number of devices with an active key.
     pub keys: usize,
-    /// Devices whose next message is not overdue.
+    /// The number of devices that are sending on schedule.
     pub sending: usize,
-    /// Those whose last reading was too old to be shown when it came.
+    /// Devices whose last reading was already too old to display when it arrived.
     #[schema(value_type = Vec<String>)]
     pub late: Vec<WearableName>,
-    /// Those whose last reading had no sealed time, or one in the future.
+    /// Devices whose last reading had no authenticated timestamp, or one in the future.
     #[schema(value_type = Vec<String>)]
     pub undated: Vec<WearableName>,
-    /// New devices for which no bed can be made while the disk takes nothing.
+    /// New devices for which no bed can be created while storage is failing.
     #[schema(value_type = Vec<String>)]
     pub without_bed: Vec<WearableName>,
-    /// Since the start.
+    /// Messages dropped since start-up, by reason.
     pub dropped: Vec<DroppedView>,
 }
 
 /// Messages that were dropped for one reason.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DroppedView {
-    /// Such as `auth_failed`.
+    /// Why the messages were dropped, such as `auth_failed`.
     #[schema(value_type = String)]
     pub reason: Refusal,
-    /// How many.
+    /// The number of dropped messages.
     pub count: u64,
-    /// Under whose topic the last one came.
+    /// The device named in the topic of the last dropped message.
     #[schema(value_type = Option<String>)]
     pub device: Option<WearableName>,
-    /// Whether that was within the last minute.
+    /// Whether a message was dropped for this reason within the last minute.
     pub goes_on: bool,
 }
 
 impl HospitalStatus {
-    /// In a line.
+    /// A one-line summary of the MQTT monitors' status.
     pub fn said(&self) -> String {
         let dropped = several(self.dropped.iter().map(|dropped| dropped.count).sum::<u64>(), "message");
         let devices = several(self.keys, "device");
         format!("{} of {devices} sending, {dropped} dropped since start", self.sending)
     }
 
-    /// What a person should know: a sentence for each.
+    /// Warnings about MQTT monitors, one message each.
     pub(crate) fn worries(&self) -> Vec<String> {
         let some = |names: &[WearableName]| match names {
             [] => None,
@@ -62,14 +62,14 @@ impl HospitalStatus {
             [one, more @ ..] => Some(format!("{one} and {} more", more.len())),
         };
         let own = [
-            (!self.subscribed).then(|| "devices have keys, but nothing of theirs is read: start with --config and a file that has [[mqtt]] subscribe".into()),
-            (self.keys == 0).then(|| "no device of the broker has a key yet: gateway keys import FILE, or gateway keys provision DEVICE".into()),
-some(&self.without_bed).map(|who| format!("NOBODY WATCHES {who}: a new device gets its bed only when the disk works")),
+            (!self.subscribed).then(|| "MQTT monitors have keys, but there is no subscription: start with --config and a file that has [[mqtt]] subscribe".into()),
+            (self.keys == 0).then(|| "no MQTT monitor has a key yet: gateway keys import FILE, or gateway keys provision DEVICE".into()),
+some(&self.without_bed).map(|who| format!("NOT MONITORING {who}: a new device cannot get a bed until storage works again")),
             some(&self.late).map(|who| {
-                format!("readings of {who} come too old to be shown or judged: they waited at the broker, or a clock is behind (a time without a zone is UTC)")
+                format!("readings of {who} arrive too old to be shown as current: the broker delayed them, or a clock is behind (a time without a zone is UTC)")
             }),
             some(&self.undated).map(|who| {
-                format!("readings of {who} have no timestamp or one in the future, so a delay on their way may go unseen: set the device's clock")
+                format!("readings of {who} have no timestamp or one in the future, so delays may go undetected: set the device's clock")
             }),
         ];
         let dropped = self.dropped.iter().filter(|dropped| dropped.goes_on).map(DroppedView::worry);
@@ -83,53 +83,53 @@ impl DroppedView {
         let advice = match self.reason {
             Refusal::UnknownDevice => "If it is yours: gateway keys import FILE".into(),
             Refusal::Revoked => format!("For a new key: gateway keys provision {name}"),
-            Refusal::AuthFailed | Refusal::ExpiredKey => "Tell a technician".into(),
+            Refusal::AuthFailed | Refusal::ExpiredKey => "Contact a technician".into(),
             Refusal::Replay => format!("If its clock was set back: gateway keys rotate {name}"),
             Refusal::SampleKey => {
-                format!("The profile production wants a new one: gateway keys rotate {name}")
+                format!("The production profile requires a new key: gateway keys rotate {name}")
             }
-            Refusal::Plain => "Only --profile development takes that".into(),
+            Refusal::Plain => "Only --profile development accepts unencrypted messages".into(),
             Refusal::NoTime | Refusal::Simulated => {
-                "The profile production refuses that; see to the device, or leave out `profile`".into()
+                "The production profile rejects such messages; check the device, or remove `profile`".into()
             }
-            Refusal::NoPatient => format!("Give it to somebody: gateway keys assign {name} PATIENT"),
-            Refusal::NotStored => "The gateway's log says why".into(),
+            Refusal::NoPatient => format!("Assign the device to a patient: gateway keys assign {name} PATIENT"),
+            Refusal::NotStored => "See the gateway's log for the cause".into(),
             Refusal::Malformed | Refusal::Mismatch | Refusal::NoVitals => {
                 "docs/hospital.md has the format".into()
             }
         };
-        format!("dropped a message of {name}: {}. {advice}", self.reason)
+        format!("dropped a message from {name}: {}. {advice}", self.reason)
     }
 }
 
 /// The key of a device, without its secret. Counts are since the gateway started, times are RFC 3339.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct KeyView {
-    /// The device's id in a file of keys.
+    /// The device's id in the key file.
     pub device: String,
-    /// `ascon-128`, or `pico` for an old box.
+    /// The key type: `ascon-128`, or `pico` for a legacy device.
     pub kind: String,
-    /// `active` or `revoked`.
+    /// The key's status: `active` or `revoked`.
     pub status: String,
-    /// Who wears it; null: nobody.
+    /// The device's patient; null if it is unassigned.
     pub patient: Option<String>,
-    /// Whether everybody can guess it.
+    /// Whether the key is an easily guessed example key.
     pub sample_key: bool,
-    /// When it was provisioned.
+    /// When the key was created.
     pub created_at: Option<String>,
-    /// When it was rotated last.
+    /// When the key was last rotated.
     pub rotated_at: Option<String>,
-    /// When it was revoked.
+    /// When the key was revoked.
     pub revoked_at: Option<String>,
-    /// Until when the key before is taken; null: it is not.
+    /// Until when the previous key is still accepted; null outside a grace period.
     pub grace_until: Option<String>,
-    /// Whether the last message that was taken had an earlier key.
+    /// Whether the last accepted message used an earlier key.
     pub uses_old_key: bool,
-    /// When that came.
+    /// When the last accepted message arrived.
     pub last_heard: Option<String>,
-    /// Messages that were taken.
+    /// The number of accepted messages.
     pub taken: u64,
-    /// Those under its topic that were not, by reason.
+    /// The number of messages dropped on the device's topic, by reason.
     #[schema(value_type = BTreeMap<String, u64>)]
     pub dropped: BTreeMap<Refusal, u64>,
 }
@@ -142,24 +142,24 @@ impl From<LegacyDeviceView> for KeyView {
     }
 }
 
-/// What became of a file of keys.
+/// The result of importing a key file for MQTT monitors.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct KeyImportView {
     /// Devices that had no key, or a revoked one.
     #[schema(value_type = Vec<String>)]
     pub added: Vec<WearableName>,
-    /// Devices that have another key now; the one before has the usual grace.
+    /// Devices whose key was replaced. The previous key has the default grace period.
     #[schema(value_type = Vec<String>)]
     pub rotated: Vec<WearableName>,
-    /// Devices that are revoked, because the file says so.
+    /// Devices that were revoked because the file marks them as revoked.
     #[schema(value_type = Vec<String>)]
     pub revoked: Vec<WearableName>,
-    /// Devices that stay as they are, because the file has an earlier key, or one that has ended here.
+    /// Devices left unchanged because the file has an earlier key, or one that is no longer valid on this gateway.
     #[schema(value_type = Vec<String>)]
     pub outdated: Vec<WearableName>,
-    /// How many were known as they are.
+    /// The number of devices that were already up to date.
     pub unchanged: usize,
-    /// Devices whose keys everybody can guess.
+    /// Devices with easily guessed example keys.
     #[schema(value_type = Vec<String>)]
     pub sample_keys: Vec<WearableName>,
 }

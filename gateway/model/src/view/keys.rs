@@ -1,4 +1,4 @@
-//! What is told of the gateway's own keys; nothing of it is secret.
+//! Views of the gateway's own keys. They contain no secrets.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,32 +6,32 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyState {
-    /// The newest of its name.
+    /// The newest version of the key.
     Current,
-    /// Served for clients that do not have the newest yet.
+    /// A previous version, still used for clients that do not have the newest yet.
     Old,
-    /// Served no more; what it signed is still verified.
+    /// No longer used, although its signatures can still be verified.
     Retired,
 }
 
 /// A key of the gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OwnKeyView {
-    /// What `gateway keys rotate` calls it.
+    /// The key's name for `gateway keys rotate`.
     pub name: String,
-    /// `gateway`, in a list that has the keys of devices too.
+    /// Always `gateway`, to distinguish the key from device keys in a combined list.
     pub kind: String,
-    /// Whether it is in use.
+    /// Whether the key is in use.
     pub status: KeyState,
-    /// When it was made, RFC 3339; null: at the first start, or it is not known.
+    /// When the key was created, in RFC 3339; null if it dates from the first start or the time is unknown.
     pub made: Option<String>,
-    /// Of its public half; null if it has none.
+    /// The fingerprint of the public key; null if there is no public key.
     pub fingerprint: Option<String>,
-    /// What is to be said of one without that.
+    /// A note shown for a key that has no fingerprint.
     pub note: Option<String>,
-    /// How many clients have pinned it; null if none pins such a key.
+    /// The number of clients that have pinned the key; null if clients do not pin this kind of key.
     pub clients: Option<usize>,
-    /// Who they are, unless it is the current one.
+    /// The clients that have pinned the key; empty for the current key.
     pub held_by: Vec<Holder>,
 }
 
@@ -53,19 +53,19 @@ impl OwnKeyView {
 /// A client that has pinned an old key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Holder {
-    /// `patient` or `wearable`.
+    /// The kind of client: `patient` or `wearable`.
     pub kind: String,
-    /// A wearable's name; for a computer its patient's id.
+    /// A wearable's name, or a patient's id for their computer.
     pub client: String,
-    /// Whose it is.
+    /// The patient to whom the client belongs.
     pub patient: String,
-    /// Whether its program takes new keys by itself, as far as its last login showed.
+    /// Whether the client supported automatic key updates at its last login.
     pub takes_keys: bool,
 }
 
-/// What a rotation came to.
+/// The result of a key rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RotationView {
-    /// Why the backup does not have the new keys; null: it has, or none is set up.
+    /// Why the new keys could not be backed up; null if they were, or if no backup is set up.
     pub not_backed_up: Option<String>,
 }

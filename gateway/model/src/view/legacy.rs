@@ -1,27 +1,27 @@
-//! What is told of old devices.
+//! Views of legacy devices.
 
 use serde::{Deserialize, Serialize};
 
 use super::RefusalView;
 
-/// What to do about a key that everybody knows.
+/// The remedy for a device that uses a publicly known example key.
 pub const SAMPLE_KEY_ADVICE: &str =
-    "give it its own and import that; or set allow_sample_keys = true, then `gateway stop` and start again";
+    "give it a unique key and import that; or set allow_sample_keys = true, then `gateway stop` and start again";
 
-/// How the port for old devices stands.
+/// The status of the port for legacy devices.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LegacyStatus {
-    /// Its address; null: it is off.
+    /// The listen address; null if the port is disabled.
     pub listen: Option<String>,
-    /// Devices that send and are no patient's: nothing of theirs is stored or watched.
+    /// Unassigned devices that are sending. Their data is neither stored nor monitored.
     pub waiting: Vec<String>,
-    /// Devices that have sent nothing since they were given to their patient.
+    /// Devices that have sent nothing since they were assigned to a patient.
     pub unheard: Vec<String>,
-    /// Patients' devices that are not let in, because everybody knows their keys.
+    /// Assigned devices that are refused because they use publicly known example keys.
     pub sample_keys: Vec<String>,
-    /// Devices that send nothing but records that cannot be read.
+    /// Devices that send only unreadable records.
     pub unreadable: Vec<String>,
-    /// Connections that were refused in the last ten minutes, the newest first; each cause once for an address.
+    /// Connections refused in the last ten minutes, newest first, with one entry per address and reason.
     pub refused: Vec<RefusalView>,
 }
 
@@ -34,29 +34,29 @@ fn first_and_more(names: &[String]) -> Option<(&String, String)> {
 impl LegacyStatus {
     pub(super) fn unassigned(&self) -> Option<String> {
         first_and_more(&self.waiting).map(|(name, more)| {
-            format!("{name}{more} sends and is no patient's, so nothing of it is kept: gateway legacy assign {name} PATIENT")
+            format!("{name}{more} is sending but unassigned, so its data is discarded: gateway legacy assign {name} PATIENT")
         })
     }
 
-    /// What a person should know: a sentence for each.
+    /// Warnings about legacy devices, one message each.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
         if self.listen.is_none() {
             return vec![
-                "patients have old devices, but their port is off: the settings have no [legacy] listen"
+                "patients have legacy devices, but their port is off: set [legacy] listen in the configuration file"
                     .into(),
             ];
         }
 
         let unheard = first_and_more(&self.unheard).map(|(name, more)| {
-            format!("{name}{more} is a patient's and has not sent yet: is it switched on?")
+            format!("{name}{more} is assigned but has not sent yet: is it switched on?")
         });
         let refused = self.refused.first().map(|RefusalView { source, reason, .. }| {
             let others = if self.refused.len() > 1 { ". Others: gateway legacy list" } else { "" };
-            format!("an old device at {source} was refused: {reason}{others}")
+            format!("a legacy device at {source} was refused: {reason}{others}")
         });
         let sample = first_and_more(&self.sample_keys).map(|(name, more)| {
-            format!("{name}{more} has a sample key and is not let in: {SAMPLE_KEY_ADVICE}")
+            format!("{name}{more} has a sample key and is refused: {SAMPLE_KEY_ADVICE}")
         });
         let unreadable = first_and_more(&self.unreadable).map(|(name, more)| {
             format!("no record of {name}{more} can be read: is a sensor broken, or its iv mistyped? See: gateway legacy list")
@@ -65,48 +65,48 @@ impl LegacyStatus {
     }
 }
 
-/// The port, and all devices whose keys are known.
+/// The status of the legacy port, and all legacy devices with an imported key.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LegacyList {
-    /// The port.
+    /// The status of the port for legacy devices.
     #[serde(flatten)]
     pub status: LegacyStatus,
-    /// By name.
+    /// The devices, sorted by name.
     pub devices: Vec<LegacyDeviceView>,
 }
 
-/// An old device. Counts are since the gateway started.
+/// A legacy device. Counts are since the gateway started.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LegacyDeviceView {
-    /// Its id in the file of keys.
+    /// The device's id in the key file.
     pub name: String,
-    /// Its UUID as a wearable.
+    /// The device's UUID in the list of wearables.
     pub id: String,
-    /// Who wears it; null: nobody.
+    /// The device's patient; null if it is unassigned.
     pub patient: Option<String>,
-    /// From which address it is connected; null: it is not.
+    /// The device's network address; null if it is not connected.
     pub source: Option<String>,
-    /// Whether everybody knows its key.
+    /// Whether the device uses a publicly known example key.
     pub sample_key: bool,
-    /// Records that were read.
+    /// The number of records read successfully.
     pub records: u64,
-    /// Those of them that it had sent before.
+    /// The number of records that repeated earlier ones.
     pub replayed: u64,
-    /// Records that could not be read.
+    /// The number of unreadable records.
     pub refused: u64,
-    /// Why the last of these could not.
+    /// Why the last unreadable record was rejected.
     pub last_refusal: Option<String>,
 }
 
-/// What became of a file of keys.
+/// The result of importing a key file for legacy devices.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ImportView {
-    /// Devices that were not known.
+    /// Newly added devices.
     pub added: Vec<String>,
-    /// Devices that have another key now.
+    /// Devices whose key was replaced.
     pub changed: Vec<String>,
-    /// How many were known as they are.
+    /// The number of devices that were already up to date.
     pub unchanged: usize,
-    /// Devices that will be refused, because everybody knows their keys.
+    /// Devices that will be refused because they use publicly known example keys.
     pub sample_keys: Vec<String>,
 }

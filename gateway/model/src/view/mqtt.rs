@@ -1,24 +1,24 @@
-//! What is told of MQTT brokers.
+//! Views of MQTT broker connections.
 
 use serde::{Deserialize, Serialize};
 
 use crate::text::several;
 
-/// More samples than the largest ward stores in a second.
+/// The backlog that triggers a warning. It is more samples than the largest ward stores in a second.
 pub(super) const FAR_BEHIND: u64 = 50_000;
 
-/// How the bridge to a broker stands.
+/// The status of the connection to an MQTT broker.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MqttStatus {
-    /// Its address, such as `mqtts://broker.clinic:8883`.
+    /// The broker's address, such as `mqtts://broker.clinic:8883`.
     pub broker: String,
-    /// `pico`, `ward` or `home-assistant`; of a subscription, its filter.
+    /// The published topic tree (`pico`, `ward` or `home-assistant`), or a subscription's topic filter.
     pub topics: String,
-    /// Whether messages pass.
+    /// Whether the broker is connected and messages are flowing.
     pub connected: bool,
-    /// About how many stored samples the bridge has yet to go through; counted once a second.
+    /// The approximate number of stored samples still to be published, updated once a second.
     pub behind: u64,
-    /// What is wrong, and what to do; null: nothing, or the first call is under way.
+    /// The current error and its remedy; null if there is none or the first connection attempt is in progress.
     pub trouble: Option<String>,
 }
 
@@ -27,7 +27,7 @@ impl MqttStatus {
         !self.connected && self.trouble.is_none()
     }
 
-    /// In a line.
+    /// A one-line summary of the connection's status.
     pub fn said(&self) -> String {
         let stands = match self.connected {
             true => "connected",
@@ -38,10 +38,10 @@ impl MqttStatus {
         format!("{} ({}) {stands}{}", self.broker, self.topics, behind.unwrap_or_default())
     }
 
-    /// What a person should know.
+    /// A warning if the broker connection is failing or lagging.
     pub(crate) fn worry(&self) -> Option<String> {
         let late =
-            (self.behind >= FAR_BEHIND).then_some("it is catching up, so the samples that it gets are old");
+            (self.behind >= FAR_BEHIND).then_some("catching up on a backlog, so published samples are delayed");
         let why = self.trouble.as_deref().or(late)?;
         Some(format!("MQTT broker {} ({}): {why}", self.broker, self.topics))
     }

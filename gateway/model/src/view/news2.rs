@@ -1,4 +1,4 @@
-//! What is told of a patient's score.
+//! Views of NEWS2 scores and observations.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,40 +10,41 @@ use crate::{
 /// A patient's National Early Warning Score 2.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct News2View {
-    /// Whose.
+    /// The patient's id.
     pub patient: String,
-    /// What people call the patient.
+    /// The patient's name.
     #[serde(default)]
     pub name: Option<String>,
-    /// The score; null: something is missing.
+    /// The total score; null if a parameter is missing.
     pub total: Option<u8>,
-    /// What is shown: the score, or as long as something is missing how high it is at least, and never less than the last whole one.
+    /// The score to display. While a parameter is missing, this is a lower bound, and never less than the last complete
+    /// score.
     pub shown: u8,
-    /// What the score means; `incomplete`: something is missing.
+    /// The clinical risk band; `incomplete` if a parameter is missing.
     pub risk: Risk,
-    /// What is shown means.
+    /// The clinical risk band of the displayed score.
     pub shown_risk: Risk,
-    /// What it calls for.
+    /// The recommended clinical response.
     pub response: String,
-    /// What is missing or too old.
+    /// The parameters that are missing or out of date.
     pub missing: Vec<Part>,
-    /// What of it people had observed, and must observe again.
+    /// The parameters whose observations have expired and must be repeated.
     pub due: Vec<Part>,
-    /// How it stands against the last score of an earlier hour; null: there is none.
+    /// The change from the last score of an earlier hour; null if there is none.
     #[serde(default)]
     pub trend: Option<Trend>,
-    /// When people must observe again, RFC 3339; null: they have observed nothing that counts.
+    /// When the next observations are due, in RFC 3339; null if there are no valid observations.
     #[serde(default)]
     pub next: Option<String>,
-    /// By which scale oxygen is judged, 1 or 2.
+    /// The SpO2 scale in use: 1 or 2.
     pub scale: u8,
-    /// Who ordered the second one.
+    /// Who prescribed SpO2 scale 2.
     #[serde(default)]
     pub ordered_by: Option<String>,
-    /// What it is made of; only where one patient was asked for.
+    /// The score's parameters. Present only when a single patient is requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<PartView>,
-    /// What was observed of them, the newest first; only where one patient was asked for.
+    /// The patient's observations, newest first. Present only when a single patient is requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observed: Vec<ObservedView>,
     /// The patient is too young for NEWS2: observations are checked against limits, and there is no score.
@@ -71,56 +72,56 @@ impl News2View {
     }
 }
 
-/// What somebody observed.
+/// A recorded set of observations.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ObservedView {
-    /// By which it is withdrawn.
+    /// The entry's number, used to withdraw it.
     #[serde(default)]
     pub number: u64,
-    /// When, RFC 3339.
+    /// When the observations were recorded, in RFC 3339.
     pub time: String,
-    /// Who did.
+    /// Who recorded the observations.
     pub by: String,
-    /// What.
+    /// The observed values.
     pub observation: Observation,
-    /// The score that it gave; null: something was missing.
+    /// The resulting NEWS2 score; null if it was incomplete.
     pub total: Option<u8>,
-    /// What that meant.
+    /// The resulting clinical risk band.
     pub risk: Risk,
-    /// Who said that it was entered by mistake; it counts no more.
+    /// Who withdrew the entry as an error. A withdrawn entry no longer counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withdrawn_by: Option<String>,
 }
 
-/// One of the seven signs.
+/// The value and points of one NEWS2 parameter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PartView {
-    /// Which.
+    /// The NEWS2 parameter.
     pub part: Part,
-    /// Its value with its unit; null: missing or too old.
+    /// The value with its unit; null if it is missing or out of date.
     pub value: Option<String>,
-    /// Its points.
+    /// The points that the value scores.
     pub points: Option<u8>,
-    /// Who observed it; null: a device measures it.
+    /// Who observed the value; null if a device measured it.
     pub by: Option<String>,
-    /// When they did, RFC 3339.
+    /// When the value was observed, in RFC 3339.
     pub time: Option<String>,
 }
 
-/// How a score goes.
+/// The direction in which a NEWS2 score is changing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Trend {
-    /// The patient gets worse.
+    /// The score is rising: the patient is deteriorating.
     Rising,
-    /// As before.
+    /// The score is unchanged.
     Same,
-    /// The patient gets better.
+    /// The score is falling: the patient is improving.
     Falling,
 }
 
 impl Trend {
-    /// As an arrow.
+    /// The trend as an arrow character.
     #[must_use]
     pub const fn arrow(self) -> char {
         match self {
@@ -132,7 +133,7 @@ impl Trend {
 }
 
 impl News2View {
-    /// `7↑`, or `7?` as long as something is missing.
+    /// The score in short form: `7↑` with its trend, or `7?` if it is incomplete.
     #[must_use]
     pub fn short(&self) -> String {
         let mark = match self.total {

@@ -1,23 +1,23 @@
-//! What is told of the ward in a browser.
+//! The view of the web interface's addresses.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Where browsers find the ward.
+/// The addresses of the web interface.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PagesView {
-    /// Those of this machine.
+    /// The URL for browsers on the gateway's machine.
     pub url: String,
-    /// Signs in, once and soon, who asked for it; null: nobody did.
+    /// A short-lived, single-use sign-in link for the caller; null unless requested.
     pub link: Option<String>,
-    /// Those of the clinic's network; null: they are not let in.
+    /// The URL for browsers on the clinic's network; null if network access is disabled.
     pub network: Option<String>,
-    /// The fingerprint of the certificate that other devices are to trust (SHA-256).
+    /// The SHA-256 fingerprint of the CA certificate that other devices should trust.
     pub authority: String,
 }
 
-// By hand: the link must not reach a log.
+// Implemented manually to keep the sign-in link out of logs.
 impl fmt::Debug for PagesView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "PagesView({})", self.url)

@@ -1,4 +1,4 @@
-//! What is told of patients: beds, what needs somebody, who they are, trends.
+//! Views of patients: beds, details and trends.
 
 use std::time::Duration;
 
@@ -12,74 +12,74 @@ use crate::{
     person::{Details, Person},
 };
 
-/// A patient's bed: there until the patient is discharged.
+/// A patient's bed, which exists from admission to discharge.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PatientView {
-    /// Its id.
+    /// The patient's id.
     pub id: String,
-    /// What people call the patient; null: the clinic has not entered it.
+    /// The patient's name; null if not entered.
     #[serde(default)]
     pub name: Option<String>,
     /// Room or bed.
     #[serde(default)]
     pub room: Option<String>,
-    /// Whether it is in session.
+    /// Whether the patient app is connected.
     pub connected: bool,
-    /// Since when (in session), or when it was last seen; RFC 3339.
+    /// When the patient app connected, or when it was last seen if offline, in RFC 3339.
     pub since: Option<String>,
-    /// The session.
+    /// The patient app's session id.
     pub session: Option<String>,
-    /// The address that it came from.
+    /// The patient app's network address.
     pub source: Option<String>,
-    /// The group epoch in force, if it is a member.
+    /// The current group key epoch, if the patient app is in the broadcast group.
     pub epoch: Option<String>,
-    /// Whether a computer is paired that shows alerts.
+    /// Whether the patient has a paired app that can show alerts.
     #[serde(default = "super::yes")]
     pub has_computer: bool,
-    /// The newest of each quantity, from whichever device has it.
+    /// The newest reading of each quantity, across the patient's devices.
     #[serde(default)]
     pub readings: Vec<Reading>,
-    /// Why none of these is current; null if one is.
+    /// Why there are no current readings; null if there is at least one.
     #[serde(default)]
     pub without: Option<Without>,
-    /// What needs somebody, the most urgent first.
+    /// The patient's open alarms, most urgent first.
     #[serde(default)]
     pub needs: Vec<AlarmView>,
-    /// Signs of which somebody has switched off the alarm.
+    /// The signs whose alarms staff have switched off.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub no_alarm: Vec<Sign>,
-    /// Which of heart rate, SpO2, respiration and temperature are beyond their limits now, also if that is no alarm yet.
+    /// Which of heart rate, SpO2, respiration and temperature are outside their limits, even if not yet in alarm.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beyond: Vec<Sign>,
-    /// Until when nobody needs to watch over the patient, RFC 3339; null: somebody does.
+    /// When the patient's standby ends, in RFC 3339; null if not on standby.
     #[serde(default)]
     pub standby_until: Option<String>,
     /// The newest sample, whatever its age.
     pub last_vitals: Option<SampleView>,
-    /// Its age in milliseconds.
+    /// The age of the newest sample, in milliseconds.
     pub vitals_age_ms: Option<u64>,
-    /// False when they are past their age limit: then they must not be shown as current.
+    /// False if the newest sample is too old to be shown as current.
     pub vitals_current: bool,
-    /// Whether its traffic stays closed to a later quantum computer.
+    /// Whether the patient app's session uses post-quantum key exchange.
     pub post_quantum: Option<bool>,
-    /// Whether the patient left on purpose.
+    /// Whether the patient signed out deliberately.
     pub away: bool,
-    /// Milliseconds by which its computer's clock is ahead of the gateway's, when it is off by more than 30 s.
+    /// Milliseconds by which the patient's computer clock is ahead of the gateway's, if they differ by more than 30 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,
-    /// Whether this gateway's clock was set just now: vitals that are not current then are so again within seconds.
+    /// Whether the gateway's clock has just been changed. Vital signs may then appear stale for a few seconds.
     #[serde(default)]
     pub clock_was_set: bool,
-    /// Whether the device of these vitals waits for the gateway's disk, which takes no more; some send nothing new meanwhile.
+    /// Whether the device's uploads are blocked by a storage failure. Some devices send no new values meanwhile.
     #[serde(default)]
     pub waits_for_disk: bool,
-    /// The score, without its parts; absent: nobody has observed anything that it needs.
+    /// The NEWS2 score without its parameters; absent if no relevant observations have been recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub news2: Option<Box<News2View>>,
-    /// Since when a message of the patient waits for an answer, RFC 3339; absent: none does.
+    /// Since when a message from the patient has been awaiting a reply, in RFC 3339; absent if none is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub question_since: Option<String>,
-    /// When the clinic wrote its last message, RFC 3339; absent: the patient has read that.
+    /// When the clinic wrote its last message, in RFC 3339; absent if the patient has read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_unread: Option<String>,
     /// The heart rhythm, or why it is not known; absent: no device has sent anything.
@@ -114,53 +114,53 @@ pub struct MonitoringView {
 /// A single measurement, always shown with its age.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SpotView {
-    /// What was measured.
+    /// The vital sign that was measured.
     pub sign: Sign,
     /// The value, in the sign's unit.
     pub value: f64,
-    /// When, RFC 3339.
+    /// When the value was measured, in RFC 3339.
     pub time: String,
-    /// Its age in milliseconds.
+    /// The reading's age in milliseconds.
     pub age_ms: u64,
-    /// Who typed it; null: a device sent it.
+    /// Who entered the value; null if a device sent it.
     pub by: Option<String>,
-    /// Whether it is beyond the patient's limits.
+    /// Whether the value is outside the patient's limits.
     pub beyond: bool,
-    /// Whether it was simulated.
+    /// Whether the value is simulated.
     pub simulated: bool,
 }
 
 /// Limits of one sign that differ from the defaults.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OwnLimit {
-    /// The sign.
+    /// The vital sign that the limits apply to.
     pub sign: Sign,
     /// The values that raise no alarm.
     #[schema(value_type = String)]
     pub range: Range,
-    /// Why they need a confirmation; null: they do not.
+    /// Why the limits are risky and need confirmation; null if they are not.
     #[schema(value_type = Option<String>)]
     pub risk: Option<LimitRisk>,
 }
 
-/// The newest of a quantity.
+/// The newest reading of a quantity.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Reading {
-    /// The device that sent it.
+    /// The device that sent the reading.
     pub device: String,
-    /// The number of the sample that it came with.
+    /// The sequence number of the sample that contained the reading.
     pub seq: u64,
-    /// What it sent.
+    /// The quantity and its value.
     pub quantity: QuantityView,
-    /// How old it is, in milliseconds.
+    /// The reading's age in milliseconds.
     pub age_ms: u64,
-    /// Whether it may be shown as what is so now.
+    /// Whether the reading is recent enough to show as current.
     pub current: bool,
-    /// How old it may grow until it must not be any more, in milliseconds; absent: nobody knows when it was taken.
+    /// The age up to which the reading is current, in milliseconds; absent if its time is unknown.
     pub limit_ms: Option<u64>,
-    /// Whether it was simulated.
+    /// Whether the reading is simulated.
     pub simulated: bool,
-    /// `insecure link` or `insecure link, replayed`; absent: the link protected it.
+    /// `insecure link` or `insecure link, replayed`; absent if the link was secure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// Set if a bed shows this reading for one of its four vital signs.
@@ -183,15 +183,15 @@ pub struct Tile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Without {
-    /// There should be some: nobody watches over the patient.
+    /// Expected data is not arriving, so the patient is unmonitored.
     Lost,
-    /// The wearable waits for the gateway's disk, and sends nothing new meanwhile.
+    /// A storage failure on the gateway is blocking the wearable's uploads.
     Disk,
-    /// This gateway's clock was set just now: there are new ones within seconds.
+    /// The gateway's clock has just been changed. New values will arrive within seconds.
     ClockChanged,
-    /// The clinic said that nobody needs to watch over the patient for a while.
+    /// The patient is on standby.
     Standby,
-    /// The first have not come yet.
+    /// The first values have not arrived yet.
     Waiting,
     /// No wearable is paired.
     NoWearable,
@@ -200,28 +200,28 @@ pub enum Without {
 }
 
 impl Without {
-    /// What people are told; `last`: how old the last vitals are.
+    /// The reason as a display label. `last` is the age of the last vital signs.
     #[must_use]
     pub fn sentence(self, last: Option<Duration>) -> String {
         match (self, last) {
             (Self::Lost, Some(age)) => format!("NO DATA for {}", Readable(age)),
-            (Self::Lost, None) => "NO DATA since the start".into(),
-            (Self::Disk, _) => "waits for the gateway's disk".into(),
+            (Self::Lost, None) => "NO DATA since start-up".into(),
+            (Self::Disk, _) => "waiting for gateway storage".into(),
             (Self::ClockChanged, _) => "clock changed: new values in seconds".into(),
             (Self::Standby, _) => "on standby".into(),
             (Self::Waiting, _) => "waiting for vitals".into(),
-            (Self::NoWearable, _) => "no device, not watched".into(),
+            (Self::NoWearable, _) => "no device, unmonitored".into(),
             (Self::SpotOnly, _) => "spot readings only".into(),
         }
     }
 }
 
-/// Somebody whom the clinic looks after, or did.
+/// A current or former patient.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PersonView {
-    /// The id.
+    /// The patient's id.
     pub id: String,
-    /// What people call them; null: not entered.
+    /// The patient's name; null if not entered.
     pub name: Option<String>,
     /// Room or bed.
     pub room: Option<String>,
@@ -229,54 +229,54 @@ pub struct PersonView {
     pub phone: Option<String>,
     /// Date of birth, such as `1950-02-01`.
     pub born: Option<String>,
-    /// Whatever the clinic wrote down.
+    /// Free-text notes about the patient.
     pub notes: Option<String>,
-    /// When they were admitted, RFC 3339.
+    /// When the patient was admitted, in RFC 3339.
     pub admitted: String,
-    /// Until when nobody needs to watch over them, RFC 3339; null: somebody does.
+    /// When the patient's standby ends, in RFC 3339; null if not on standby.
     pub standby_until: Option<String>,
-    /// When they were discharged, RFC 3339; null: they are here.
+    /// When the patient was discharged, in RFC 3339; null if still admitted.
     pub discharged: Option<String>,
-    /// Whether a computer is paired that shows messages.
+    /// Whether the patient has a paired app that can show messages.
     pub has_computer: bool,
-    /// Their paired wearables, by name, or UUID where they have none.
+    /// The patient's paired wearables, by name, or by UUID if unnamed.
     pub wearables: Vec<String>,
 }
 
-/// What the clinic is called, for its patients.
+/// The clinic's contact details, as shown to patients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ClinicView {
-    /// Its name; null: not entered.
+    /// The clinic's name; null if not entered.
     pub name: Option<String>,
-    /// Its telephone number.
+    /// The clinic's telephone number.
     pub phone: Option<String>,
 }
 
-/// A patient's vital signs over a time, for drawing.
+/// A patient's vital signs over a period, for charts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct TrendView {
-    /// Where the first point begins, in milliseconds since 1970.
+    /// The start of the first point's interval, in milliseconds since 1970.
     pub since_ms: u64,
-    /// How much time a point stands for, in milliseconds.
+    /// The interval that each point covers, in milliseconds.
     pub step_ms: u64,
-    /// Whether some of it cannot be read, since a file is damaged.
+    /// Whether data is missing because a sample file is damaged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub damaged: bool,
     /// Heart rate (or the pulse in its place), SpO2, respiration, body temperature, systolic pressure; one that was not measured is left out.
     pub signs: Vec<SignTrend>,
 }
 
-/// One vital sign over a time.
+/// The trend of one vital sign.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SignTrend {
-    /// Its name, as that of a quantity.
+    /// The name of the measured quantity.
     pub name: String,
     /// UCUM unit.
     pub unit: String,
-    /// `insecure link`: some of its values are those of an old device.
+    /// `insecure link` if some of the values came from a legacy device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// The least and the greatest value of each point; null: nothing was measured then.
+    /// The minimum and maximum in each interval; null where nothing was measured.
     pub points: Vec<Option<(f32, f32)>>,
 }
 

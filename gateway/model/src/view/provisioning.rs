@@ -3,11 +3,11 @@
 use provision::{certificate::Status, state::State};
 use serde::{Deserialize, Serialize};
 
-/// What a technician can do next; each is the request of that name.
+/// An action that a technician can take next. Each corresponds to the provisioning operation of that name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Offered {
-    /// Begin, also to re-provision.
+    /// Start provisioning or re-provisioning.
     Start,
     /// Scan a QR code.
     Scan,
@@ -15,27 +15,27 @@ pub enum Offered {
     Enter,
     /// Try the last code again.
     Retry,
-    /// Give up.
+    /// Cancel the provisioning job.
     Cancel,
     /// Run all steps on a simulated device.
     Simulate,
 }
 
-/// How one person's provisioning stands.
+/// The status of a user's provisioning job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct JobView {
-    /// How far it is.
+    /// The job's current state.
     #[schema(value_type = String)]
     pub state: State,
-    /// Whose the device will be, or is; null: a new bed's.
+    /// The patient to whom the device is assigned; null if a new bed will be created.
     pub patient: Option<String>,
     /// The device's serial or name, once that is known.
     pub device: Option<String>,
-    /// Seconds for which a code is still taken.
+    /// Seconds left in which to enter a code.
     pub remaining_s: u64,
     /// How many attempts were made with the last code.
     pub attempts: u8,
-    /// Why it failed, and what to do.
+    /// Why the job failed, and the remedy.
     pub error: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_code: Option<String>,
@@ -44,69 +44,69 @@ pub struct JobView {
     pub error_summary: Option<String>,
     /// Milliseconds from the scan to the device's login.
     pub took_ms: Option<u64>,
-    /// What the device was given.
+    /// The configuration sent to the device.
     pub configuration: Option<serde_json::Value>,
-    /// What this state allows.
+    /// The actions available in the current state.
     pub actions: Vec<Offered>,
 }
 
 /// A wearable or a patient's computer, and its connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DeviceView {
-    /// A wearable's UUID, or the patient's id; empty while only a code waits for it.
+    /// A wearable's UUID, or the patient's id; empty while its pairing code is still unused.
     pub id: String,
-    /// What verbs call it.
+    /// The name that identifies the device in commands.
     pub name: String,
-    /// `patient` or `wearable`.
+    /// The kind of client: `patient` or `wearable`.
     pub kind: String,
-    /// Whose it is.
+    /// The patient to whom the device belongs.
     pub patient: Option<String>,
-    /// How far it is.
+    /// The device's provisioning state.
     #[schema(value_type = String)]
     pub state: State,
-    /// What it calls itself, if it was provisioned or has a manifest.
+    /// The device's serial number, if it was provisioned or has a manifest.
     pub serial: Option<String>,
-    /// The first group of the code that it was provisioned with, which is public.
+    /// The first, non-secret group of characters of the device's pairing code.
     pub code_group: Option<String>,
-    /// Where it was told to log in.
+    /// The gateway address that the device was configured with.
     pub server_url: Option<String>,
-    /// How its certificate stands; `none`: it was paired without one.
+    /// The status of the device's certificate; `none` if it was paired without one.
     #[schema(value_type = String)]
     pub certificate_status: Status,
-    /// When that ends, RFC 3339.
+    /// When the device's certificate expires, in RFC 3339.
     pub certificate_expires: Option<String>,
-    /// Whether it is in session.
+    /// Whether the device is connected.
     pub connected: bool,
-    /// When it last logged in or left, RFC 3339.
+    /// When the device last connected or disconnected, in RFC 3339.
     pub last_connected: Option<String>,
-    /// For how long it is in session.
+    /// How long the device has been connected, in milliseconds.
     pub uptime_ms: Option<u64>,
-    /// Bytes that it has sent in sessions since the gateway started.
+    /// Bytes that the device has sent since the gateway started.
     pub bytes_sent: u64,
-    /// Connections that were lost or refused since then; a restart for an update is none.
+    /// Connections lost or refused since the gateway started, excluding restarts for updates.
     pub errors: u64,
 }
 
-/// A certificate.
+/// A device certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CertificateView {
-    /// What verbs call its device.
+    /// The name that identifies the device in commands.
     pub name: String,
-    /// Its number, in hexadecimal.
+    /// The certificate's serial number, in hexadecimal.
     pub serial: String,
-    /// How it stands.
+    /// The certificate's status.
     #[schema(value_type = String)]
     pub status: Status,
-    /// When it ends, RFC 3339.
+    /// When the certificate expires, in RFC 3339.
     pub expires: String,
 }
 
-/// A device that belongs to nobody any more.
+/// The result of resetting a device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ResetView {
-    /// What verbs called it.
+    /// The name that identified the device in commands.
     pub name: String,
-    /// Samples that it had not sent when it was told to erase them; null: it was not told so.
+    /// The number of unsent samples that the device was instructed to erase; null if no erasure was requested.
     pub erased_samples: Option<u64>,
 }
 
@@ -117,10 +117,10 @@ pub struct ManifestView {
     pub serial: String,
     /// The device's UUID.
     pub device: String,
-    /// Whether the device is a program.
+    /// Whether the device is simulated.
     pub simulated: bool,
-    /// Whether the maker's key was given, and had signed it.
+    /// Whether the signature was verified with the manufacturer's key.
     pub verified: bool,
-    /// Whether the gateway did not know it yet.
+    /// Whether the manifest was new to the gateway.
     pub is_new: bool,
 }

@@ -1,4 +1,4 @@
-//! How many patients an emergency would reach, and how drills went.
+//! How many patients an emergency alert would reach, and the results of test broadcasts.
 
 use std::time::Duration;
 
@@ -11,33 +11,34 @@ use crate::event::rfc3339;
 /// How many patients an emergency would reach now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ReachView {
-    /// Patients here, with a computer or without.
+    /// The number of admitted patients, with or without an app.
     pub patients: usize,
-    /// Those whose computers have lately opened and signed what the gateway sent to try them.
+    /// The number of patients whose app recently returned a signed receipt for a probe.
     pub proved: usize,
-    /// How long ago that was with the one where it was longest ago, in milliseconds; null: there is none.
+    /// The age of the oldest probe receipt counted, in milliseconds; null if there is none.
     pub proved_ago_ms: Option<u64>,
-    /// Those whose computers are connected and have not: their programs are older, have just come, or can keep nothing.
+    /// The number of connected apps without a recent probe receipt: older versions, new connections, or apps that
+    /// cannot store.
     pub unproved: usize,
 }
 
 impl ReachView {
-    /// The same for people, from the longest form to the shortest; `since` it was told.
+    /// Display texts for reachability, from longest to shortest. `since` is the age of this view.
     pub fn said(&self, since: Duration) -> Vec<String> {
         let Self { patients, mut proved, proved_ago_ms, mut unproved } = *self;
         let ago = Duration::from_millis(proved_ago_ms.unwrap_or_default()) + since;
-        // What nobody has confirmed since is not known any more.
+        // Once the probe receipts have expired, those apps count as unverified.
         if ago >= PROVED_FOR {
             (proved, unproved) = (0, proved + unproved);
         }
         if patients == 0 {
             return Vec::new();
         }
-        let can = format!("{proved} of {patients} can be reached");
-        let connected = format!("{unproved} connected, not proved");
+        let can = format!("{proved} of {patients} reachable");
+        let connected = format!("{unproved} connected, unverified");
         let least = format!("{proved}/{patients} reached");
         if proved == patients {
-            vec![format!("{can}, proved {} s ago", ago.as_secs()), can, least]
+            vec![format!("{can}, verified {} s ago", ago.as_secs()), can, least]
         } else if proved == 0 && unproved == patients {
             vec![connected, least]
         } else if unproved == 0 {
@@ -48,37 +49,37 @@ impl ReachView {
     }
 }
 
-/// How a drill went.
+/// The result of a test broadcast.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DrillView {
-    /// Its id.
+    /// The test broadcast's id.
     pub drill: String,
-    /// When it was held, RFC 3339.
+    /// When the test ran, in RFC 3339.
     pub time: String,
-    /// Patients here.
+    /// The number of admitted patients.
     pub recipients: usize,
-    /// Those whose computers opened it and signed that.
+    /// The number of patients whose app returned a signed receipt.
     pub reached: usize,
-    /// The others, and why.
+    /// The patients who were not reached, with reasons.
     pub missing: Vec<Missing>,
-    /// Median time until the signature was here, in milliseconds.
+    /// The median time to a receipt, in milliseconds.
     pub p50_ms: Option<u64>,
-    /// 99th percentile of it.
+    /// The 99th percentile of the time to a receipt, in milliseconds.
     pub p99_ms: Option<u64>,
-    /// The last of them.
+    /// The longest time to a receipt, in milliseconds.
     pub last_ms: Option<u64>,
-    /// Whether the gateway's disk has the result.
+    /// Whether the result has been stored.
     pub recorded: bool,
 }
 
-/// How the last drill went.
+/// A summary of the last test broadcast.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LastDrillView {
-    /// When it was held, RFC 3339.
+    /// When the test ran, in RFC 3339.
     pub time: String,
-    /// Patients there were.
+    /// The number of patients admitted at the time.
     pub recipients: u64,
-    /// Those who were reached.
+    /// The number of patients reached.
     pub reached: u64,
 }
 
@@ -88,17 +89,17 @@ impl From<LastDrill> for LastDrillView {
     }
 }
 
-/// How the last one went.
+/// The stored result of the last test broadcast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastDrill {
-    /// When it was held.
+    /// When the test ran.
     pub held: UnixMillis,
-    /// Whom an emergency would have concerned.
+    /// The number of patients admitted at the time.
     pub recipients: u64,
-    /// Those with whom one would have arrived.
+    /// The number of patients reached.
     pub reached: u64,
 }
-/// So long an answer proves something: two rounds.
+/// How long a probe receipt counts as proof that an app is reachable: two probe intervals.
 pub const PROVED_FOR: Duration = Duration::from_secs(20);
 
 #[cfg(test)]
@@ -106,14 +107,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_proved_longer_ago_than_two_rounds_is_not_proved() {
+    fn reachability_expires_after_two_probe_intervals() {
         let all = ReachView { patients: 12, proved: 12, proved_ago_ms: Some(4_000), unproved: 0 };
         let said = |view: &ReachView, seconds| view.said(Duration::from_secs(seconds)).swap_remove(0);
-        assert_eq!(said(&all, 0), "12 of 12 can be reached, proved 4 s ago");
-        assert_eq!(said(&all, 15), "12 of 12 can be reached, proved 19 s ago");
-        assert_eq!(said(&all, 16), "12 connected, not proved");
+        assert_eq!(said(&all, 0), "12 of 12 reachable, verified 4 s ago");
+        assert_eq!(said(&all, 15), "12 of 12 reachable, verified 19 s ago");
+        assert_eq!(said(&all, 16), "12 connected, unverified");
         let missing = ReachView { proved: 8, unproved: 3, ..all };
-        assert_eq!(said(&missing, 0), "8 of 12 can be reached; 3 connected, not proved");
-        assert_eq!(said(&ReachView { proved: 11, ..all }, 0), "11 of 12 can be reached");
+        assert_eq!(said(&missing, 0), "8 of 12 reachable; 3 connected, unverified");
+        assert_eq!(said(&ReachView { proved: 11, ..all }, 0), "11 of 12 reachable");
     }
 }

@@ -8,23 +8,23 @@ use utoipa::ToSchema;
 
 use super::EntryView;
 
-/// A head, and what else is needed to begin to check or to export.
+/// A signed head of the journal's Merkle tree, with the data needed to start a verification or export.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct HeadView {
-    /// Signed now.
+    /// The tree head, signed at the time of the request.
     #[schema(value_type = Object)]
     pub head: Head,
-    /// The public key that has signed it.
+    /// The public key that verifies the tree head.
     #[serde(with = "bytes")]
     #[schema(value_type = String)]
     pub key: [u8; 32],
-    /// All public keys under which a head is this gateway's, in hexadecimal.
+    /// All public keys that are valid for this gateway's tree heads, in hexadecimal.
     pub keys: Vec<String>,
-    /// The largest complete subtrees under it.
+    /// The hashes of the largest complete subtrees under the tree head.
     #[serde(with = "bytes")]
     #[schema(value_type = String)]
     pub frontier: Vec<u8>,
-    /// Rows up to this one are archived.
+    /// The number of the last archived row.
     pub archived: u64,
     /// Signed heads from patients' clients that contradict the journal.
     pub disputes: Vec<Dispute>,
@@ -36,53 +36,53 @@ pub struct HeadView {
 /// A page of the stored journal, in order.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct AuditPage {
-    /// Up to 1,000.
+    /// Up to 1,000 rows with their tree nodes.
     pub places: Vec<AuditSlot>,
-    /// Rows up to this one are archived.
+    /// The number of the last archived row.
     pub archived: u64,
 }
 
 /// The journal rows that match a search.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct AuditMatches {
-    /// The newest first.
+    /// The matching rows, newest first.
     pub rows: Vec<EntryView>,
-    /// There may be more before this number.
+    /// The value to pass as `before` to continue the search, if there may be more matches.
     pub before: Option<u64>,
 }
 
 /// A journal row and its nodes in the Merkle tree.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AuditSlot {
-    /// The number.
+    /// The row number.
     pub n: u64,
-    /// The tree's hashes, the leaf first; empty: it has none.
+    /// The row's hashes in the Merkle tree, leaf first; empty if the tree has none.
     #[serde(with = "bytes")]
     #[schema(value_type = String)]
     pub hashes: Vec<u8>,
-    /// The tree's mark of the row.
+    /// A fingerprint stored in the tree, which identifies the row even if it is renumbered.
     #[serde(with = "bytes")]
     #[schema(value_type = String)]
     pub mark: [u8; 8],
     /// The journal's row.
     #[schema(value_type = Option<Object>)]
     pub row: Option<audit::Row>,
-    /// Whether the row does not fit the hash beside it.
+    /// Whether the row fails to match its stored hash.
     pub is_altered: bool,
-    /// Whether it does not go on from the row before it.
+    /// Whether the hash chain is broken between this row and the previous one.
     pub is_unlinked: bool,
 }
 
-/// A head that this gateway has signed, and that is not in its history.
+/// A Merkle tree head that this gateway signed, but that contradicts its journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Dispute {
-    /// Whose computer has shown it.
+    /// The patient whose app presented the tree head.
     #[schema(value_type = String)]
     pub patient: PatientId,
-    /// The head.
+    /// The disputed tree head.
     #[schema(value_type = Object)]
     pub head: Head,
-    /// When.
+    /// When the tree head was presented, in milliseconds since 1970.
     #[schema(value_type = u64)]
     pub shown: UnixMillis,
 }
@@ -93,9 +93,9 @@ pub struct Amounts {
     pub samples: u64,
     pub observations: u64,
     pub alarms: u64,
-    /// Of the conversation.
+    /// The number of messages in the patient's conversation.
     pub messages: u64,
-    /// Of these messages.
+    /// The number of attachments.
     pub files: u64,
 }
 
@@ -103,14 +103,14 @@ pub struct Amounts {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct ErasureView {
     pub patient: String,
-    /// Null after the erasure.
+    /// The patient's name; null after the erasure.
     pub name: Option<String>,
     /// What would be deleted, or was just deleted.
     #[serde(flatten)]
     pub amounts: Amounts,
-    /// When they were erased, RFC 3339; null: they are not.
+    /// When the record was erased, in RFC 3339; null if it has not been.
     pub erased: Option<String>,
-    /// Whether the database's files have no leftovers of it. If not, the gateway goes on trying.
+    /// Whether all traces of the record have been wiped from the database files. If not, the gateway retries.
     pub wiped: bool,
     /// Whether the backup still has the record.
     pub in_backup: bool,
@@ -124,7 +124,7 @@ pub struct ExportPart {
     pub export: Option<u64>,
     /// Lines of the JSON export.
     pub entries: Vec<Value>,
-    /// The samples that follow them, in postcard and base64.
+    /// The samples that follow the entries, encoded with postcard and base64.
     pub samples: String,
 }
 
@@ -133,6 +133,6 @@ pub struct ExportPart {
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
 pub struct FhirPage {
     pub resources: Vec<Value>,
-    /// The `_page` of the next one.
+    /// The `_page` parameter for the next page.
     pub next: Option<String>,
 }

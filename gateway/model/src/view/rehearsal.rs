@@ -1,4 +1,4 @@
-//! What is told of a rehearsal.
+//! Views of alarm limit backtests.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
@@ -14,62 +14,62 @@ use crate::{
     time::millis,
 };
 
-/// Most alarms that are listed one by one; all are counted.
+/// The maximum number of alarms listed individually. The counts include all alarms.
 const LISTED: usize = 1_000;
 
-/// What other limits would have done to a patient's alarms.
+/// How proposed limits would have changed a patient's alarms.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RehearsalView {
-    /// Whose.
+    /// The patient's id.
     pub patient: String,
-    /// What people call the patient.
+    /// The patient's name.
     pub name: Option<String>,
-    /// Since when, RFC 3339.
+    /// The start of the period, in RFC 3339.
     pub since: String,
-    /// Until when.
+    /// The end of the period, in RFC 3339.
     pub until: String,
-    /// For how much of that time devices measured the patient, in milliseconds.
+    /// How long devices measured the patient during the period, in milliseconds.
     pub measured_ms: u64,
-    /// The other limits.
+    /// The proposed limits.
     pub limits: LimitsView,
-    /// How many alarms there were and would have been, by sign and priority.
+    /// Alarm counts under the current and the proposed limits, by sign and priority.
     pub alarms: Vec<CountView>,
-    /// Alarms by the limits as they are for which there would have been none as urgent: the most urgent first, then the newest.
+    /// Alarms that the proposed limits would have missed or downgraded; most urgent first, then newest.
     pub missed: Vec<SpellView>,
-    /// Those for which there would have been one, but later.
+    /// Alarms that the proposed limits would have delayed.
     pub later: Vec<SpellView>,
 }
 
-/// Alarms about a sign.
+/// A backtest's alarm counts for one sign and priority.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CountView {
-    /// Which sign.
+    /// The vital sign.
     pub sign: Sign,
-    /// How urgent they became.
+    /// The highest priority that the alarms reached.
     pub priority: Priority,
-    /// How many, by the limits as they are.
+    /// The number of alarms under the current limits.
     pub before: u64,
-    /// By the others.
+    /// The number of alarms under the proposed limits.
     pub after: u64,
-    /// Of those before, how many would not have come, or not as urgent.
+    /// The number of alarms that the proposed limits would have missed or downgraded.
     pub missed: u64,
 }
 
-/// An alarm that would have come later, or not.
+/// An alarm that the proposed limits would have delayed or missed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SpellView {
-    /// What it told of, such as `spo2_low`.
+    /// The alarm's condition, such as `spo2_low`.
     #[schema(value_type = String)]
     pub condition: Condition,
-    /// How urgent it became.
+    /// The highest priority that the alarm reached.
     pub priority: Priority,
-    /// When it began, RFC 3339.
+    /// When the alarm began, in RFC 3339.
     pub since: String,
-    /// For how long it was so, in milliseconds; null: it still is.
+    /// How long the alarm lasted, in milliseconds; null if it is ongoing.
     pub for_ms: Option<u64>,
-    /// The worst value.
+    /// The worst value during the alarm.
     pub worst: Option<f64>,
-    /// How much later, in milliseconds; null: never.
+    /// The delay under the proposed limits, in milliseconds; null if the alarm would have been missed.
     pub later_ms: Option<u64>,
 }
 

@@ -1,24 +1,24 @@
-//! What is told of a second machine, on the gateway and on that machine itself.
+//! The replication status, as reported by the primary or the replica.
 
 use serde::{Deserialize, Serialize};
 
-/// How the second machine stands.
+/// The replica's status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SecondView {
-    /// Whether it is the machine that was asked.
+    /// Whether the replica itself is reporting this status.
     pub is_this_machine: bool,
-    /// Where it is called.
+    /// The replica's network address.
     pub address: String,
     pub state: SecondState,
-    /// It has all that the first had at this time, RFC 3339; null: not known.
+    /// The time up to which the replica has all of the primary's data, in RFC 3339; null if unknown.
     pub whole_until: Option<String>,
-    /// Why it is behind; null: it is catching up.
+    /// Why the replica is lagging; null while it is catching up.
     pub trouble: Option<String>,
-    /// How far that is.
+    /// The replica's progress in catching up.
     pub copying: Option<SecondProgress>,
-    /// What is set up on the first and not there.
+    /// Features that are configured on the primary but not on the replica.
     pub lacks: Vec<String>,
-    /// Its data folder, if it is this machine.
+    /// The replica's data directory, if the replica itself is reporting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<String>,
 }
@@ -26,21 +26,21 @@ pub struct SecondView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SecondState {
-    /// No gateway has added it yet.
+    /// No primary has added the replica yet.
     Waiting,
-    /// It has all that was acknowledged.
+    /// The replica is in sync: it has every acknowledged write.
     InStep,
-    /// The first goes on alone.
+    /// The replica is lagging, and the primary continues without waiting for it.
     Behind,
-    /// It is taking the first's place.
+    /// The replica is becoming the primary.
     TakingOver,
-    /// The first does without it.
+    /// The primary has removed the replica.
     Removed,
-    /// The first is the gateway no more.
+    /// The primary has been superseded.
     Replaced,
 }
 
-/// Bytes that are copied or compared, and how many there are.
+/// The bytes copied or compared so far, and the total.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SecondProgress {
     pub done: u64,
@@ -48,45 +48,45 @@ pub struct SecondProgress {
 }
 
 impl SecondView {
-    /// How it stands, in some words.
+    /// A short summary of the replica's status.
     #[must_use]
     pub fn said(&self) -> String {
         let whole = self.whole_until.as_ref().map(|time| format!("; it has everything up to {time}"));
         let whole = whole.unwrap_or_default();
         match (self.state, &self.trouble, self.copying) {
             (SecondState::Waiting, ..) => {
-                "no gateway has added it yet; for a code: gateway second follow".into()
+                "not yet added to a primary; for a code: gateway second follow".into()
             }
-            (SecondState::InStep, ..) => "in step".into(),
-            (SecondState::Behind, Some(trouble), _) => format!("BEHIND: {trouble}{whole}"),
+            (SecondState::InStep, ..) => "in sync".into(),
+            (SecondState::Behind, Some(trouble), _) => format!("LAGGING: {trouble}{whole}"),
             (SecondState::Behind, None, Some(SecondProgress { done, all })) => {
-                format!("BEHIND, catching up ({} %){whole}", (done * 100).checked_div(all).unwrap_or(0))
+                format!("LAGGING, catching up ({} %){whole}", (done * 100).checked_div(all).unwrap_or(0))
             }
             (SecondState::Behind, None, None) if self.is_this_machine => {
-                format!("BEHIND: it is catching up, or the first has just gone{whole}")
+                format!("LAGGING: catching up, or the primary has just gone offline{whole}")
             }
-            (SecondState::Behind, None, None) => format!("BEHIND, catching up{whole}"),
+            (SecondState::Behind, None, None) => format!("LAGGING, catching up{whole}"),
             (SecondState::TakingOver, ..) => "TAKING OVER".into(),
-            (SecondState::Removed, ..) => format!("REMOVED, it gets nothing new{whole}"),
-            (SecondState::Replaced, ..) => "not called, since this gateway is an old copy".into(),
+            (SecondState::Removed, ..) => format!("REMOVED, no longer replicating{whole}"),
+            (SecondState::Replaced, ..) => "not replicating, because this gateway is superseded".into(),
         }
     }
 
-    /// Where to go when the gateway is gone and does not start again.
+    /// Failover advice for when the primary is down and cannot be restarted.
     #[must_use]
     pub fn way_out(&self) -> Option<String> {
         (self.state != SecondState::Replaced)
-            .then(|| format!("If that fails, on the second machine ({}): gateway take-over", self.address))
+            .then(|| format!("If that fails, run on the replica ({}): gateway take-over", self.address))
     }
 
-    /// What a person should know: a sentence for each.
+    /// Warnings about the replica, one message each.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
         let behind = (self.state == SecondState::Behind).then(|| {
-            format!("the second machine is {}. What comes now is on this machine alone", self.said())
+            format!("the replica is {}. New data is stored only on this machine", self.said())
         });
         let lacks = (!self.lacks.is_empty())
-            .then(|| format!("the second machine lacks {}: set that up there, too", self.lacks.join(", ")));
+            .then(|| format!("the replica lacks {}: configure it to match the primary", self.lacks.join(", ")));
         behind.into_iter().chain(lacks).collect()
     }
 }

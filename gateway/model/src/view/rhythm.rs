@@ -35,9 +35,9 @@ pub enum RhythmStatus {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]
 pub struct RhythmView {
-    /// Whether it is known.
+    /// Whether the rhythm is known, and if not, why.
     pub status: RhythmStatus,
-    /// Such as `no finding` or `atrial fibrillation`; null unless it was analysed.
+    /// The detected rhythm, such as `no finding` or `atrial fibrillation`; null unless the ECG was analysed.
     pub finding: Option<String>,
     /// The rate of a bradycardia or tachycardia, per minute.
     pub rate: Option<f64>,
@@ -68,7 +68,7 @@ impl RhythmView {
         self.finding == Some(rhythm.to_string())
     }
 
-    /// Whether an overview of all beds shows it. Missing data has its own alarm.
+    /// Whether the ward overview shows this rhythm. Missing data has its own alarm.
     pub fn is_notable(&self) -> bool {
         !self.is(Rhythm::NO_FINDING) && !matches!(self.status, RhythmStatus::Settling | RhythmStatus::Stale)
     }
@@ -90,7 +90,7 @@ impl fmt::Display for RhythmView {
     }
 }
 
-/// ` 180 /min`, or nothing.
+/// Formats a rate as a suffix, such as ` 180 /min`; empty if there is no rate.
 pub fn per_minute(rate: Option<f64>) -> String {
     rate.map_or_else(String::new, |rate| format!(" {rate:.0} /min"))
 }

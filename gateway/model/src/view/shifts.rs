@@ -1,64 +1,64 @@
-//! What is told of shifts.
+//! Alarm statistics by shift, bed and condition.
 
 use alarms::Condition;
 use serde::{Deserialize, Serialize};
 
-/// How often alarms called somebody in the last 7 days, and how soon somebody came.
+/// The number of alarms that called staff in the last 7 days, and the response times.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ShiftsView {
-    /// In all.
+    /// The totals for the whole period.
     pub total: CallsView,
-    /// The present shift first; none from before the gateway was there.
+    /// Statistics by shift, current shift first. Shifts from before the gateway was set up are omitted.
     pub shifts: Vec<ShiftView>,
-    /// Of everybody who wears a device, and of whoever else there was an alarm; most alarms first.
+    /// Statistics for each patient who has a device or had an alarm, most alarms first.
     pub beds: Vec<BedCallsView>,
-    /// For what, the most frequent first.
+    /// Alarm counts by condition, most frequent first.
     pub conditions: Vec<ConditionCallsView>,
 }
 
-/// Alarms that called somebody.
+/// Statistics of the alarms that called staff.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CallsView {
-    /// How many.
+    /// The number of alarms.
     pub alarms: u64,
-    /// How many were of high priority.
+    /// The number of high-priority alarms.
     pub urgent: u64,
-    /// Of how many it was said that nobody answers.
+    /// The number of alarms that were flagged as unanswered.
     pub unanswered: u64,
-    /// The median time until somebody took one, in milliseconds; null: nobody took any.
+    /// The median time until an alarm was accepted, in milliseconds; null if none was.
     pub taken_after_ms: Option<u64>,
 }
 
-/// A shift.
+/// The alarm statistics of one shift.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ShiftView {
-    /// When it began, RFC 3339: at 6, 14 or 22 o'clock where the gateway is.
+    /// When the shift began, in RFC 3339. Shifts start at 06:00, 14:00 and 22:00 in the gateway's local time.
     pub since: String,
-    /// What called.
+    /// The shift's alarm counts and response time.
     #[serde(flatten)]
     pub calls: CallsView,
 }
 
-/// A bed.
+/// The alarm statistics of one bed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct BedCallsView {
-    /// Whose.
+    /// The patient's id.
     pub patient: String,
-    /// What people call the patient.
+    /// The patient's name.
     pub name: Option<String>,
-    /// What called.
+    /// The bed's alarm counts and response time.
     #[serde(flatten)]
     pub calls: CallsView,
-    /// How many alarms in each shift, in the order of those.
+    /// The bed's number of alarms in each shift, current shift first.
     pub shifts: Vec<u64>,
 }
 
-/// What alarms told of.
+/// The number of alarms for one condition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ConditionCallsView {
-    /// Such as `spo2_low`.
+    /// The alarm condition, such as `spo2_low`.
     #[schema(value_type = String)]
     pub condition: Condition,
-    /// How many.
+    /// The number of alarms.
     pub alarms: u64,
 }

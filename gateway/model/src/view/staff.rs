@@ -1,4 +1,4 @@
-//! What is told of who works here.
+//! Views of staff, duties and access tokens.
 
 use std::fmt;
 
@@ -6,68 +6,68 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::Role;
 
-/// Somebody who works here.
+/// A staff member.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MemberView {
-    /// What people call them.
+    /// The staff member's name.
     pub name: String,
-    /// What they are.
+    /// The staff member's role.
     pub role: Role,
-    /// Since when they answer for whom, in the order in which they came.
+    /// The staff member's current duties, in the order in which they began.
     pub duties: Vec<OnDuty>,
-    /// Since when they work here, RFC 3339.
+    /// When the staff member was added, in RFC 3339.
     pub added: String,
-    /// Their PIN, once, if it was made up.
+    /// The PIN, returned only once and only if the gateway generated it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pin: Option<String>,
 }
 
-// By hand: PINs must not reach a log.
+// Implemented manually to keep PINs out of logs.
 impl fmt::Debug for MemberView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "MemberView({}, {})", self.name, self.role)
     }
 }
 
-/// For whom somebody answers.
+/// A staff member's duty for one patient or for the ward.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OnDuty {
-    /// For whom alone; null: for the whole ward.
+    /// The patient that the duty covers; null for the whole ward.
     pub patient: Option<String>,
-    /// Since when, RFC 3339.
+    /// When the duty began, in RFC 3339.
     pub since: String,
 }
 
-/// Who answers for a patient, or for the ward.
+/// The staff on duty for a patient or for the ward.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DutyView {
-    /// The patient; null: the whole ward.
+    /// The patient's id; null for the whole ward.
     pub patient: Option<String>,
-    /// Nurses and doctors on duty, those for this patient alone first.
+    /// The nurses and doctors on duty, starting with those assigned specifically to this patient.
     pub on_duty: Vec<String>,
 }
 
-/// A token of another program.
+/// An access token for another program.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct TokenView {
-    /// Its number.
+    /// The token's number.
     pub number: u64,
-    /// What it is for.
+    /// A description of the token's purpose.
     pub label: Option<String>,
-    /// What it may do.
+    /// The role that determines the token's permissions.
     pub role: Role,
-    /// When it was made, RFC 3339.
+    /// When the token was created, in RFC 3339.
     pub made: String,
-    /// By whom.
+    /// Who created the token.
     pub by: String,
-    /// Until when it works, RFC 3339.
+    /// When the token expires, in RFC 3339.
     pub expires: String,
-    /// The token itself, once.
+    /// The token's secret, returned only when it is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
 }
 
-// By hand: tokens must not reach a log.
+// Implemented manually to keep tokens out of logs.
 impl fmt::Debug for TokenView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "TokenView({}, {})", self.number, self.role)

@@ -1,4 +1,4 @@
-//! A wearable: what it told of itself, what it is set to, and its firmware.
+//! Views of wearables: status, settings and firmware.
 
 use protocol::{
     firmware::{FirmwareStatus, UpdateState},
@@ -10,106 +10,107 @@ use serde::{Deserialize, Serialize};
 /// A paired wearable.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct WearableView {
-    /// Its UUID.
+    /// The wearable's UUID.
     pub id: String,
-    /// Its name.
+    /// The wearable's name.
     pub name: Option<String>,
-    /// Who wears it.
+    /// The patient who wears the device.
     pub patient: String,
-    /// Whether it is in session.
+    /// Whether the wearable is connected.
     pub connected: bool,
-    /// Since when (in session), or when it was last seen; RFC 3339.
+    /// When the wearable connected, or when it was last seen if offline, in RFC 3339.
     pub since: Option<String>,
-    /// Whether it is in session and its upload is overdue.
+    /// Whether the wearable is connected but its upload is overdue.
     pub overdue: bool,
-    /// Sample and upload interval, in milliseconds, that it was set to here.
+    /// The sampling and upload intervals set on this gateway, in milliseconds.
     pub set: Option<(u32, u32)>,
-    /// What it told of itself since the gateway started.
+    /// The wearable's latest status report since the gateway started.
     pub status: Option<StatusView>,
-    /// Whether the update in that is of an image that is offered to it no more: it tells for good how far it came, or why it refused.
+    /// Whether the update in `status` is for an image that is no longer offered. Wearables report their last update
+    /// indefinitely.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub update_withdrawn: bool,
-    /// Whether its patient wears a further device; their values are taken as those of one body.
+    /// Whether the patient also wears another device. Their values are treated as coming from one body.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub worn_with_another: bool,
-    /// Whether a sensor of it that should give a signal gives none.
+    /// Whether one of the wearable's sensors unexpectedly gives no signal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_dead_sensor: bool,
-    /// Whether it stays live whatever it is set to, because of its patient's alarms, limits or NEWS2.
+    /// Whether the wearable sends live regardless of its intervals, because of the patient's alarms, limits or NEWS2.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_live: bool,
-    /// The suite of its session, or of its last one.
+    /// The cipher suite of the current or most recent session.
     pub suite: Option<u8>,
-    /// Whether what is recorded of it stays closed to a later quantum computer; absent before its first session.
+    /// Whether the wearable uses post-quantum key exchange; absent before its first session.
     pub post_quantum: Option<bool>,
     /// Whether a second device with the same keys was refused within the last ten minutes.
     #[serde(default)]
     pub copied: bool,
-    /// Whether its last samples said no time: it heard a later one before, and waits for that.
+    /// Whether the last samples had no timestamp, because the wearable once received a later time and will not go back.
     #[serde(default)]
     pub has_no_time: bool,
-    /// Whether `gateway set-clock` can help it.
+    /// Whether the wearable supports `gateway set-clock`.
     #[serde(default)]
     pub takes_clock: bool,
-    /// `insecure link`: it is an old device.
+    /// `insecure link` for a legacy device; otherwise absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// Whether it is a hospital's device, which sends through a broker.
+    /// Whether the device is an MQTT monitor.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub brokered: bool,
-    /// How long ago its last sample came, in milliseconds; absent: none did since the gateway started.
+    /// Milliseconds since the last sample arrived; absent if none has since the gateway started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_age_ms: Option<u64>,
-    /// Whether that sample was simulated.
+    /// Whether the last sample was simulated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub simulated: bool,
 }
 
 impl WearableView {
-    /// What a verb finds it by.
+    /// The name or UUID that identifies the wearable in commands.
     pub fn name_or_id(&self) -> &str {
         self.name.as_deref().unwrap_or(&self.id)
     }
 
-    /// Whether it tells nothing of itself, and can be told nothing.
+    /// Whether the device only sends samples: it reports no status and accepts no commands.
     pub const fn only_sends(&self) -> bool {
         self.brokered || self.origin.is_some()
     }
 }
 
-/// What a wearable told of itself.
+/// A wearable's status report.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct StatusView {
-    /// How often it measures, in milliseconds.
+    /// The sampling interval in milliseconds.
     pub sample_ms: u32,
-    /// How often it sends, in milliseconds.
+    /// The upload interval in milliseconds.
     pub upload_ms: u32,
-    /// Charge in percent, if it knows.
+    /// The battery charge in percent, if known.
     pub battery: Option<u8>,
-    /// Whether it is being charged, if it knows.
+    /// Whether the battery is charging, if known.
     pub charging: Option<bool>,
-    /// Signal strength in dBm, if its link is a radio.
+    /// The signal strength in dBm, for a wireless link.
     pub signal_dbm: Option<i8>,
-    /// Times that its link came back since its reset.
+    /// The number of reconnections since the wearable was last reset.
     pub reconnects: u32,
-    /// Samples that wait on it.
+    /// The number of samples waiting to be uploaded.
     pub waiting: u64,
-    /// Samples that it lost over its life.
+    /// The number of samples that the wearable has lost in its lifetime.
     pub lost: u64,
-    /// Its firmware's name.
+    /// The firmware's name.
     pub firmware: String,
-    /// Its firmware's version.
+    /// The firmware's version.
     pub firmware_version: u32,
-    /// Its hardware.
+    /// The wearable's hardware id.
     pub hardware: String,
-    /// The last update that it heard of.
+    /// The state of the most recent firmware update.
     pub update: Option<UpdateView>,
-    /// How long ago it told this, in milliseconds.
+    /// The age of this report, in milliseconds.
     pub age_ms: u64,
 }
 
 impl StatusView {
-    /// Whether it tells of fetching or refusing an image that is none of these.
+    /// Whether the wearable reports downloading or rejecting an image that is not among those `offered`.
     pub fn waits_in_vain<'a>(&self, mut offered: impl Iterator<Item = &'a PublishedImage>) -> bool {
         let Some(update) = &self.update else { return false };
         let is_open = [UpdateState::RECEIVING, UpdateState::REFUSED]
@@ -121,20 +122,20 @@ impl StatusView {
     }
 }
 
-/// How far a wearable is with an image.
+/// The progress of a firmware update.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct UpdateView {
-    /// Such as `receiving`.
+    /// The update's state, such as `receiving`.
     pub state: String,
     /// The image's version.
     pub version: u32,
     /// Bytes received.
     pub received: u32,
-    /// Bytes that there are.
+    /// The image's total size in bytes.
     pub length: u32,
-    /// Why it is not taken.
+    /// Why the wearable rejected the image.
     pub refusal: Option<String>,
-    /// Whether the device goes on with its old firmware.
+    /// Whether the update failed, so that the device continues with its old firmware.
     #[serde(default)]
     pub failed: bool,
 }
@@ -152,23 +153,23 @@ impl UpdateView {
     }
 }
 
-/// What a wearable is set to.
+/// A wearable's sampling and upload settings.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SettingsView {
     /// The wearable's UUID.
     pub wearable: String,
-    /// How often it shall measure, in milliseconds.
+    /// The sampling interval in milliseconds.
     pub sample_ms: u32,
-    /// How often it shall send, in milliseconds.
+    /// The upload interval in milliseconds.
     pub upload_ms: u32,
-    /// Whether it is in session and was told; if not, it is told after its next login.
+    /// Whether the settings were sent. An offline wearable receives them at its next login.
     pub told: bool,
-    /// Whether it stays live whatever it is set to, because of its patient's alarms, limits or NEWS2.
+    /// Whether the wearable sends live regardless of its intervals, because of the patient's alarms, limits or NEWS2.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_live: bool,
 }
 
-/// What a wearable was told to take for the time.
+/// The time that was sent to a wearable to set its clock.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ClockSet {
     /// The wearable's UUID.
@@ -177,7 +178,7 @@ pub struct ClockSet {
     pub time: String,
 }
 
-/// A signal that was asked for.
+/// The confirmation of a waveform request.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct WaveformAsked {
     /// The wearable's UUID.
@@ -186,43 +187,43 @@ pub struct WaveformAsked {
     pub signal: String,
 }
 
-/// A published image.
+/// A published firmware image.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ImageView {
-    /// Its number.
+    /// The image number.
     pub image: u32,
-    /// The hardware that it is for.
+    /// The hardware that the image is built for.
     pub hardware: String,
-    /// Its version.
+    /// The firmware version.
     pub version: u32,
-    /// Bytes after the header.
+    /// The image's size in bytes, excluding the header.
     pub length: u32,
-    /// Whether the gateway checked its signature; each device does in any case.
+    /// Whether the gateway verified the signature. Devices always verify it themselves.
     pub verified: bool,
-    /// When it was published, RFC 3339.
+    /// When the image was published, in RFC 3339.
     pub published: String,
-    /// The UUIDs of the wearables that alone are offered it, until the gateway ends; absent: all are.
+    /// The UUIDs of the wearables in a trial rollout, which lasts until the gateway stops; absent if offered to all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub only: Vec<String>,
-    /// The number of a newer image that all are offered in its place.
+    /// The number of a newer image that supersedes this one for all wearables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<u32>,
 }
 
-/// A published image, without its content.
+/// The metadata of a published firmware image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublishedImage {
-    /// Its number.
+    /// The image number.
     pub image: u32,
-    /// The hardware that it is for.
+    /// The hardware that the image is built for.
     pub hardware: HardwareId,
-    /// Its version.
+    /// The firmware version.
     pub version: u32,
-    /// Bytes after the header.
+    /// The image's size in bytes, excluding the header.
     pub length: u32,
-    /// Whether its signature was checked when it was published.
+    /// Whether the signature was verified when the image was published.
     pub verified: bool,
-    /// When it was published.
+    /// When the image was published.
     pub published: UnixMillis,
 }
 
@@ -234,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_that_is_offered_no_more_is_not_shown_as_arriving() {
+    fn withdrawn_image_is_not_shown_as_downloading() {
         let is_shown = |state: &str, hardware: &str, version: u32| {
             let update = json!({ "state": state, "version": 2, "received": 0, "length": 9, "failed": false });
             let status = json!({
