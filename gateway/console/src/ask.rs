@@ -1,4 +1,4 @@
-//! What the console asks the gateway, the requests that this takes, and what comes of it.
+//! The console's requests to the gateway, and their results.
 
 use std::time::Duration;
 
@@ -22,29 +22,29 @@ use crate::{
     talk::{Deed, Talked},
 };
 
-/// Refusals that are listed.
+/// Maximum number of refused connections to list.
 const REFUSALS: usize = 200;
 
-/// What the console asks the gateway.
+/// A console request, which takes one or more API calls.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Ask {
-    /// One operation of the API.
+    /// A single API operation.
     Call(Call),
-    /// So many of the newest messages, and open codes; with or without what was refused.
+    /// Fetches the newest `messages` broadcasts, the active pairing codes and, optionally, refused connections.
     Lists { messages: usize, refusals: bool, asked: Monotonic },
-    /// What happened before.
+    /// Fetches recent journal events for the event log.
     Past,
-    /// A patient's trend. `overview`: it is drawn on the ward, and the bed was not opened.
+    /// Fetches a patient's trend. `overview` is true if it is for the ward overview rather than an opened bed.
     Trend { patient: String, span: Span, until: UnixMillis, overview: bool },
-    /// Which observation of a patient would be withdrawn.
+    /// Fetches a patient's latest observation, so that the user can confirm its withdrawal.
     LastObserved { patient: String },
-    /// To be known at this screen.
+    /// Verifies a staff member's PIN to sign them in at this console.
     SignIn,
-    /// Something in the conversation with a patient.
+    /// Performs an action in the conversation with a patient.
     Talk { patient: String, deed: Deed },
 }
 
-/// A request that can be compared, to find the form and the PIN that belong to its response.
+/// An API request with equality, so that a response can be matched to the form and PIN that were entered for it.
 #[derive(Debug, Clone)]
 pub(crate) struct Call(Request);
 
@@ -59,7 +59,7 @@ impl Ask {
         Self::Call(Call(operation.into()))
     }
 
-    /// Sends a message without waiting: receipts are shown as they come.
+    /// Builds a request that sends a broadcast without waiting for receipts; they are displayed as they arrive.
     pub(crate) fn send(Draft { is_emergency, to, text }: Draft) -> Self {
         let (message, expires_ms) = (!is_emergency, millis(life(is_emergency)));
         Self::call(op::Alert { text, to, wait_ms: 0, expires_ms, cancels: None, message })
@@ -71,7 +71,7 @@ impl Ask {
         Self::call(op::Alert { text, to: None, wait_ms: 0, expires_ms, cancels, message: false })
     }
 
-    /// Opens an offer; `code` if the device shows one.
+    /// Builds a request that starts pairing. Pass `code` if the device displays its own pairing code.
     pub(crate) fn pair(kind: &str, patient: String, replace: bool, code: Option<String>) -> Self {
         Self::call(op::Pair { kind: kind.into(), patient, replace, code, network: None, valid_ms: None })
     }
@@ -81,13 +81,13 @@ impl Ask {
         if let Self::Call(Call(request)) = self { Some(request) } else { None }
     }
 
-    /// Whether nobody waits for it: it only fills the screen.
+    /// Whether this is a background read that only refreshes the display.
     pub(crate) const fn is_reading(&self) -> bool {
         matches!(self, Self::Lists { .. } | Self::Past | Self::Trend { .. })
             || matches!(self.request(), Some(Request::People { .. } | Request::Shifts {}))
     }
 
-    /// Whether it can harm somebody or stands under a name, and so is only done by who may do that.
+    /// Whether the request affects patient safety or is attributed to a staff member, and so requires sign-in.
     pub(crate) const fn can_harm(&self) -> bool {
         let Some(request) = self.request() else { return matches!(self, Self::Talk { .. }) };
         matches!(
@@ -104,13 +104,13 @@ impl Ask {
         )
     }
 
-    /// Whether it is asked for with the PIN and the rights of who is signed in. All else only has their name: an emergency waits for no PIN
-    /// and no role.
+    /// Whether the request is sent with the signed-in user's PIN and permissions. Other requests carry only the user's
+    /// name, so that an emergency broadcast is never blocked by a PIN or role check.
     pub(crate) fn is_personal(&self) -> bool {
         self.can_harm() || (self.alarm().is_some() && self.name().is_none())
     }
 
-    /// The alarm that somebody answers with it.
+    /// The alarm that this request accepts or escalates, if any.
     pub(crate) fn alarm(&self) -> Option<u64> {
         match self.request()? {
             Request::TakeAlarm { alarm, .. } | Request::PassAlarm { alarm, .. } => Some(*alarm),
@@ -118,7 +118,7 @@ impl Ask {
         }
     }
 
-    /// Who answers it, if that needs no PIN.
+    /// The staff member named in a request that accepts or escalates an alarm without a PIN.
     pub(crate) fn name(&self) -> Option<&str> {
         match self.request()? {
             Request::TakeAlarm { name, .. } | Request::PassAlarm { name, .. } => name.as_deref(),
@@ -126,7 +126,7 @@ impl Ask {
         }
     }
 
-    /// The same, answered by somebody; absent: by whoever shows who they are.
+    /// Attributes an accept or escalate request to `name`, or to the authenticated user if `None`.
     pub(crate) fn by(self, name: Option<String>) -> Self {
         match self.request() {
             Some(&Request::TakeAlarm { alarm, .. }) => Self::call(op::TakeAlarm { alarm, name }),
@@ -135,33 +135,33 @@ impl Ask {
         }
     }
 
-    /// What patients are to read, if it is a message.
+    /// The text sent to patients, if this request is a broadcast.
     pub(crate) fn text(&self) -> Option<&str> {
         if let Request::Alert { text, .. } = self.request()? { Some(text) } else { None }
     }
 }
 
-/// What is asked for when it has changed; beds, wearables and the gateway come by themselves.
+/// Lists that the console fetches on demand. The gateway pushes beds, wearables and its own status instead.
 #[derive(Debug)]
 pub(crate) struct Lists {
     pub(crate) messages: Vec<AlertReport>,
     pub(crate) offers: Vec<OfferView>,
     pub(crate) refusals: Option<Vec<RefusalView>>,
-    /// When they were asked for: what is newer cannot be in them.
+    /// When the lists were requested; items created later may be missing.
     pub(crate) asked: Monotonic,
 }
 
-/// What came of it.
+/// The result of a console request.
 #[derive(Debug)]
 pub(crate) enum Answer {
     Listed(Lists),
-    /// The lists could not be read; why.
+    /// Fetching the lists failed, with this error message.
     NotListed(String),
     People(Vec<PersonView>),
-    /// Newest first.
+    /// Recent journal events, newest first.
     Past(Vec<EntryView>),
     Shifts(ShiftsView),
-    /// Absent: there is no answer.
+    /// A patient's trend; `trend` is `None` if the request failed.
     Trend {
         patient: String,
         span: Span,
@@ -191,17 +191,17 @@ pub(crate) enum Answer {
     Withdrawn,
     Taken(Box<AlarmView>),
     Passed(Box<AlarmView>),
-    /// For so long there is no sound.
+    /// Alarms are silenced for this duration.
     Silent(Duration),
     SignedIn,
     Talked(Talked),
-    /// Whoever wants it has not shown that it is they; why.
+    /// Authentication failed or a PIN is required, with the message to display.
     Unproven(String),
     /// The operation succeeded, and has nothing to show.
     Done,
-    /// A person's wish was refused; why.
+    /// The user's request failed, with this error message.
     Refused(String),
-    /// There is no gateway any more.
+    /// The connection to the gateway was lost.
     Gone,
 }
 
@@ -222,12 +222,12 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
         }),
         Ask::Past => Answer::Past(match client.call(op::RecentEvents {}).await {
             Ok(events) => events,
-            // An older gateway cannot filter.
+            // Older gateways lack `RecentEvents`, so fall back to the unfiltered journal.
             Err(_) => client.call(op::Journal { last: gateway_model::arguments::RECENT_EVENTS }).await?,
         }),
         Ask::Trend { patient, span, until, overview } => {
             let step_ms = millis(span.step());
-            // Whole steps, or every point would change with each answer.
+            // Align the period to whole steps, or every chart point would shift on each refresh.
             let until_ms = (until.0 / step_ms + 1) * step_ms;
             let since_ms = until_ms.saturating_sub(millis(span.length()));
             let request =
@@ -247,7 +247,7 @@ pub(crate) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
         }
         Ask::Talk { patient, deed } => talk::carry_out(client, patient, deed).await?,
         Ask::SignIn => {
-            // Anything will do: the gateway looks at the PIN first.
+            // Any harmless request verifies the PIN, because the gateway authenticates first.
             client.call(op::Clinic { name: None, phone: None }).await?;
             Answer::SignedIn
         }

@@ -1,6 +1,8 @@
-//! When this screen sounds: as the gateway says, at once when an alarm begins or is first seen, and again and again until somebody takes it,
-//! passes it on or wants silence. When there is no gateway to say anything, this screen sounds by itself; then any key makes it quiet for a
-//! while, and never for good: whoever was typing may not have looked.
+//! Decides when the console plays the alarm sound.
+//!
+//! A new alarm sounds immediately, and repeats for as long as the gateway requests a sound. The console also sounds
+//! when the gateway is unreachable. A key press mutes that only temporarily, because the user may not have seen the
+//! warning.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -8,10 +10,10 @@ use alarms::Priority;
 use gateway_model::view::AlarmList;
 use protocol::time::Monotonic;
 
-/// For how long a key makes it quiet; further keys do not make it longer.
+/// How long a key press mutes the gateway outage sound. Further presses do not extend it.
 const QUIET: Duration = Duration::from_secs(120);
 
-/// How soon it sounds again; absent: once is enough.
+/// The interval at which an alarm sound repeats; `None` if it plays only once.
 const fn again(priority: Priority) -> Option<Duration> {
     match priority {
         Priority::High => Some(Duration::from_secs(10)),
@@ -20,35 +22,35 @@ const fn again(priority: Priority) -> Option<Duration> {
     }
 }
 
-/// What there is to sound for.
+/// The state that determines when to play the alarm sound.
 #[derive(Debug, Default)]
 pub(crate) struct Bell {
-    /// Alarms that nobody has taken.
+    /// Numbers and priorities of the unaccepted alarms.
     alarms: BTreeSet<(u64, Priority)>,
-    /// What the gateway wants to be heard.
+    /// The priority of the sound that the gateway requests, if any.
     sound: Option<Priority>,
-    /// Whether there is no gateway to tell of an alarm.
+    /// Whether the gateway is unreachable, so that no alarms can arrive.
     is_deaf: bool,
-    /// Whether something has begun that was not heard yet.
+    /// Whether a new alarm or outage has yet to sound.
     is_new: bool,
     last: Option<Monotonic>,
-    /// Until when a key has made it quiet.
+    /// When the muting of the outage sound ends.
     quiet: Option<Monotonic>,
 }
 
 impl Bell {
-    /// Takes in which alarms there are; whether one is new.
+    /// Updates the set of unaccepted alarms, and returns whether one is new.
     pub(crate) fn watch(&mut self, list: &AlarmList) -> bool {
         let untaken = list.alarms.iter().filter(|alarm| alarm.owner.is_none());
         let alarms: BTreeSet<_> = untaken.map(|alarm| (alarm.alarm, alarm.priority)).collect();
-        // Of less than what is heard already, nobody hears.
+        // A new alarm of lower priority than the current sound triggers no extra sound.
         let is_new = alarms.difference(&self.alarms).any(|(_, priority)| Some(*priority) >= list.sound);
         (self.alarms, self.sound) = (alarms, list.sound);
         self.is_new = (self.is_new || is_new) && list.sound.is_some();
         is_new
     }
 
-    /// Takes in whether the gateway is gone or silent.
+    /// Records whether the gateway is disconnected or unresponsive.
     pub(crate) const fn hear(&mut self, is_deaf: bool) {
         if is_deaf && !self.is_deaf {
             (self.is_new, self.quiet) = (true, None);
@@ -56,19 +58,19 @@ impl Bell {
         self.is_deaf = is_deaf;
     }
 
-    /// Whether it sounds because there is no gateway, and nobody has made it quiet.
+    /// Whether the gateway outage sound has played and is not muted.
     pub(crate) fn is_loud(&self) -> bool {
         self.is_deaf && !self.is_new && self.quiet.is_none()
     }
 
-    /// Somebody has pressed a key. What has not sounded yet still does.
+    /// Mutes the outage sound after a key press, provided that it has played at least once.
     pub(crate) fn quiet(&mut self, now: Monotonic) {
         if self.is_loud() {
             self.quiet = Some(now + QUIET);
         }
     }
 
-    /// How urgent it must sound now; then it has.
+    /// Returns the priority of the sound that is due, if any, and records it as played.
     pub(crate) fn rings(&mut self, now: Monotonic) -> Option<Priority> {
         self.quiet.take_if(|quiet| !self.is_deaf || *quiet <= now);
         let sound = if self.is_deaf { self.quiet.is_none().then_some(Priority::High)? } else { self.sound? };
@@ -91,7 +93,7 @@ mod tests {
 
     use super::*;
 
-    /// What is heard of these alarms, each a condition and whether somebody has it.
+    /// Builds an alarm list from pairs of a condition and whether its alarm is accepted.
     fn heard(alarms: &[(Condition, bool)]) -> AlarmList {
         let owned = |(what, is_taken): &(Condition, bool)| {
             let owner = is_taken.then(|| "Ann".into());
@@ -100,7 +102,7 @@ mod tests {
         calls(&[PatientView { needs: alarms.iter().map(owned).collect(), ..patient("P001") }])
     }
 
-    /// At which of these seconds it sounds.
+    /// Returns the seconds in the range at which a sound plays.
     fn rings(bell: &mut Bell, seconds: std::ops::Range<u64>) -> Vec<u64> {
         seconds.filter(|second| bell.rings(Monotonic(second * 1_000)).is_some()).collect()
     }
@@ -110,9 +112,9 @@ mod tests {
     const LOW: (Condition, bool) = (Condition::FingerOff, false);
 
     #[test]
-    fn the_more_urgent_an_alarm_is_the_more_often_it_sounds_until_somebody_takes_it() {
+    fn sound_repeats_by_priority_until_accepted() {
         let mut bell = Bell::default();
-        assert!(bell.watch(&heard(&[LOW])), "first seen is new");
+        assert!(bell.watch(&heard(&[LOW])), "an alarm seen for the first time counts as new");
         assert_eq!(rings(&mut bell, 0..60), [0]);
         bell.watch(&heard(&[LOW, MEDIUM]));
         assert_eq!(rings(&mut bell, 60..125), [60, 90, 120]);
@@ -120,7 +122,7 @@ mod tests {
         for second in 125..150 {
             bell.quiet(Monotonic(second * 1_000));
         }
-        assert_eq!(rings(&mut bell, 125..150), [125, 135, 145], "whatever is typed");
+        assert_eq!(rings(&mut bell, 125..150), [125, 135, 145], "key presses must not mute a patient's alarm");
         bell.watch(&heard(&[LOW, MEDIUM, (HIGH.0, true)]));
         assert_eq!(rings(&mut bell, 150..180), [175]);
         bell.watch(&heard(&[]));
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silence_is_the_gateways_and_what_was_silent_is_heard_after_it() {
+    fn sound_resumes_when_the_silence_ends() {
         let mut bell = Bell::default();
         let silent = AlarmList { sound: None, ..heard(&[HIGH]) };
         bell.watch(&silent);
@@ -138,15 +140,15 @@ mod tests {
     }
 
     #[test]
-    fn without_a_gateway_it_sounds_as_for_the_worst_and_a_key_makes_it_quiet_for_two_minutes() {
+    fn key_press_mutes_outage_sound_for_two_minutes() {
         let mut bell = Bell::default();
         bell.hear(true);
         bell.quiet(Monotonic(0));
-        assert_eq!(bell.rings(Monotonic(1)), Some(Priority::High), "nobody has heard it yet");
+        assert_eq!(bell.rings(Monotonic(1)), Some(Priority::High), "the sound must play once before it can be muted");
         for second in 5..50 {
             bell.quiet(Monotonic(second * 1_000));
         }
-        assert_eq!(rings(&mut bell, 50..136), [125, 135], "after the first key, not the last");
+        assert_eq!(rings(&mut bell, 50..136), [125, 135], "muting is timed from the first key press");
         bell.hear(false);
         assert!(rings(&mut bell, 136..200).is_empty());
     }

@@ -1,4 +1,4 @@
-//! Alarms as this screen has them: which one stands in the line at the top, and who may take it.
+//! The console's alarm state: which alarm the banner shows, and which staff may accept it.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -13,28 +13,28 @@ use protocol::time::{Monotonic, Now};
 
 use crate::{ask::Ask, names, state::State};
 
-/// A key that comes so soon after another alarm has come into the line was meant for the one before.
+/// Alarm keys are ignored for this long after the banner changes, as they were probably meant for the previous alarm.
 const UNREAD: Duration = Duration::from_millis(1_500);
 
-/// All alarms, and what is shown of them.
+/// The open alarms and the state of the alarm banner.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     pub(crate) list: AlarmList,
-    /// Until when somebody wants no sound.
+    /// When the current alarm silence ends.
     silent_until: Option<Monotonic>,
-    /// What stands in the line.
+    /// Number and priority of the alarm in the banner.
     line: Option<(u64, Priority)>,
-    /// Since when.
+    /// When the banner last changed.
     since: Option<Monotonic>,
 }
 
 impl Calls {
-    /// For how much longer there is no sound.
+    /// The remaining time for which alarms are silenced.
     pub(crate) fn silence(&self, now: Monotonic) -> Option<Duration> {
         self.silent_until.map(|until| until.since(now)).filter(|left| !left.is_zero())
     }
 
-    /// Alarms that somebody has to come for, and nobody has taken.
+    /// Unaccepted alarms of medium or high priority.
     pub(crate) fn untaken(&self) -> impl Iterator<Item = &AlarmView> {
         self.list.alarms.iter().filter(|alarm| alarm.owner.is_none() && alarm.priority >= Priority::Medium)
     }
@@ -49,7 +49,7 @@ impl Calls {
         self.untaken().chain(self.accepted_high())
     }
 
-    /// `2 ALARMS`, if there are any.
+    /// The number of urgent alarms as a label, such as `2 ALARMS`; `None` if there are none.
     pub(crate) fn count(&self) -> Option<String> {
         match self.urgent().count() {
             0 => None,
@@ -58,12 +58,13 @@ impl Calls {
         }
     }
 
-    /// Whether alarms are taken by people with names.
+    /// Whether any nurses or doctors are registered, so that alarms are accepted by name.
     pub(crate) fn have_names(&self) -> bool {
         self.list.staff.values().any(|role| role.is_clinical())
     }
 
-    /// Who is likely to want something, the likeliest first: whoever is asked to take this alarm or has it, who is on duty, all others.
+    /// Staff names for the picker: the alarm's assignee, then staff on duty, then the rest. For an alarm, only nurses
+    /// and doctors are listed.
     pub(crate) fn people(&self, alarm: Option<u64>) -> Vec<String> {
         let asked = alarm.and_then(|alarm| self.assignee(alarm));
         let mut people: Vec<String> = Vec::new();
@@ -76,21 +77,22 @@ impl Calls {
         people
     }
 
-    /// What somebody is, and whether they are on duty.
+    /// A staff member's role and duty status, such as `nurse, on duty`.
     pub(crate) fn about(&self, name: &str) -> String {
         let role = self.list.staff.get(name).map_or_else(String::new, ToString::to_string);
         if self.list.on_duty.iter().any(|known| known == name) { role + ", on duty" } else { role }
     }
 
-    /// Whether it is likely that somebody answers an alarm: it is with them, or they are on duty.
+    /// Whether a staff member is the alarm's assignee or is on duty, and so is likely to respond.
     pub(crate) fn is_near(&self, alarm: Option<u64>, name: &str) -> bool {
         alarm.and_then(|alarm| self.assignee(alarm)).is_some_and(|who| who == name)
             || self.list.on_duty.iter().any(|known| known == name)
     }
 
-    /// Whether somebody answers an alarm without a PIN, because it is with them.
+    /// Whether a staff member may try to respond to an alarm without a PIN: it is assigned to them, or unassigned.
     pub(crate) fn is_with(&self, alarm: u64, name: &str) -> bool {
-        // Without an assignee, the gateway knows who is on duty for this patient, or would be asked, and wants a PIN of the others.
+        // For an unassigned alarm, the gateway decides: it requires a PIN unless the user is on duty for the patient
+        // or would be notified.
         self.get(alarm).is_some() && self.assignee(alarm).is_none_or(|who| who == name)
     }
 
@@ -108,13 +110,13 @@ impl Calls {
 }
 
 impl State {
-    /// Takes in which alarms there are.
+    /// Replaces the alarm list with the gateway's latest.
     pub(crate) fn call(&mut self, list: AlarmList, now: Now) {
         if self.bell.watch(&list) {
-            // A hint must not stand beside it.
+            // Clear the footer notice, so that it does not distract from the new alarm.
             self.notice = None;
         }
-        // Whoever goes home leaves the screen, or the next alarm would be taken in their name.
+        // Sign out a user who goes off duty, or the next alarm would be accepted in their name.
         let has_left =
             |name| self.calls.is_near(None, name) && !list.on_duty.iter().any(|known| known == name);
         if self.desk.name().is_some_and(has_left) {
@@ -124,9 +126,9 @@ impl State {
         self.calls.list = list;
     }
 
-    /// The same between two pictures: the beds follow.
+    /// Applies an alarm update that arrives between snapshots, and updates each bed's alarms to match.
     pub(crate) fn call_at_once(&mut self, mut list: AlarmList, now: Now) {
-        // All that is shown grows older from the last picture on.
+        // The display adds the snapshot's age to every duration, so subtract it from these fresh ones.
         let later = millis(self.age(now));
         let mut needs: HashMap<&str, Vec<AlarmView>> = HashMap::new();
         for alarm in &mut list.alarms {
@@ -142,8 +144,8 @@ impl State {
         self.call(list, now);
     }
 
-    /// The alarm in the line, which keys are about: the most urgent that nobody has taken, in an opened bed its own. A low one
-    /// never replaces an accepted high one.
+    /// The alarm that the banner shows and the alarm keys act on: the most urgent unaccepted one, preferring the opened
+    /// bed's. A low-priority alarm never replaces an accepted high-priority one.
     pub(crate) fn in_line(&self) -> Option<&AlarmView> {
         let open = self.open_bed().map(|(patient, _)| patient);
         let alarms = &self.calls.list.alarms;
@@ -153,8 +155,8 @@ impl State {
         own.or_else(|| untaken.next()).or_else(|| alarms.first())
     }
 
-    /// The alarm of the chosen bed that can be given back: the line is needed for those that nobody has. Of several, first that of whoever
-    /// is signed in.
+    /// An accepted alarm of the selected bed that `b` can hand back, preferring the signed-in user's. It needs its own
+    /// key because the banner shows unaccepted alarms first.
     pub(crate) fn held(&self) -> Option<&AlarmView> {
         let chosen = &self.chosen()?.id;
         let alarms = self.calls.list.alarms.iter();
@@ -162,7 +164,7 @@ impl State {
         held.min_by_key(|alarm| alarm.owner.as_deref() != self.desk.name())
     }
 
-    /// Takes note of what stands in the line now.
+    /// Records which alarm the banner shows, and when that changed.
     pub(crate) fn read_line(&mut self, now: Monotonic) {
         let line = self.in_line().map(|alarm| (alarm.alarm, alarm.priority));
         if line != self.calls.line {
@@ -170,13 +172,13 @@ impl State {
         }
     }
 
-    /// Whether nobody can have read yet what stands in the line.
+    /// Whether the banner changed too recently for the user to have read it.
     pub(crate) fn is_line_unread(&self, now: Monotonic) -> bool {
         let line = self.in_line().map(|alarm| (alarm.alarm, alarm.priority));
         line != self.calls.line || self.calls.since.is_some_and(|since| now.since(since) < UNREAD)
     }
 
-    /// Where somebody has to go: `room 12, Anna Berg`.
+    /// The room label and patient name for an alarm, such as `room 12` and `Anna Berg`.
     pub(crate) fn whereto(&self, alarm: &AlarmView) -> (Option<String>, String) {
         let Some(id) = alarm.patient.as_deref() else { return (None, "the gateway".into()) };
         match self.patient(id) {
@@ -188,7 +190,7 @@ impl State {
         }
     }
 
-    /// What is asked before somebody does this.
+    /// The title of the dialog that asks which staff member is making a request.
     pub(crate) fn who_wants(&self, ask: &Ask) -> String {
         let alarm = ask.alarm().and_then(|number| self.calls.get(number));
         let about = alarm.map_or_else(String::new, |alarm| {
@@ -197,13 +199,14 @@ impl State {
             format!(": {}", place.join(", "))
         });
         match ask.request() {
-            Some(Request::TakeAlarm { .. }) => format!("Who takes it{about}?"),
-            Some(Request::PassAlarm { .. }) => format!("Who passes it on{about}?"),
+            Some(Request::TakeAlarm { .. }) => format!("Who is accepting{about}?"),
+            Some(Request::PassAlarm { .. }) => format!("Who is escalating{about}?"),
             _ => "Who are you?".into(),
         }
     }
 
-    /// With whom an alarm is, where that tells anybody anything.
+    /// Describes an alarm's owner or escalation stage. The "all staff" stage is omitted if no clinical staff are
+    /// registered.
     pub(crate) fn with(&self, alarm: &AlarmView) -> Option<String> {
         match alarm.call.as_ref()? {
             Standing::Taken { by } => Some(gateway_model::text::owner(by)),

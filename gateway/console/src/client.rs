@@ -1,4 +1,4 @@
-//! A verb's or console's end of the control socket.
+//! The control socket client, used by CLI commands and the console.
 
 use std::{
     io,
@@ -27,45 +27,46 @@ use protocol::id::DoctorId;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Longest wait for a gateway that is only asked where its folder is.
+/// Timeout for querying a gateway's data directory.
 const FOLDER_LIMIT: Duration = Duration::from_secs(1);
 
-/// The code of a refusal: somebody else's gateway runs.
+/// The error code for a gateway that belongs to another system user.
 pub const NOT_YOURS: &str = "another_user";
 
-/// A connection to a running gateway, and who asks there: without a login the owner of the data folder.
+/// A connection to a running gateway. Without a login, requests run as the owner of the data directory.
 #[derive(Debug)]
 pub struct Client {
     caller: Caller,
     login: Option<Login>,
     signed_in: Option<String>,
-    /// Its doctor, if it is this user's but was found outside their folders: perhaps not the one that they mean.
+    /// The gateway's doctor id, if it belongs to this user but has a non-default data directory, and so may not be the
+    /// intended one.
     elsewhere: Option<String>,
 }
 
-/// Which gateway a verb means.
+/// Selects the gateway to connect to.
 #[derive(Debug, Clone, Default)]
 pub struct Target {
-    /// By its doctor.
+    /// Selects the gateway by its doctor id.
     pub id: Option<DoctorId>,
-    /// By its data folder.
+    /// Selects the gateway by its data directory.
     pub data_dir: Option<PathBuf>,
 }
 
-/// A gateway that runs.
+/// A running gateway found on this machine.
 struct Running {
     doctor: String,
-    /// `None` if only the gateway itself knows.
+    /// The data directory; `None` if it is not in the default location.
     folder: Option<PathBuf>,
     client: Client,
 }
 
 impl Target {
-    /// Connects; without id and folder, to the only one that runs. An id means the gateway whose folder is where its id puts it, and
-    /// only without such a folder one that runs with another.
+    /// Connects to the selected gateway, or to the only running one if none is selected. An id selects the gateway in
+    /// that id's default data directory; other locations count only if that directory does not exist.
     ///
     /// # Errors
-    /// A [`Stop`] with [`Exit::Unavailable`] that says how to start one, or with [`Exit::Usage`] which there are.
+    /// [`Exit::Unavailable`] if no matching gateway is running, or [`Exit::Usage`] if several are.
     pub async fn connect(&self) -> Result<Client, Stop> {
         if let Some(folder) = &self.data_dir {
             return Client::connect(folder).await.map_err(|error| match error.kind() {
@@ -102,14 +103,14 @@ impl Target {
                 None => Err(not_running(&where_, id)),
             },
             (0, _) => {
-                let said = format!("no gateway runs {where_}; for one that runs add {}", flags(others).await);
+                let said = format!("no gateway is running {where_}; to use a running one, add {}", flags(others).await);
                 Err(exit::unavailable(said))
             }
-            _ => Err(exit::usage(format!("several gateways run; add {}", flags(meant).await))),
+            _ => Err(exit::usage(format!("several gateways are running; add {}", flags(meant).await))),
         }
     }
 
-    /// As [`Self::connect`], until it succeeds.
+    /// Retries [`Self::connect`] at the given interval until it succeeds.
     pub async fn connect_again(&self, every: Duration) -> Client {
         loop {
             match self.connect().await {
@@ -120,7 +121,8 @@ impl Target {
     }
 }
 
-/// Adds the gateways of this user, for root of all, whose folders are elsewhere. The doctors of those that are another user's.
+/// Adds this user's running gateways (for root, all users') that have a non-default data directory. Returns the doctor
+/// ids of the gateways that belong to other users.
 async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
     let user = rustix::process::geteuid();
     let mut others_users = Vec::new();
@@ -130,7 +132,7 @@ async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
         if !user.is_root() && user.as_raw() != peer.uid() {
             others_users.push(doctor);
         } else if !running.iter().any(is_it) {
-            // The packaged service is another user's, and is always reached so.
+            // The packaged service runs as another user and is always found this way, so it needs no note.
             let elsewhere = (user.as_raw() == peer.uid()).then(|| doctor.clone());
             let client = Client { elsewhere, ..Client::new(caller) };
             running.push(Running { doctor, folder: None, client });
@@ -139,7 +141,7 @@ async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
     others_users
 }
 
-/// The flag that chooses one of these, and its values.
+/// Formats the flag and the values that select among these gateways, such as `--id: D001, D002`.
 async fn flags(gateways: Vec<Running>) -> String {
     let by_id = gateways.iter().all(|gateway| gateway.folder.is_some());
     let mut values = Vec::new();
@@ -152,7 +154,7 @@ async fn flags(gateways: Vec<Running>) -> String {
                     client.caller.request_within(FOLDER_LIMIT, &Request::Status {}).await.ok();
                 let folder = status.as_ref().and_then(|status| status.get("data_dir")?.as_str());
                 folder.map_or_else(
-                    || format!("(that of {doctor}, which does not answer)"),
+                    || format!("(unknown for {doctor}, which is not responding)"),
                     |folder| folder.replace(char::is_control, "?"),
                 )
             }
@@ -165,22 +167,22 @@ async fn flags(gateways: Vec<Running>) -> String {
 fn not_running(where_: &str, id: Option<&str>) -> Stop {
     let id = id.map_or_else(String::new, |id| format!(" --id {id}"));
     exit::unavailable(format!(
-        "no gateway runs {where_}; start one with: gateway{id}, or if its machine or folder was lost, with the backup: gateway restore DIR"
+        "no gateway is running {where_}; start one with: gateway{id}, or if its machine or data directory was lost, restore a backup: gateway restore DIR"
     ))
 }
 
 fn second_is_off() -> Stop {
-    let said = "this is a second machine, and its program does not run; to follow again: gateway. If the first is gone: gateway take-over";
+    let said = "this replica is not running; to resume replication: gateway. If the primary has failed: gateway take-over";
     exit::unavailable(said).coded("is_second")
 }
 
 fn not_yours(what: &str) -> Stop {
-    let said = format!("{what} is another user's; ask as that user or as root, with sudo");
+    let said = format!("{what} belongs to another user; run the command as that user or with sudo");
     exit::unavailable(said).coded(NOT_YOURS)
 }
 
-/// Whether a request was refused for this field by an older gateway, which was not started again with its new program. Its screens must
-/// still work.
+/// Whether the gateway rejected a request because it does not know `field`. The console must still work with an older
+/// gateway that has not been restarted since an upgrade.
 pub fn is_unknown(stop: &Stop, field: &str) -> bool {
     stop.to_string().starts_with(&format!("no request: unknown field `{field}`"))
 }
@@ -190,30 +192,31 @@ impl Client {
         Self { caller, login: None, signed_in: None, elsewhere: None }
     }
 
-    /// Connects to the gateway of a data folder.
+    /// Connects to the gateway that uses this data directory.
     ///
     /// # Errors
-    /// The socket's; mostly that nobody listens.
+    /// Fails if the socket cannot be reached, usually because no gateway is running.
     pub async fn connect(data_dir: &Path) -> io::Result<Self> {
         Ok(Self::new(Caller::connect("gateway", data_dir).await?))
     }
 
-    /// The same connection for somebody who shows who they are.
+    /// Sets the credentials that are sent with each request.
     #[must_use]
     pub fn logged_in(self, login: Option<Login>) -> Self {
         Self { login, ..self }
     }
 
-    /// The same connection for a terminal at which somebody is signed in, whose PIN this process has shown.
+    /// Sets the signed-in staff member to whom requests are attributed. This process must already have verified their
+    /// PIN.
     #[must_use]
     pub fn signed_in(self, signed_in: Option<String>) -> Self {
         Self { signed_in, ..self }
     }
 
-    /// Asks for something and waits for the answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// A [`Stop`] with the exit code that the gateway gave, or [`Exit::Unavailable`] if it went away.
+    /// Returns the gateway's error, or [`Exit::Unavailable`] if the connection is lost.
     pub async fn request<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Stop> {
         loop {
             let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
@@ -229,15 +232,16 @@ impl Client {
     /// Runs an operation, with its declared response type.
     ///
     /// # Errors
-    /// The gateway's.
+    /// Returns the gateway's error.
     pub async fn call<O: Operation>(&mut self, operation: O) -> Result<O::Response, Stop> {
         self.request(&operation.into()).await
     }
 
-    /// As [`Self::request`], this once for somebody else.
+    /// Sends one request with different credentials.
     ///
     /// # Errors
-    /// As [`Self::request`]; coded `wrong_pin`, `locked`, `no_such_staff`, `token_expired` or `not_allowed` if it is not for them.
+    /// As [`Self::request`]. Rejected credentials have the code `wrong_pin`, `locked`, `no_such_staff`, `token_expired`
+    /// or `not_allowed`.
     pub async fn request_as<T: DeserializeOwned>(
         &mut self,
         login: &Login,
@@ -246,13 +250,14 @@ impl Client {
         self.caller.request(&Asked { login: Some(login), signed_in: None, request }).await
     }
 
-    /// As [`Self::request`], for verbs: whoever typed one hears within seconds what came of it, or that nobody answers; and
-    /// on standard error, once, that what they read is from an old copy.
+    /// Sends a request with a timeout, for CLI commands. Warns once on standard error if the data comes from a
+    /// superseded primary.
     ///
     /// # Errors
-    /// As [`Self::request`], and [`Exit::Unavailable`] if there is no answer in time.
+    /// As [`Self::request`], and [`Exit::Unavailable`] on timeout.
     pub async fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Stop> {
-        // A verb asks several things, and goes on where some fail: a PIN that was typed once costs one try.
+        // A command may send several requests. Cache the rejection, so that one wrong PIN counts as one failed
+        // attempt.
         static WRONG_PIN: OnceLock<Stop> = OnceLock::new();
         if let Some(refusal) = WRONG_PIN.get().filter(|_| self.login.is_some()) {
             return Err(refusal.clone());
@@ -271,17 +276,18 @@ impl Client {
         Ok(answer)
     }
 
-    /// Says once which gateway a verb goes to, where nobody named it and its folder is not among the user's.
+    /// Prints a note, once, if the command goes to a gateway that was discovered outside the user's default data
+    /// directories.
     pub fn say_if_elsewhere(&self) {
         static IS_SAID: AtomicBool = AtomicBool::new(false);
         if let Some(doctor) = self.elsewhere.as_ref().filter(|_| !IS_SAID.swap(true, Ordering::Relaxed)) {
-            let said = "whose data folder is elsewhere; --data-dir or VITALWARD_HOME chooses another";
-            writeln!(io::stderr(), "note: this goes to the running gateway of {doctor}, {said}").ok();
+            let said = "which has a non-default data directory; select another with --data-dir or VITALWARD_HOME";
+            writeln!(io::stderr(), "note: using the running gateway of {doctor}, {said}").ok();
         }
     }
 
     async fn warn_of_old_copy(&mut self) -> Result<(), Stop> {
-        // A verb asks several things, each on a connection of its own.
+        // A command may open several connections, so check only once per process.
         static IS_ASKED: AtomicBool = AtomicBool::new(false);
         if IS_ASKED.swap(true, Ordering::Relaxed) {
             return Ok(());
@@ -290,32 +296,32 @@ impl Client {
             Ok(Some(since)) => {
                 let since = time::exactly(&since);
                 let said =
-                    format!("this gateway is an OLD COPY, and knows nothing of the ward after {since}");
+                    format!("this gateway is a SUPERSEDED PRIMARY and has no ward data after {since}");
                 writeln!(io::stderr(), "WARNING: {said}. What to do: gateway status").ok();
                 Ok(())
             }
-            // Its answer may still come, and be taken for the next one.
+            // Fail after a timeout: a late response would be mistaken for that of the next request.
             Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => Err(stop),
-            // A gateway of an earlier version does not know the question.
+            // Ignore other errors: older gateways do not support this request.
             Ok(None) | Err(_) => Ok(()),
         }
     }
 
-    /// Turns into a stream of events; `picture`: for a screen.
+    /// Converts the connection into an event stream, which includes ward snapshots if `picture` is true.
     ///
     /// # Errors
-    /// The socket's.
+    /// Fails if writing to the socket fails.
     pub async fn watch(self, picture: bool) -> io::Result<Watch> {
         self.stream(Request::Watch { picture, parts: picture, signals_of: None }).await
     }
 
-    /// Turns into a stream of the signals that somebody asks a wearable for; `device`: its UUID.
+    /// Converts the connection into a stream of the waveforms requested from the wearable with the UUID `device`.
     ///
     /// # Errors
-    /// The socket's.
+    /// Fails if writing to the socket fails.
     pub async fn watch_signals(mut self, device: &str) -> io::Result<Watch> {
         if self.signed_in.is_some() {
-            // A stream is not asked for twice: this finds out whether the gateway takes the name.
+            // A stream request cannot be retried, so first probe whether the gateway supports the `signed_in` field.
             self.request::<Value>(&Request::Clinic { name: None, phone: None }).await.ok();
         }
         self.stream(Request::Watch { picture: false, parts: false, signals_of: Some(device.to_owned()) })
@@ -328,15 +334,15 @@ impl Client {
     }
 }
 
-/// Events of a running gateway.
+/// A stream of events from a running gateway.
 #[derive(Debug)]
 pub struct Watch(Caller, Parts);
 
 impl Watch {
-    /// The next event; `None` when the gateway went away. May be cancelled.
+    /// Returns the next event, or `None` when the connection closes. Cancel-safe.
     pub async fn next(&mut self) -> Option<WardEvent> {
         loop {
-            // What a later gateway tells and this program does not know is left out.
+            // Skip unknown events, which a newer gateway may send.
             let line = self.0.next_line().await?;
             if let Ok(event) = WardEvent::of_line(&line) {
                 match self.1.join(event) {
@@ -344,7 +350,7 @@ impl Watch {
                     None => continue,
                 }
             }
-            // An older gateway, which was not started again with its new program, does not know what was asked.
+            // A reply instead of an event means that an older gateway rejected the watch request.
             if serde_json::from_str::<Reply>(&line).is_ok() {
                 return None;
             }

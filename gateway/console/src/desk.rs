@@ -1,4 +1,4 @@
-//! Who is at this screen: somebody who has typed their PIN here, until no key has come for a while. The ward is shown to everybody.
+//! The staff member who is signed in at this console, until the idle timeout. Viewing the ward needs no sign-in.
 
 use std::time::Duration;
 
@@ -7,42 +7,42 @@ use protocol::time::Monotonic;
 
 use crate::ask::Ask;
 
-/// After so long without a key, whoever comes next is somebody else.
+/// The user is signed out after this long without a key press.
 const IDLE: Duration = Duration::from_secs(300);
 
-/// Who is here.
+/// The console's sign-in state.
 #[derive(Debug, Default)]
 pub(crate) struct Desk {
     here: Option<Login>,
-    /// What somebody wants who has just typed a PIN: the gateway says whether it is theirs.
+    /// A request and the PIN just entered for it, awaiting verification by the gateway.
     proves: Option<(Ask, Login)>,
     last_key: Option<Monotonic>,
 }
 
 impl Desk {
-    /// Their name.
+    /// The signed-in user's name.
     pub(crate) fn name(&self) -> Option<&str> {
         self.here.as_ref().and_then(name)
     }
 
-    /// Somebody types here.
+    /// Records a key press, which resets the idle timer.
     pub(crate) const fn press(&mut self, now: Monotonic) {
         self.last_key = Some(now);
     }
 
-    /// Takes note of the time.
+    /// Signs the user out if the idle timeout has passed.
     pub(crate) fn tick(&mut self, now: Monotonic) {
         if self.is_idle(now) {
             self.here = None;
         }
     }
 
-    /// Whether no key has come for a while.
+    /// Whether the idle timeout has passed since the last key press.
     pub(crate) fn is_idle(&self, now: Monotonic) -> bool {
         self.last_key.is_none_or(|last| now.since(last) >= IDLE)
     }
 
-    /// The name in [`Self::login`].
+    /// The name of the staff member whose credentials are sent with a request.
     pub(crate) fn asks(&self, ask: &Ask) -> Option<&str> {
         self.login(ask).and_then(name)
     }
@@ -51,18 +51,19 @@ impl Desk {
         self.here = None;
     }
 
-    /// Somebody has typed a PIN for this.
+    /// Stores the name and PIN entered for a request, until the gateway verifies them.
     pub(crate) fn prove(&mut self, ask: Ask, name: String, pin: String) {
         self.proves = Some((ask, Login::Pin { name, pin }));
     }
 
-    /// With whose PIN and rights something is asked for; absent: with this screen's.
+    /// The credentials to send with a request; `None` uses the permissions of the console process.
     pub(crate) fn login(&self, ask: &Ask) -> Option<&Login> {
         let proves = self.proves.as_ref().filter(|(proved, _)| proved == ask).map(|(_, login)| login);
         proves.or_else(|| self.here.as_ref().filter(|_| ask.is_personal()))
     }
 
-    /// There is an answer to something; `is_done`: it was not refused. Who had typed a PIN for it, or was here.
+    /// Completes a request. If it succeeded (`is_done`) with a newly entered PIN, signs that user in. Returns the
+    /// requester's name.
     pub(crate) fn answered(&mut self, ask: &Ask, is_done: bool) -> Option<String> {
         let proved = self.proves.take_if(|(proved, _)| proved == ask).map(|(_, login)| login);
         let who = proved.as_ref().or(self.here.as_ref()).and_then(name).map(str::to_owned);

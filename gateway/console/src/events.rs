@@ -1,4 +1,4 @@
-//! What happened in the ward, as nurses say it. What only concerns the machine stays in `gateway journal`.
+//! The console's event log, worded for nurses. Purely technical events appear only in `gateway journal`.
 
 use std::collections::VecDeque;
 
@@ -16,21 +16,21 @@ use protocol::{
 
 use crate::state::State;
 
-/// Entries that are kept.
+/// Maximum number of entries in the event log.
 const KEPT: usize = 200;
-/// The journal and this console may take note of something so many milliseconds apart.
+/// Maximum difference, in milliseconds, between the journal's and the console's timestamps for the same event.
 const APART_MS: u64 = 5_000;
 
-/// What happened, oldest first, as far as nurses need it.
+/// The recent events that are relevant to nurses, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     entries: VecDeque<Entry>,
-    /// How many were taken in as they happened.
+    /// The total number of live events added so far.
     pushed: usize,
 }
 
 impl Log {
-    /// Takes in what happens now.
+    /// Appends a live event, if it is relevant to nurses.
     pub(crate) fn push(&mut self, entry: Entry) {
         if entry.what.is_for_ward() {
             if !self.make_room() {
@@ -41,7 +41,7 @@ impl Log {
         }
     }
 
-    /// Takes in what happened before, newest first. The last of it may have come here by itself.
+    /// Prepends past events, given newest first, skipping any that were already received live.
     pub(crate) fn begin_with(&mut self, past: impl Iterator<Item = Entry>) {
         let is_new = |entry: &Entry| !self.entries.iter().any(|known| known.is(entry));
         let past: Vec<Entry> = past.filter(|entry| entry.what.is_for_ward()).filter(is_new).collect();
@@ -52,7 +52,8 @@ impl Log {
         }
     }
 
-    /// Three hundred who have read a message, or one who writes much, must not push out a heart that stopped.
+    /// If the log is full, evicts a receipt or conversation event, so that a flood of those cannot displace an alarm.
+    /// Returns whether there is space.
     fn make_room(&mut self) -> bool {
         let receipt = || self.entries.iter().position(Entry::gives_way);
         self.entries.len() < KEPT || receipt().is_some_and(|at| self.entries.remove(at).is_some())
@@ -62,7 +63,7 @@ impl Log {
         self.pushed
     }
 
-    /// What happened after so many others, oldest first, as far as it is still kept.
+    /// The retained entries that follow the first `pushed` live events, oldest first.
     pub(crate) fn since(&self, pushed: usize) -> impl Iterator<Item = &Entry> {
         let new = self.pushed - pushed;
         self.entries.iter().skip(self.entries.len().saturating_sub(new))
@@ -73,7 +74,7 @@ impl Log {
     }
 }
 
-/// Something that happened.
+/// An event log entry.
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) at: UnixMillis,
@@ -81,7 +82,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Whether it only says that somebody has read a message.
+    /// Whether the entry is a patient's receipt for a broadcast.
     pub(crate) const fn is_receipt(&self) -> bool {
         matches!(self.what, JournalEvent::Receipt { .. })
     }
@@ -90,31 +91,31 @@ impl Entry {
         self.is_receipt() || matches!(self.what, JournalEvent::Consultation { .. })
     }
 
-    /// Whether both are the same: not a second one like it.
+    /// Whether two entries record the same occurrence of an event.
     fn is(&self, other: &Self) -> bool {
         let is_same = match (&self.what, &other.what) {
-            // The journal has it from before it was sent, without whom it reached.
+            // Compare only the ids: the journal records a broadcast before sending it, without delivery results.
             (JournalEvent::Alert { alert, .. }, JournalEvent::Alert { alert: other, .. }) => alert == other,
             (what, other) => what == other,
         };
         is_same && self.at.0.abs_diff(other.at.0) <= APART_MS
     }
 
-    /// As it is said here, with patients as `name` says them.
+    /// The entry's tone and display text. `name` maps a patient id to a display name.
     pub(crate) fn said(&self, state: &State, name: impl Fn(&str) -> String) -> (Tone, String) {
         use JournalEvent as H;
         let who = |Client { id, patient }: &Client| match id {
-            ClientId::Patient(_) => format!("{}: computer", name(patient.as_str())),
+            ClientId::Patient(_) => format!("{}: patient app", name(patient.as_str())),
             ClientId::Wearable(device) => {
                 format!("{}: device {}", name(patient.as_str()), state.device_name(&device.to_string()))
             }
         };
         match &self.what {
-            H::Session { client, .. } => (Tone::Plain, format!("{} on", who(client))),
+            H::Session { client, .. } => (Tone::Plain, format!("{} online", who(client))),
             H::Disconnected { client, on_purpose: true, .. } => {
                 (Tone::Plain, format!("{} closed", who(client)))
             }
-            H::Disconnected { client, .. } => (Tone::Warning, format!("{} off", who(client))),
+            H::Disconnected { client, .. } => (Tone::Warning, format!("{} offline", who(client))),
             H::Receipt { patient, alert, .. } => {
                 let message = state.message(&alert.to_string());
                 let text =
@@ -124,9 +125,9 @@ impl Entry {
             H::Pairing { step, kind, patient } => {
                 let (name, thing) = (name(patient.as_str()), thing(*kind));
                 let said = match step {
-                    Step::Offered { .. } => format!("{name}: a code for a {thing} is open"),
-                    Step::Cancelled { .. } => format!("{name}: the code for a {thing} was taken back"),
-                    Step::Enrolled { .. } => format!("{name}: a new {thing}"),
+                    Step::Offered { .. } => format!("{name}: pairing code created for a {thing}"),
+                    Step::Cancelled { .. } => format!("{name}: pairing code for a {thing} cancelled"),
+                    Step::Enrolled { .. } => format!("{name}: new {thing} paired"),
                     Step::Revoked { .. } => format!("{name}: a {thing} can no longer connect"),
                 };
                 (Tone::Plain, said)
@@ -145,7 +146,7 @@ impl Entry {
         }
     }
 
-    /// Whom it is about.
+    /// The patient whom the event concerns, if any.
     pub(crate) fn patient(&self) -> Option<&PatientId> {
         use JournalEvent as H;
         match &self.what {
@@ -170,10 +171,10 @@ impl Entry {
     }
 }
 
-/// What a client of a kind is called.
+/// The display name of a kind of client.
 pub(crate) const fn thing(kind: ClientKind) -> &'static str {
     match kind {
-        ClientKind::Patient => "computer",
+        ClientKind::Patient => "patient app",
         ClientKind::Wearable => "device",
     }
 }

@@ -1,12 +1,12 @@
-//! A line of text being typed, with the keys that people know from elsewhere.
+//! A single-line text input with the usual editing keys.
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-/// A line of text being typed.
+/// A single-line text input.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Field {
     text: String,
-    /// Byte offset, always between two characters.
+    /// The cursor's byte offset, always on a character boundary.
     cursor: usize,
     limit: usize,
 }
@@ -22,7 +22,7 @@ impl Field {
         Self { text: text.to_owned(), cursor: text.len(), limit }
     }
 
-    /// What was typed, without the blanks around it.
+    /// The entered text, without leading or trailing whitespace.
     pub(crate) fn text(&self) -> &str {
         self.text.trim()
     }
@@ -31,12 +31,12 @@ impl Field {
         *self = Self::new(self.limit);
     }
 
-    /// What stands before the cursor, and after it.
+    /// The text before and after the cursor.
     pub(crate) fn around_cursor(&self) -> (&str, &str) {
         self.text.split_at_checked(self.cursor).unwrap_or((&self.text, ""))
     }
 
-    /// Takes a key; false if it means nothing here, or if there is no room for it.
+    /// Handles a key press. Returns false if the key is unsupported or the field is full.
     pub(crate) fn press(&mut self, key: KeyEvent) -> bool {
         let (before, after) = self.around_cursor();
         let left = before.chars().next_back().map_or(0, char::len_utf8);
@@ -92,11 +92,11 @@ mod tests {
     }
 
     #[test]
-    fn a_field_edits_characters_and_keeps_its_limit() {
+    fn field_edits_whole_characters_within_its_byte_limit() {
         use KeyCode::{Backspace, Delete, End, Home, Left, Right};
         let mut field = Field::new(6);
         assert!(typed(&mut field, "äb漢"));
-        assert!(!typed(&mut field, "x"), "six bytes are in");
+        assert!(!typed(&mut field, "x"), "the field already holds six bytes");
         pressed(&mut field, &[Left, Left, Backspace]);
         assert_eq!((field.text(), field.around_cursor()), ("b漢", ("", "b漢")));
         pressed(&mut field, &[Left, Right, Delete, Delete]);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_control_keys_work_in_a_field() {
+    fn field_supports_readline_control_keys() {
         let mut field = Field::with(100, "one two three");
         control(&mut field, 'w');
         assert_eq!(field.text(), "one two");

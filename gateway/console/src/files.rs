@@ -1,4 +1,4 @@
-//! The file of a message on its way between this machine's disk and the gateway, for verbs and screens.
+//! Uploads and downloads message attachments, for CLI commands and the console.
 
 use std::{
     fs,
@@ -19,12 +19,12 @@ use protocol::{
 
 use crate::client::Client;
 
-/// The id of a message that is yet to be sent.
+/// Generates a random id for a new message.
 pub fn message_id() -> String {
     MessageId::from_bytes(random_bytes()).to_string()
 }
 
-/// A file that can be attached.
+/// A validated file that is ready to be attached to a message.
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
 pub struct Outgoing {
     pub(crate) checked: Attachment,
@@ -32,7 +32,7 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    /// Reads it, and refuses what the gateway would refuse only after all of it has come.
+    /// Reads and validates a file, so that an invalid one is rejected before the upload.
     ///
     /// # Errors
     /// If the file is unreadable, too large or of an unsupported type.
@@ -43,16 +43,17 @@ impl Outgoing {
             ErrorKind::NotFound => refused("there is no such file".into()),
             _ => refused(error.to_string()),
         };
-        // A pipe or a device may never end, and a screen must not wait for it.
+        // Reading a pipe or device file could block forever.
         if !fs::metadata(path).map_err(unread)?.is_file() {
-            return Err(refused("that is no file".into()));
+            return Err(refused("it is not a regular file".into()));
         }
         let bytes = host::file::read(path, MAX_FILE as usize).map_err(unread)?;
         let checked = Attachment::of(&path.to_string_lossy(), &bytes);
         Ok(Self { checked: checked.map_err(|bad| refused(bad.to_string()))?, bytes })
     }
 
-    /// Brings it to the gateway for the message of this id; `progress` hears how many bytes of how many are there. The name to send it by.
+    /// Uploads the file for message `id`, and returns its attachment name. `progress` receives the uploaded and total
+    /// byte counts.
     ///
     /// # Errors
     /// If the gateway rejects the upload.
@@ -69,7 +70,7 @@ impl Outgoing {
             let (patient, id, data) = (patient.to_owned(), id.to_owned(), STANDARD.encode(piece));
             let held = client.ask(&Request::Attach { patient, id, size: size.into(), offset, data }).await?;
             if held <= offset {
-                return Err(exit::failed("the gateway does not take the file; send it again"));
+                return Err(exit::failed("the upload to the gateway stalled; send the file again"));
             }
             offset = held;
         }
@@ -81,8 +82,8 @@ impl Outgoing {
     }
 }
 
-/// Saves the file of a message, for this user alone and over nothing that is there. `to`: a file or a folder; without it, under its own
-/// name where the program was started. Where it is now, and its bytes.
+/// Downloads an attachment to a new file that only this user can read, and returns its path and size. `to` is a file or
+/// directory, by default the current directory. Never overwrites a file.
 ///
 /// # Errors
 /// If the download or the write fails.
@@ -92,7 +93,7 @@ pub async fn save(
     message: u64,
     to: Option<&Path>,
 ) -> Result<(PathBuf, u32), Stop> {
-    let broken = || exit::failed("the file did not come whole from the gateway; try again");
+    let broken = || exit::failed("the download from the gateway was incomplete; try again");
     let mut bytes = Vec::new();
     let of = loop {
         let offset = u32::try_from(bytes.len()).map_err(|_| broken())?;
@@ -117,13 +118,13 @@ pub async fn save(
 fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Stop> {
     let failed = |error: io::Error| match error.kind() {
         ErrorKind::AlreadyExists => {
-            let said = format!("not saved: {} is there already; give another name", path.display());
+            let said = format!("not saved: {} already exists; choose another name", path.display());
             exit::failed(said).coded("exists")
         }
         _ => exit::failed(format!("not saved: {}: {error}", path.display())),
     };
     let mut file = File::options().create_new(true).write(true).mode(0o600).open(path).map_err(failed)?;
-    // Half a picture must not be taken for all of it.
+    // Remove a partly written file, so that it is not mistaken for a complete one.
     file.write_all(bytes).inspect_err(|_| drop(fs::remove_file(path))).map_err(failed)
 }
 
@@ -134,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_saved_file_is_private_and_takes_the_place_of_none() {
+    fn saved_file_is_private_and_never_overwrites() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("wound.png");
         write_new(&path, b"first").unwrap();
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_attached_is_refused_before_anything_is_sent() {
+    fn invalid_attachments_are_rejected_before_upload() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         fs::write(path("run.png"), "#!/bin/sh\n").unwrap();
@@ -155,7 +156,7 @@ mod tests {
             ("empty.txt", "is empty"),
             ("large.pdf", "larger than 20 MB"),
             ("none.png", "no such file"),
-            ("", "that is no file"),
+            ("", "not a regular file"),
         ] {
             let said = Outgoing::read(&path(name)).err().unwrap().to_string();
             assert!(said.contains(why), "{said}");
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_goes_in_pieces_from_where_the_gateway_is() {
+    fn upload_chunks_start_at_the_given_offset() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("plan.txt");
         fs::write(&path, vec![b'a'; PIECE as usize + 5]).unwrap();

@@ -17,7 +17,7 @@ use crate::{
     talk::Talked,
 };
 
-/// A sample of a patient just came.
+/// Simulates the arrival of a sample for a patient.
 pub(crate) fn hear(state: &mut State, id: &str, sample: SampleView, now: Now) {
     let bed = state.patients.iter().find(|bed| bed.id == id).cloned().unwrap_or_else(|| patient(id));
     let mut patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != id).cloned().collect();
@@ -27,7 +27,7 @@ pub(crate) fn hear(state: &mut State, id: &str, sample: SampleView, now: Now) {
     state.see(picture(patients, wearables), now);
 }
 
-/// Lists with these messages, as they were asked for at this time.
+/// Builds a list response that contains `messages` and was requested at `asked`.
 pub(crate) fn lists(messages: Vec<AlertReport>, asked: Now) -> Lists {
     Lists { messages, offers: Vec::new(), refusals: None, asked: asked.mono }
 }
@@ -38,7 +38,7 @@ pub(crate) fn state(picture: WardEvent) -> State {
     state
 }
 
-/// P001 with a wearable whose sample just came.
+/// A ward with one patient, P001, who has a wearable and a fresh sample.
 pub(crate) fn ward() -> State {
     let bed = measured(patient("P001"), sample(1, START));
     state(picture(vec![bed], vec![wearable("P001")]))
@@ -58,20 +58,20 @@ pub(crate) fn keys(state: &mut State, text: &str) -> Act {
     text.chars().fold(Act::Nothing, |_, c| key(state, code(c)))
 }
 
-/// Presses `c`, and the gateway gives these messages.
+/// Opens the selected patient's conversation, and fills it with `messages`.
 pub(crate) fn open_talk(state: &mut State, messages: Vec<MessageView>) {
     let Act::Ask(ask) = keys(state, "c") else { panic!("{:?}", state.screens) };
     give(state, &ask, messages);
 }
 
-/// The gateway answers with messages.
+/// Simulates the gateway's response to a conversation request.
 pub(crate) fn give(state: &mut State, ask: &Ask, messages: Vec<MessageView>) {
     let Ask::Talk { patient, .. } = ask else { panic!("{ask:?}") };
     state.answered(ask, Answer::Talked(Talked::Shown(conversation(patient, messages))), START);
     state.tick(START);
 }
 
-/// The request that a key led to.
+/// Extracts the API request that a key press produced.
 pub(crate) fn sent(act: Act) -> Request {
     let Act::Ask(ask) = act else { panic!("{act:?}") };
     ask.request().unwrap().clone()

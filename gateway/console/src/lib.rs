@@ -1,6 +1,7 @@
-//! The doctor's console. It always talks to a running gateway over the control socket, also to the one of its own
-//! process: there is one way to see and to ask. What is shown is `state`, how it looks `view`, what a key means `input`; this
-//! file only carries events, answers, keys and time between them. `plain` says in sentences what the screen would show.
+//! The staff console. It always uses the control socket, even when the gateway runs in the same process.
+//!
+//! `state` holds the data, `view` draws it and `input` handles keys; this file is the event loop that connects them.
+//! `plain` prints the same information as lines of text.
 
 mod ask;
 mod bell;
@@ -66,34 +67,35 @@ use self::{
     view::{Drawn, Palette},
 };
 
-/// A start without its folder makes another gateway, which no computer and no device knows.
-const IF_LOST: &str = "If its disk or folder is lost, FIRST: gateway restore DIR";
+/// Advice to restore before restarting: without its data directory, a gateway gets a new identity that no paired client
+/// recognises.
+const IF_LOST: &str = "If its data was lost, FIRST run: gateway restore DIR";
 
-/// How often it is looked whether something is due.
+/// Interval at which the event loop checks its timers.
 const TICK: Duration = Duration::from_millis(50);
-/// How soon a key is seen after the last drawing. Not each is drawn: a terminal may type in a whole text that somebody has pasted.
+/// Minimum time between redraws while typing, so that pasted text does not cause one redraw per character.
 const TYPING: Duration = Duration::from_millis(25);
-/// How soon a gateway that is gone is looked for again.
+/// Interval between attempts to reconnect to the gateway.
 const AGAIN: Duration = Duration::from_secs(1);
-/// How often ages are counted on.
+/// Maximum time between redraws, which keeps the displayed ages current.
 const REDRAW: Duration = Duration::from_millis(500);
 
 /// How a console ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Closed {
-    /// The view alone; the gateway goes on.
+    /// Only the console was closed; the gateway is still running.
     View,
-    /// The gateway, as the person wanted it.
+    /// The user stopped the gateway.
     Gateway,
 }
 
-/// How the person is told, and answers.
+/// The user interface: full-screen or plain text.
 enum Face {
     Screen { page: Page, keys: Receiver<Input>, palette: Palette, typed: Option<Monotonic> },
     Plain(Plain),
 }
 
-/// From the person.
+/// User input: a terminal event, or a line in plain mode.
 enum Typed {
     Input(Input),
     Line(String),
@@ -128,12 +130,12 @@ impl Face {
                 Ok(Act::Nothing)
             }
             (Some(Typed::Line(line)), Self::Plain(plain)) => plain.take(state, &line, now),
-            // The terminal is gone.
+            // The terminal was closed.
             _ => Ok(Act::Close),
         }
     }
 
-    /// Draws how everything stands, or says what is new.
+    /// Redraws the screen or, in plain mode, prints the changes.
     fn show(&mut self, state: &mut State, now: Now) -> io::Result<()> {
         match self {
             Self::Plain(plain) => plain.tell(state, now)?,
@@ -153,15 +155,15 @@ impl Face {
     }
 }
 
-/// Shows the console, or says what it would show, until the person or a signal closes it. `welcome` is said first.
+/// Runs the console until the user or a signal closes it. `welcome` is displayed first.
 ///
 /// # Errors
-/// A [`Stop`]: nobody answers, the gateway went away, the terminal cannot be used.
+/// Fails if the gateway is unreachable, the connection is lost or the terminal is unusable.
 pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_, Result<Closed, Stop>> {
     run_with(form, target, welcome, Vec::new())
 }
 
-/// Like [`run`], with sentences that stay below the beds.
+/// Like [`run`], but permanently displays the lines in `about` below the beds.
 ///
 /// # Errors
 /// As [`run`].
@@ -187,13 +189,13 @@ pub fn run_with(
         lists.want(Some(lists::FIRST));
         let speaker = Speaker::open();
         let (mut drawn, mut is_stale, mut is_pressed) = (None::<Monotonic>, true, false);
-        // An alarm waits for no drawing that comes by itself.
+        // An alarm update is drawn immediately, bypassing the redraw interval.
         let mut is_urgent = false;
-        // Trends are asked for one after the other: each takes the gateway's disk for a moment.
+        // Request one trend at a time, because each one reads from the gateway's disk.
         let mut awaits_trend = false;
         link.ask(Ask::Past);
         link.ask(Ask::call(op::People { all: false }));
-        // When it was tried last to reach a gateway that is gone.
+        // The time of the last reconnection attempt.
         let mut tried = clock.now().mono;
         loop {
             let now = clock.now();
@@ -244,7 +246,7 @@ pub fn run_with(
             if state.gone.is_some() && state.ends_gateway {
                 return Ok(Closed::Gateway);
             }
-            // Who may have to send a message once more reads that first.
+            // Do not reconnect while a message is unsent: that would clear the warning before the user has read it.
             if let Some(gone) = state.gone
                 && now.mono.since(tried.max(gone)) >= AGAIN
                 && state.unsent().next().is_none()
@@ -252,11 +254,11 @@ pub fn run_with(
                 tried = now.mono;
                 if let Ok(Ok(again)) = timeout(AGAIN, link.again()).await {
                     (link, state, lists, awaits_trend) = (again, State::new(now), Asking::default(), false);
-                    // Another gateway, or the same one after a restart, is told from its beginning.
+                    // The event log starts empty after reconnecting, so reset plain mode's position in it.
                     if let Face::Plain(plain) = &mut face {
                         plain.begin_again();
                     }
-                    state.say(Tone::Good, "The gateway is back.", now);
+                    state.say(Tone::Good, "Reconnected to the gateway.", now);
                     lists.want(Some(lists::FIRST));
                     link.ask(Ask::Past);
                     link.ask(Ask::call(op::People { all: false }));
@@ -296,15 +298,15 @@ pub fn run_with(
     })
 }
 
-/// Asks as who is at the screen, where that matters.
+/// Sends a user's request, with their credentials if it needs them.
 fn wish(link: &mut Link, state: &mut State, ask: &Ask, now: Now) {
     if !link.ask_as(state.desk.login(ask).cloned(), ask.clone()) {
-        let said = "The gateway does not answer; nothing was done.";
+        let said = "The gateway is not responding; nothing was done.";
         state.answered(ask, Answer::Refused(said.into()), now);
     }
 }
 
-/// A sound for a priority.
+/// Maps an alarm priority to its sound.
 const fn urgency(priority: Priority) -> alert::Priority {
     match priority {
         Priority::High => alert::Priority::High,
@@ -314,9 +316,9 @@ const fn urgency(priority: Priority) -> alert::Priority {
 }
 
 fn went_away() -> Stop {
-    exit::unavailable("the gateway went away")
+    exit::unavailable("lost the connection to the gateway")
 }
 
 fn broken(error: &io::Error) -> Stop {
-    exit::failed(format!("the terminal cannot be used: {error}; --headless needs none"))
+    exit::failed(format!("the terminal cannot be used: {error}; use --headless to run without one"))
 }

@@ -1,6 +1,6 @@
-//! The console's connections to the gateway: one on which events come, one for what only fills the screen, one for each wish of a person,
-//! and while a bed is open one for its signals. None waits for another, and none holds up the screen: an emergency goes out also while the
-//! gateway is slow to answer all else.
+//! The console's connections to the gateway: one for events, one for background reads, one per user request, and those
+//! for an opened bed's waveforms. They are independent, so a slow request blocks neither the screen nor an emergency
+//! broadcast.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -21,25 +21,25 @@ use crate::{
     signals::{Look, SIGNALS, watch_signals},
 };
 
-/// Questions that may wait; a person asks one at a time.
+/// Capacity of each queue, and the limit on concurrent user requests.
 const QUEUE: usize = 16;
-/// Longest wait for a gateway that is told that nobody looks any more.
+/// How long closing the console waits for pending requests, and for waveform streams to stop.
 const GOODBYE: Duration = Duration::from_secs(1);
 
-/// All connections.
+/// The console's connections to one gateway.
 #[derive(Debug)]
 pub(crate) struct Link {
     target: Target,
-    /// The gateway's folder, once it has said so.
+    /// The gateway's data directory, once its status has arrived.
     folder: Option<PathBuf>,
     wishes: JoinSet<()>,
-    /// Who is signed in at the screen.
+    /// The name of the signed-in staff member.
     signed_in: Option<String>,
     readings: mpsc::Sender<(Option<String>, Ask)>,
     replies: mpsc::Sender<(Ask, Answer)>,
     pub(crate) answers: mpsc::Receiver<(Ask, Answer)>,
     pub(crate) events: Watch,
-    /// Signals of the device that is looked at.
+    /// Waveform samples from the opened bed's devices.
     pub(crate) signals: mpsc::Receiver<WardEvent>,
     looked_at: [watch::Sender<Option<Look>>; 2],
     reader: JoinHandle<()>,
@@ -47,12 +47,12 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Connects.
+    /// Connects to the gateway.
     ///
     /// # Errors
-    /// A [`Stop`] that says how to start a gateway.
+    /// Fails if the gateway is unreachable.
     pub(crate) async fn open(target: &Target) -> Result<Self, Stop> {
-        let broken = |error: std::io::Error| exit::unavailable(format!("the gateway went away: {error}"));
+        let broken = |error: std::io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
         let events = target.connect().await?.watch(true).await.map_err(broken)?;
         let (replies, answers) = mpsc::channel(QUEUE);
         let (readings, questions) = mpsc::channel(QUEUE);
@@ -80,7 +80,7 @@ impl Link {
         })
     }
 
-    /// Connects again to the same gateway, if it is back.
+    /// Reconnects to the same gateway.
     ///
     /// # Errors
     /// As [`Self::open`].
@@ -91,22 +91,23 @@ impl Link {
         }
     }
 
-    /// Takes note of where the gateway is: another one that is started later on this machine must not be taken for it.
+    /// Pins the gateway's data directory, so that later connections cannot reach a different gateway on this machine.
     pub(crate) fn stay_with(&mut self, folder: &str) {
         self.folder.get_or_insert_with(|| folder.into());
     }
 
-    /// From now on all is asked in this name, or in the screen's own.
+    /// Sets the staff member to whom later requests are attributed; `None` attributes them to the console's system
+    /// user.
     pub(crate) fn sign(&mut self, name: Option<&str>) {
         self.signed_in = name.map(str::to_owned);
     }
 
-    /// Asks; false if the gateway has not answered so much that nothing more is taken. A message always is.
+    /// Queues a request. Returns false if too many are pending; a broadcast is always accepted.
     pub(crate) fn ask(&mut self, ask: Ask) -> bool {
         self.ask_as(None, ask)
     }
 
-    /// The same for somebody who shows who they are.
+    /// Queues a request with optional credentials. Returns false if too many are pending.
     pub(crate) fn ask_as(&mut self, login: Option<Login>, ask: Ask) -> bool {
         let signed_in = self.signed_in.clone();
         if ask.is_reading() {
@@ -124,7 +125,7 @@ impl Link {
         true
     }
 
-    /// From now on signals of this wearable and this old device come, or none.
+    /// Selects the wearable and the legacy device whose waveforms are streamed; `None` stops a stream.
     pub(crate) fn look_at(&self, devices: [Option<&str>; 2]) {
         for (looked_at, device) in self.looked_at.iter().zip(devices) {
             looked_at.send_if_modified(|looked_at| {
@@ -137,11 +138,11 @@ impl Link {
         }
     }
 
-    /// Lets a message go out that was sent at the last moment, and a device that is looked at know that nobody does any more.
+    /// Waits briefly for pending requests to finish, then stops the waveform streams.
     pub(crate) async fn close(mut self) {
         timeout(GOODBYE, async { while self.wishes.join_next().await.is_some() {} }).await.ok();
         self.look_at([None, None]);
-        // They end when nobody can look at anything any more.
+        // Dropping the senders ends the waveform tasks.
         self.looked_at = SIGNALS.map(|_| watch::channel(None).0);
         timeout(GOODBYE, async { while self.watchers.join_next().await.is_some() {} }).await.ok();
     }
@@ -153,7 +154,8 @@ impl Drop for Link {
     }
 }
 
-/// Asks on a connection of its own. How long a message waits, the person sees and decides; all else is given up after a while.
+/// Runs a user's request on its own connection. Broadcasts and conversation actions have no overall timeout; the user
+/// sees them pending.
 async fn wish(
     target: &Target,
     folder: Option<PathBuf>,
@@ -171,19 +173,19 @@ async fn wish(
         carry_out(&mut client.logged_in(login).signed_in(signed_in), ask).await
     };
     let done = if takes_long { done.await } else { answered_within("gateway", ANSWER_LIMIT, done).await };
-    // Whether the gateway is gone, its events tell.
+    // Report only this request as failed: the event stream detects a lost gateway.
     done.unwrap_or_else(|stop| match (Stop::exit_of(&stop), stop.code()) {
         (Exit::Unavailable, _) if is_message => {
-            Answer::Refused(format!("{stop}. It may have been sent all the same: l tells."))
+            Answer::Refused(format!("{stop}. The message may still have been sent: press l to check."))
         }
         (_, Some("pin_needed")) => {
-            Answer::Unproven("Somebody else is asked now, so this needs the PIN.".into())
+            Answer::Unproven("The alarm is now with a colleague, so your PIN is required.".into())
         }
         (_, Some("wrong_pin" | "locked" | "no_such_staff")) => Answer::Unproven(stop.to_string()),
         (_, Some("not_allowed")) => {
-            Answer::Refused(format!("{stop}. To be somebody else, press u until it asks who you are."))
+            Answer::Refused(format!("{stop}. To switch user, press u until the staff list opens."))
         }
-        (_, Some("over")) => Answer::Refused("This alarm is over; nothing more to do.".into()),
+        (_, Some("over")) => Answer::Refused("This alarm is already resolved.".into()),
         _ => Answer::Refused(stop.to_string()),
     })
 }
@@ -219,7 +221,8 @@ mod tests {
     const UNKNOWN: &str =
         "{\"refused\":{\"exit\":2,\"message\":\"no request: unknown field `signed_in`\"}}\n";
 
-    /// A link to a gateway that hears everything, does not know `signed_in`, and answers nothing else.
+    /// Connects to a mock gateway that records all requests, rejects the `signed_in` field and otherwise never
+    /// responds.
     async fn link(folder: &std::path::Path) -> (Link, mpsc::Receiver<String>, JoinHandle<()>) {
         let listener = tokio::net::UnixListener::bind(folder.join("control.sock")).unwrap();
         let (heard, lines) = mpsc::channel::<String>(QUEUE);
@@ -244,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_is_asked_in_the_name_of_who_is_signed_in_and_of_an_older_gateway_without_it() {
+    async fn requests_are_retried_without_signed_in_on_older_gateways() {
         let folder = tempfile::tempdir().unwrap();
         let (mut link, mut lines, serving) = link(folder.path()).await;
         let mut next = async || lines.recv().await.unwrap();
@@ -263,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_emergency_waits_behind_no_other_wish() {
+    async fn pending_requests_do_not_block_an_emergency() {
         let folder = tempfile::tempdir().unwrap();
         let (mut link, mut lines, serving) = link(folder.path()).await;
         let message = |text: &str| Draft { is_emergency: false, to: None, text: text.into() };

@@ -1,5 +1,5 @@
-//! When messages and open codes are asked for again: when something has changed them, and only as far back as that reaches. Each message
-//! comes with everybody who has not read it; fifty of them for three hundred patients are too much to be asked for in vain.
+//! Schedules reloads of broadcasts and pairing codes. Each broadcast lists every patient who has not read it, which is
+//! costly on a large ward, so reloads go back only as far as a change requires.
 
 use std::time::Duration;
 
@@ -15,21 +15,21 @@ use crate::{
     state::State,
 };
 
-/// Messages that are asked for at first.
+/// Number of broadcasts loaded at start-up.
 pub(crate) const FIRST: usize = 50;
-/// Messages that are asked for when there is a new one: others may have sent some at the same moment.
+/// Number of broadcasts reloaded after a new one, since other staff may have sent some at the same time.
 pub(crate) const NEW: usize = 10;
-/// However much happens, they are not asked for more often.
+/// Minimum interval between list reloads.
 const AT_MOST: Duration = Duration::from_millis(250);
-/// How often open codes are asked for: somebody may guess at one, and no event tells.
+/// Polling interval for pairing codes, because no event reports a wrong attempt at one.
 const CODES: Duration = Duration::from_secs(3);
-/// The same for messages that somebody should still read: no event tells why a computer does not take one.
+/// Polling interval for unread broadcasts, because no event reports why a delivery is failing.
 const MESSAGES: Duration = Duration::from_secs(30);
 
-/// When to ask.
+/// Tracks when the lists need reloading.
 #[derive(Debug, Default)]
 pub(crate) struct Asking {
-    /// So many of the newest messages may be others now; absent: codes neither.
+    /// How many of the newest broadcasts to reload, along with the pairing codes; `None` if no reload is needed.
     wanted: Option<usize>,
     under_way: Option<usize>,
     last: Option<Monotonic>,
@@ -37,12 +37,12 @@ pub(crate) struct Asking {
 }
 
 impl Asking {
-    /// So many of the newest messages may be others now; 0: only codes.
+    /// Schedules a reload of this many of the newest broadcasts; 0 reloads only the pairing codes.
     pub(crate) fn want(&mut self, messages: Option<usize>) {
         self.wanted = self.wanted.max(messages);
     }
 
-    /// What is to be asked now.
+    /// Returns the reload request that is due, if any.
     pub(crate) fn next(&mut self, state: &State, now: Now) -> Option<Ask> {
         let is_over = |last: Option<Monotonic>, time| last.is_none_or(|last| now.mono.since(last) >= time);
         if is_over(self.last, CODES) && !state.offered.is_empty() {
@@ -61,7 +61,7 @@ impl Asking {
         Some(Ask::Lists { messages, refusals, asked: now.mono })
     }
 
-    /// Takes note of an answer.
+    /// Completes the pending reload, or reschedules it if it failed.
     pub(crate) fn answered(&mut self, answer: &Answer) {
         match answer {
             Answer::Listed(_) => self.under_way = None,
@@ -70,7 +70,7 @@ impl Asking {
         }
     }
 
-    /// It could not be asked, or there was no answer.
+    /// Reschedules a reload that failed or could not be sent.
     pub(crate) fn failed(&mut self) {
         let failed = self.under_way.take();
         self.want(failed);
@@ -78,13 +78,13 @@ impl Asking {
 }
 
 impl State {
-    /// How many of the newest messages there are up to the last that somebody should still read, or that is not stored.
+    /// How many of the newest broadcasts to reload to cover all that are unread or not yet stored.
     fn open_back(&self, now: Now) -> Option<usize> {
         let changes = |message| self.is_open(message, now.wall);
         self.messages.iter().rposition(|message| !message.recorded || changes(message)).map(|at| at + 1)
     }
 
-    /// How many of the newest messages may be others after this; 0: only codes.
+    /// How many of the newest broadcasts an event may have changed; 0 if only the other lists need reloading.
     pub(crate) fn changed_by(&self, happening: &JournalEvent, now: Now) -> Option<usize> {
         use JournalEvent as H;
         let back_to =
@@ -117,7 +117,7 @@ mod tests {
     use crate::fixtures::ward;
 
     #[test]
-    fn messages_are_not_asked_for_where_nothing_has_changed() {
+    fn polling_reloads_only_up_to_the_oldest_unread_broadcast() {
         let (mut state, mut asking) = (ward(), Asking::default());
         asking.want(Some(FIRST));
         let messages = |ask: Option<Ask>| match ask {
@@ -133,6 +133,6 @@ mod tests {
             asking.under_way = None;
             asked
         });
-        assert_eq!(asked.collect::<Vec<_>>(), [2], "once in half a minute, up to the one that is not read");
+        assert_eq!(asked.collect::<Vec<_>>(), [2], "one reload per 30 s, back to the unread broadcast");
     }
 }

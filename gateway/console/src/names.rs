@@ -1,5 +1,4 @@
-//! What people are called on this screen: a name where there is one, with id and room only where two have the same. Whatever was
-//! entered as a name stays text: nothing in it moves the screen.
+//! Patients' display names. Duplicate names get the id and room appended, and control characters are removed.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,7 +12,7 @@ use host::text::harmless;
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     here: HashMap<String, String>,
-    /// Of those who have left since: what happened to them is still told.
+    /// Names of discharged patients, which the event log still needs.
     former: HashMap<String, String>,
 }
 
@@ -36,27 +35,27 @@ impl Names {
         Self { here, former: HashMap::new() }
     }
 
-    /// Takes in who is here now.
+    /// Updates the names from the current list of patients.
     pub(crate) fn learn(&mut self, patients: &[PatientView]) {
         let before = mem::replace(&mut self.here, Self::of(patients).here);
         for (id, name) in before.into_iter().filter(|(id, _)| !self.here.contains_key(id)) {
-            // Somebody with the same name may come.
+            // Append the id, since a patient with the same name may be admitted later.
             let name = if name.contains(&id) { name } else { format!("{name} ({id})") };
             self.former.insert(id, name);
         }
     }
 
-    /// Of somebody who was erased.
+    /// Removes the name of a patient whose record was erased.
     pub(crate) fn forget(&mut self, id: &str) {
         self.former.remove(id);
     }
 
-    /// Whether somebody is a patient now.
+    /// Whether the patient is currently admitted.
     pub(crate) fn is_here(&self, id: &str) -> bool {
         self.here.contains_key(id)
     }
 
-    /// What the patient of an id is called.
+    /// A patient's display name, or the id if the patient is unknown.
     pub(crate) fn get<'a>(&'a self, id: &'a str) -> &'a str {
         self.find(id).unwrap_or(id)
     }
@@ -65,19 +64,19 @@ impl Names {
         self.here.get(id).or_else(|| self.former.get(id)).map(String::as_str)
     }
 
-    /// A sentence with names in the place of ids, as `name` says them.
+    /// Replaces the patient ids in a sentence with the names that `name` returns.
     pub(crate) fn in_sentence(&self, sentence: &str, name: impl Fn(&str) -> String) -> String {
         text::named(sentence, |id| self.find(id).map(|_| name(id)))
     }
 
-    /// The same, but a command at its end keeps its ids: it is to be typed.
+    /// Replaces patient ids with names, except in a trailing command, which must stay valid to type.
     pub(crate) fn in_prose(&self, said: &str) -> String {
         let (prose, command) = gateway_model::errors::split_command(said);
         self.in_sentence(prose, |id| self.get(id).into()) + command
     }
 }
 
-/// Where somebody lies: `room 12`, or as it was entered where that is a name.
+/// A patient's room label: `room 12`, or the unchanged text for a name such as `Intensive care`.
 pub(crate) fn room(patient: &PatientView) -> Option<String> {
     room_label(patient.room.as_deref()?)
 }
@@ -96,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_stands_alone_unless_two_have_it() {
+    fn duplicate_names_get_id_and_room() {
         let names = Names::of(&[
             named("P001", "Anna Berg", ""),
             named("P002", " anna berg", "12"),
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn sentences_have_names_but_what_somebody_wrote_stays() {
+    fn ids_become_names_except_in_quotes_and_commands() {
         let names = Names::of(&[named("P001", "Anna Berg", "")]);
         assert_eq!(
             names.in_sentence("P001's device, of P001. Not P0011: \"P001, come\"", |id| names.get(id).into()),

@@ -1,4 +1,4 @@
-//! What a person observes at a bed, as it is typed: on the screen, or behind `gateway observe`.
+//! Parses bedside observations entered in the console or with `gateway observe`.
 
 use std::str::FromStr;
 
@@ -6,40 +6,40 @@ use clap::Args;
 use gateway_model::{news2::Consciousness, observation::Observation};
 use host::table::number;
 
-/// What was observed, as it is typed.
+/// Bedside observations as entered by staff.
 #[derive(Debug, Args)]
 pub struct Typed {
     /// Blood pressure, such as 120/80.
-    #[arg(long, value_name = "UPPER/LOWER")]
+    #[arg(long, value_name = "SYS/DIA")]
     bp: Option<Pressure>,
-    /// A alert, C newly confused, V answers to a voice, P to pain, U to nothing.
+    /// Consciousness: Alert, new Confusion, responds to Voice, to Pain, or Unresponsive.
     #[arg(long, value_name = "A|C|V|P|U")]
     acvpu: Option<Consciousness>,
-    /// Whether oxygen is given: yes, no, or how many litres a minute.
+    /// Supplemental oxygen: yes, no, or the flow in litres per minute.
     #[arg(long, value_name = "yes|no")]
     oxygen: Option<Given>,
-    /// Temperature of the body in °C.
+    /// Body temperature in °C.
     #[arg(long, value_name = "°C")]
     temp: Option<Number>,
-    /// Breaths per minute, counted.
+    /// Respiratory rate per minute.
     #[arg(long, alias = "rr", value_name = "N")]
     resp: Option<Number>,
-    /// Oxygen in the blood in percent, where no device measures it.
+    /// Oxygen saturation in percent, if no device measures it.
     #[arg(long, value_name = "%")]
     spo2: Option<Number>,
-    /// Heart rate or pulse, the same.
+    /// Heart rate or pulse per minute, if no device measures it.
     #[arg(long, alias = "pulse", value_name = "N")]
     hr: Option<Number>,
 }
 
-/// A number as people write decimals.
+/// A number written with a decimal point or a decimal comma.
 #[derive(Debug, Clone, Copy)]
 struct Number(f64);
 
 impl FromStr for Number {
     type Err = &'static str;
     fn from_str(typed: &str) -> Result<Self, Self::Err> {
-        decimal(typed.trim()).map(Self).ok_or("this is no number")
+        decimal(typed.trim()).map(Self).ok_or("this is not a number")
     }
 }
 
@@ -47,7 +47,7 @@ pub fn decimal(typed: &str) -> Option<f64> {
     number(typed).or_else(|| number(&typed.replacen(',', ".", 1)))
 }
 
-/// The upper blood pressure, and the lower one if it was measured.
+/// Systolic and, optionally, diastolic blood pressure.
 #[derive(Debug, Clone, Copy)]
 struct Pressure(f64, Option<f64>);
 
@@ -62,7 +62,7 @@ impl FromStr for Pressure {
     }
 }
 
-/// Whether oxygen is given.
+/// Whether the patient is on supplemental oxygen.
 #[derive(Debug, Clone, Copy)]
 pub struct Given(pub bool);
 
@@ -79,11 +79,11 @@ impl FromStr for Given {
     }
 }
 
-/// What is typed on the screen: blood pressure, how awake, whether on oxygen, temperature, breaths, SpO2, pulse. An empty line was not
-/// observed.
+/// Parses the observations form: blood pressure, consciousness, oxygen, temperature, respiratory rate, SpO2 and pulse.
+/// Empty fields are skipped.
 ///
 /// # Errors
-/// What cannot be understood, in a sentence.
+/// Returns a message that describes the invalid value.
 pub(crate) fn typed([bp, acvpu, oxygen, temp, resp, spo2, hr]: &[String; 7]) -> Result<Observation, String> {
     fn of<T: FromStr<Err: ToString>>(text: &str) -> Result<Option<T>, String> {
         let text = Some(text.trim()).filter(|text| !text.is_empty());
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_type_is_understood() {
+    fn observation_parsers_accept_common_formats() {
         for (typed, given) in
             [("yes", true), ("No", false), ("2", true), ("2 l/min", true), ("0", false), ("air", false)]
         {

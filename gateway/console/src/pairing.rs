@@ -1,19 +1,19 @@
-//! What somebody has to type on the other machine once there is a code: for the screen and for verbs.
+//! Builds the command that pairs a client, for display in the console and the CLI.
 
 use gateway_model::view::{OfferView, Status};
 
-/// What to know before a code goes to another machine.
+/// The warning that the gateway accepts only local connections, with the command that enables network access.
 pub fn only_here(doctor: &str) -> String {
-    format!("This works on this machine only. To let others in, type once: gateway --id {doctor} --lan")
+    format!("Pairing works on this machine only. To allow network access, run once: gateway --id {doctor} --lan")
 }
 
-/// The shortest line that does it, for a screen.
+/// The shortest pairing command, for display in the console.
 pub(crate) fn short_line(status: &Status, offer: &OfferView) -> String {
     let program = if offer.kind == "patient" { "patient" } else { "wearable" };
     format!("{program}{}", flags(status, offer))
 }
 
-/// The exact line to type on the client's machine.
+/// The full pairing command to run on the client's machine.
 pub fn pairing_line(status: &Status, offer: &OfferView) -> String {
     if offer.kind != "patient" {
         return short_line(status, offer);

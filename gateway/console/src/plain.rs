@@ -1,5 +1,5 @@
-//! The ward in sentences: what happens, what begins and ends to need somebody, and how every bed is when somebody presses Enter. In the
-//! words of the screen.
+//! Plain-text mode, for screen readers and pipes. Prints events and alarms as they occur, and every bed's status on
+//! Enter.
 
 mod alarms;
 mod talk;
@@ -26,29 +26,29 @@ use crate::{
     state::State,
 };
 
-const KEYS: &str = "Press Enter to hear how every bed is. Typed with Enter, a takes the most urgent alarm, r passes it on, s silences \
+const KEYS: &str = "Press Enter for the status of every bed. Or type a letter and Enter: a accepts the most urgent alarm, r escalates it, s silences \
                     all for 2 minutes, u signs in or out, c and a name opens the conversation with a patient, b and a name \
-                    gives their alarm back, and q leaves.";
+                    hands their alarm back, and q quits.";
 
-/// How long a sentence waits for the names in it.
+/// How long an event's announcement waits for a snapshot that has the patient's name.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What was said, and who types.
+/// Plain mode's input, and its record of what has been printed.
 pub(crate) struct Plain {
     lines: Lines,
     teller: Teller,
-    /// Happenings that were told, and since when others wait for names.
+    /// The number of events printed so far; `waits` is when the next ones began waiting for a snapshot.
     told: usize,
     waits: Option<Monotonic>,
     alarms: alarms::Announcer,
     /// The announced outage of the gateway, and since when.
     outage: Option<(&'static str, Monotonic)>,
-    /// What the last line led to is said.
+    /// Whether to print notices, which is the case while the last command's result is outstanding.
     answers: bool,
-    /// Whether something was asked that waits for a line.
+    /// Whether a prompt has been printed and awaits input.
     asks: bool,
     has_begun: bool,
-    /// Whether it was said that a conversation is open.
+    /// Whether the open conversation has been announced.
     talks: bool,
 }
 
@@ -80,12 +80,12 @@ impl Plain {
         self.lines.are_over()
     }
 
-    /// Says what is new.
+    /// Prints everything that has changed since the last call.
     pub(crate) fn tell(&mut self, state: &mut State, now: Now) -> io::Result<()> {
         if let Some(notice) = state.notice.take().filter(|_| self.answers) {
             print(&notice.text)?;
         }
-        // The gateway may still have to say what came of it.
+        // Keep printing notices while a request is pending.
         self.answers &= !state.wishes.said(now.mono).is_empty();
         let talks = state.talk().is_some_and(|open| open.shown.is_some());
         if talks {
@@ -98,7 +98,7 @@ impl Plain {
         self.ask(state, now)?;
         if !self.has_begun && state.status.is_some() {
             self.has_begun = true;
-            // Nothing is drawn, so no past is asked for, and the worst beds come first.
+            // A zero screen size disables trend requests and sorts the most urgent beds first.
             state.fit(0, 0);
             self.tell_beds(state, now)?;
             print(KEYS)?;
@@ -107,7 +107,7 @@ impl Plain {
         self.tell_troubles(state, now)
     }
 
-    /// Asks what somebody has to answer before anything happens.
+    /// Prints the prompt of the open dialog, if any.
     fn ask(&mut self, state: &State, now: Now) -> io::Result<()> {
         let lines = match state.screens.last() {
             Some(Screen::Ask { question, .. }) => {
@@ -118,25 +118,25 @@ impl Plain {
                 let person =
                     |(at, name): (usize, &String)| format!("{}: {name}, {}", at + 1, state.calls.about(name));
                 let hint = match chosen.and_then(|at| names.get(at)) {
-                    Some(name) => format!("Type a number or a name. Enter alone means {name}, n nobody."),
-                    None => "Type a number or a name. Enter alone means nobody.".into(),
+                    Some(name) => format!("Type a number or a name. Enter alone selects {name}; n cancels."),
+                    None => "Type a number or a name. Enter alone cancels.".into(),
                 };
                 let people = names.iter().enumerate().map(person);
                 [state.who_wants(ask)].into_iter().chain(people).chain([hint]).collect()
             }
             Some(Screen::Pin { name, .. }) => {
-                vec![format!("Type the PIN of {name}; it is not shown. Enter alone leaves.")]
+                vec![format!("Type the PIN of {name}; it is not shown. Enter alone cancels.")]
             }
             Some(Screen::Prompt { patient, what, field }) => {
                 let (title, hint) = what.wording(state.names.get(patient));
                 let usual = Some(field.text()).filter(|usual| !usual.is_empty());
                 let usual = usual.map_or_else(String::new, |usual| format!("Enter alone means {usual}; "));
-                vec![title, hint.into(), format!("{usual}q leaves.")]
+                vec![title, hint.into(), format!("{usual}q cancels.")]
             }
             _ => Vec::new(),
         };
         show_typing(!matches!(state.screens.last(), Some(Screen::Pin { .. })));
-        // What is asked does not change with the time in it.
+        // Print a prompt only once, even if it contains a time that changes.
         let asks = !lines.is_empty();
         if asks && !self.asks {
             lines.iter().try_for_each(|line| print(line))?;
@@ -149,7 +149,7 @@ impl Plain {
         if state.log.pushed() == self.told {
             return Ok(());
         }
-        // Who has just been admitted has a name only in the next picture.
+        // A newly admitted patient's name arrives only with the next snapshot.
         let since = *self.waits.get_or_insert(now.mono);
         if !state.is_pictured_since(since) && now.mono.since(since) < PATIENCE {
             return Ok(());
@@ -164,12 +164,12 @@ impl Plain {
 
     fn tell_troubles(&mut self, state: &State, now: Now) -> io::Result<()> {
         let deaf = match (state.gone, state.silence(now.mono)) {
-            (Some(_), _) => Some("the gateway is not there any more. NOBODY is watched over from here"),
-            (None, Some(_)) => Some("the gateway does not answer. What it said before may be old"),
+            (Some(_), _) => Some("lost the connection to the gateway. This console is NOT MONITORING patients"),
+            (None, Some(_)) => Some("the gateway is not responding. Earlier values may be out of date"),
             (None, None) => None,
         };
         if let Some((said, since)) = self.outage.take_if(|(said, _)| Some(*said) != deaf) {
-            self.teller.say(now.wall, &format!("OVER after {}: {said}", Readable(now.mono.since(since))))?;
+            self.teller.say(now.wall, &format!("RESOLVED after {}: {said}", Readable(now.mono.since(since))))?;
         }
         if let Some(said) = deaf.filter(|_| self.outage.is_none()) {
             self.outage = Some((said, now.mono));
@@ -181,13 +181,13 @@ impl Plain {
         self.alarms.news(state, now.mono).iter().try_for_each(|line| self.teller.say(now.wall, line))
     }
 
-    /// How every bed is, and who has not read an emergency.
+    /// Prints the status of every bed and of unread broadcasts.
     fn tell_beds(&mut self, state: &State, now: Now) -> io::Result<()> {
         let beds = || state.patients.iter().map(|patient| state.bed(patient, now));
         let all = text::patients(state.patients.len());
         let alarms = state.calls.count().map_or_else(String::new, |count| format!(", {count}"));
         let low = beds().filter(|bed| bed.rank() == Rank::Low).count();
-        let look = if low > 0 { format!(", {low} to look at") } else { String::new() };
+        let look = if low > 0 { format!(", {low} low priority") } else { String::new() };
         self.teller.say(now.wall, &format!("{all}{alarms}{look}"))?;
         for patient in state.order() {
             let bed = state.bed(patient, now);
@@ -202,7 +202,7 @@ impl Plain {
             print(&format!("{}: {}.", state.whereto(alarm).1, Word::of(alarm, state.age(now)).whole()))?;
         }
         if beds().any(|bed| bed.is_of_hospital()) {
-            print(&format!("The anomaly score says {ABOUT_ANOMALY}"))?;
+            print(&format!("Anomaly score: {ABOUT_ANOMALY}"))?;
         }
         if let Some(bed) = beds().find(Bed::wants_name) {
             print(&format!("To name a bed: gateway patient edit {} --name NAME", bed.patient.id))?;
@@ -212,7 +212,7 @@ impl Plain {
         }
         for name in state.nobodys() {
             print(&format!(
-                "Device {name} sends, and is nobody's. To give it to a patient: gateway legacy assign {name} PATIENT"
+                "Device {name} is sending but unassigned. To assign it: gateway legacy assign {name} PATIENT"
             ))?;
         }
         for message in state.in_order(now).into_iter().filter(|message| state.is_open(message, now.wall)) {
@@ -221,7 +221,7 @@ impl Plain {
         Ok(())
     }
 
-    /// What a line means.
+    /// Handles a line of user input.
     pub(crate) fn take(&mut self, state: &mut State, line: &str, now: Now) -> io::Result<Act> {
         let press = |state: &mut State, code: KeyCode| input::press(state, code.into(), now);
         (self.answers, self.asks) = (true, false);
@@ -263,7 +263,7 @@ impl Plain {
                 if line.is_empty() {
                     self.tell_beds(state, now)?;
                 } else {
-                    print(&format!("{KEYS} For all else there are commands: gateway --help lists them."))?;
+                    print(&format!("{KEYS} For other tasks, see: gateway --help"))?;
                 }
                 Act::Nothing
             }
@@ -277,7 +277,7 @@ impl Drop for Plain {
     }
 }
 
-/// What to do about a gateway that is gone.
+/// Recovery instructions for when the connection to the gateway is lost.
 fn way_back(state: &State) -> String {
     let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out());
@@ -285,10 +285,10 @@ fn way_back(state: &State) -> String {
     format!("Start it again with: {command}{second}. {}", crate::IF_LOST)
 }
 
-/// Whether the terminal shows what is typed.
+/// Turns terminal echo on or off.
 fn show_typing(is_shown: bool) {
     let input = io::stdin();
-    // A pipe shows nothing.
+    // This does nothing if standard input is not a terminal.
     if let Ok(mut terminal) = tcgetattr(&input)
         && terminal.local_modes.contains(LocalModes::ECHO) != is_shown
     {
@@ -297,12 +297,12 @@ fn show_typing(is_shown: bool) {
     }
 }
 
-/// An alarm is told when the gateway says so of the bed, with how long it lasted.
+/// Whether the entry is an alarm's start or end, which the alarm announcer prints instead of the event log.
 fn is_told_as_need(entry: &Entry) -> bool {
     matches!(entry.what, JournalEvent::Alarm { step: Step::Began {} | Step::Ended {}, .. })
 }
 
-/// `heart rate 72, SpO2 98, 2 s ago. Finger sensor off for 3 min`.
+/// Describes a bed in one line, such as `heart rate 72, SpO2 98, 2 s ago. SpO2 sensor off for 3 min`.
 fn said_of(bed: &Bed<'_>, now: Now) -> String {
     let number = |sign: Sign| {
         let number = bed.number(sign);
@@ -327,14 +327,14 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
         numbers.extend(bed.age().map(|age| format!("{} ago", Readable(age))));
     }
     numbers.extend(bed.patient.news2.iter().map(|score| {
-        let doubt = if score.total.is_none() { " by what is known" } else { "" };
+        let doubt = if score.total.is_none() { " or more (incomplete)" } else { "" };
         format!("NEWS2 {}{doubt}", score.shown)
     }));
     let only = (bed.has_only_temperature() && bed.origin().is_some()).then(|| text::begin(ONLY_TEMPERATURE));
     let words = Some(bed.words(now.wall))
         .filter(|words| !words.is_empty() || only.is_some())
         .unwrap_or_else(|| bed.gaps());
-    // Screen readers skip punctuation.
+    // Spell out the `!` mark, because screen readers skip punctuation.
     let notes = bed.notes().into_iter().map(|note| note.replace('!', " (beyond its limit)"));
     let words =
         words.iter().map(Word::whole).chain(notes).chain(bed.rhythm_note()).collect::<Vec<_>>().join("; ");

@@ -1,5 +1,5 @@
-//! What lies over the ward: an opened bed, lists, questions, and the steps of writing and admitting. Plain values; `input` moves them,
-//! `view` draws them.
+//! The screens that open over the ward overview: beds, lists, dialogs and forms. `input` changes them and `view` draws
+//! them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -12,48 +12,48 @@ use crate::{
     talk::{Deed, Prompt, Talk},
 };
 
-/// What lies over the ward. They lie on one another: Esc takes the uppermost away.
+/// A screen opened over the ward overview. Screens form a stack, and Esc closes the top one.
 #[derive(Debug)]
 pub(crate) enum Screen {
-    /// A patient's own screen.
+    /// A patient's bed screen.
     Bed { patient: String, span: Span },
-    /// Patients' computers.
+    /// The connection status of all patient apps.
     Computers { first: usize },
     /// Sent messages. `chosen` is an id: a new message must not shift the selection.
     Messages { chosen: Option<String> },
-    /// Who has read a message.
+    /// The read receipts of a broadcast.
     Receipts { message: String, first: usize },
     /// Refused connections.
     Refusals { first: usize },
-    /// How often alarms called somebody.
+    /// Alarm statistics by shift.
     Shifts { first: usize },
-    /// All keys.
+    /// The list of keyboard shortcuts.
     Help { first: usize },
-    /// Legacy devices, to assign or take back.
+    /// The list for assigning and unassigning legacy devices.
     OldDevices { devices: Vec<LegacyDevice>, chosen: usize },
-    /// A choice by letter.
+    /// A menu whose entries are selected by letter.
     Menu(Menu),
-    /// A choice of patients.
+    /// A searchable patient picker.
     Pick(Picker),
-    /// A patient's details or an observation.
+    /// A form for a patient's details or observations.
     Form(Form),
-    /// The text of a message.
+    /// The message editor.
     Write { draft: Draft, field: Field },
     /// The conversation with a patient.
     Talk(Box<Talk>),
-    /// A line that is typed for it.
+    /// A single-line prompt for a conversation action.
     Prompt { patient: String, what: Prompt, field: Field },
-    /// Until when nobody needs to watch over a patient.
+    /// The prompt for the end time of a patient's standby.
     Until { patient: String, field: Field },
-    /// The code that a patient's device shows; without one, this screen shows one.
+    /// The prompt for the pairing code that a device displays. If it is left empty, the gateway generates a code.
     Code { patient: String, field: Field },
-    /// An open code.
+    /// Displays an active pairing code.
     Offered { code: String },
     /// A yes-or-no question.
     Ask { question: Question, first: usize },
     /// Asks which staff member makes a request. `chosen` is absent if none is more likely than the others.
     Who { ask: Ask, names: Vec<String>, chosen: Option<usize> },
-    /// The PIN of whoever wants that.
+    /// The prompt for the PIN of the staff member who is making a request.
     Pin { ask: Ask, name: String, field: Field },
 }
 
@@ -62,7 +62,7 @@ impl Screen {
         Self::Ask { question, first: 0 }
     }
 
-    /// `usual` is typed already.
+    /// Builds a prompt that is prefilled with `usual`.
     pub(crate) fn prompt(patient: &str, what: Prompt, usual: &str) -> Self {
         Self::Prompt { patient: patient.to_owned(), what, field: Field::with(1_024, usual) }
     }
@@ -89,7 +89,7 @@ impl Screen {
     }
 }
 
-/// How much of the past is drawn.
+/// The period that a trend chart covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Span {
     Hour,
@@ -114,7 +114,7 @@ impl Span {
         })
     }
 
-    /// How much time a point stands for: some 60 to 144 points each.
+    /// The duration of one chart point, which gives 60 to 144 points per chart.
     pub(crate) const fn step(self) -> Duration {
         Duration::from_secs(match self {
             Self::Hour => 60,
@@ -136,13 +136,13 @@ impl Span {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Draft {
     pub(crate) is_emergency: bool,
-    /// Ids; absent: everybody.
+    /// The recipients' ids; `None` means all patients.
     pub(crate) to: Option<Vec<String>>,
     pub(crate) text: String,
 }
 
 impl Draft {
-    /// The patient into whose conversation it goes: a message for one is confidential.
+    /// The sole recipient of a non-emergency message, which then goes to their confidential conversation.
     pub(crate) fn only_reader(&self) -> Option<&str> {
         match self.to.as_deref() {
             Some([one]) if !self.is_emergency => Some(one),
@@ -151,52 +151,52 @@ impl Draft {
     }
 }
 
-/// An old device in a list.
+/// An entry in the legacy device list.
 #[derive(Debug, Clone)]
 pub(crate) struct LegacyDevice {
     pub(crate) name: String,
-    /// Who wears it; absent: nobody.
+    /// The id of the patient to whom the device is assigned, if any.
     pub(crate) patient: Option<String>,
 }
 
-/// A choice by letters.
+/// A menu whose entries are selected by letter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Menu {
-    /// To whom a message goes.
+    /// Selects a message's recipients.
     Whom,
-    /// What else is done in a conversation.
+    /// The actions in a conversation.
     Talk,
-    /// What is new.
+    /// Selects what to add: a patient, an app or a device.
     New,
-    /// What a patient gets a code for.
+    /// Selects whether to pair an app or a device for a patient.
     Connect { patient: String },
 }
 
-/// Patients to choose from, narrowed down by typing.
+/// A patient picker that is filtered by typing.
 #[derive(Debug)]
 pub(crate) struct Picker {
     pub(crate) purpose: Purpose,
     pub(crate) field: Field,
-    /// By id, as in `Screen::Messages`.
+    /// The selected patient's id, which unlike an index survives changes to the list.
     pub(crate) chosen: Option<String>,
-    /// Ids.
+    /// The ids of the patients marked as recipients.
     pub(crate) marked: BTreeSet<String>,
 }
 
-/// What patients are chosen for.
+/// The action for which the patient picker was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// To open a bed.
+    /// Open the patient's bed screen.
     Find,
-    /// To write to several.
+    /// Select the recipients of a message.
     Write,
-    /// To pair a computer or device.
+    /// Pair a patient app or device.
     Connect,
-    /// To wear an old device.
+    /// Assign a legacy device.
     Give { device: String },
 }
 
-/// Something that is typed line by line.
+/// A form with one field per line.
 #[derive(Debug)]
 pub(crate) struct Form {
     pub(crate) about: About,
@@ -204,70 +204,70 @@ pub(crate) struct Form {
     pub(crate) at: usize,
 }
 
-/// What it is about.
+/// The kind of form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum About {
-    /// Somebody who is not here yet.
+    /// Admits a new patient.
     Newcomer,
-    /// What the clinic knows of a patient.
+    /// Edits a patient's details.
     Patient(String),
-    /// What somebody observed of a patient.
+    /// Records observations for a patient.
     Observed(String),
 }
 
-/// One of them.
+/// A labelled field in a form.
 #[derive(Debug)]
 pub(crate) struct Line {
     pub(crate) label: &'static str,
     pub(crate) field: Field,
-    /// What it was before.
+    /// The field's initial value, used to detect edits.
     pub(crate) was: String,
 }
 
-/// Something that is done only after a `y`.
+/// An action that the user must confirm with `y`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Question {
-    /// To send a message or an emergency.
+    /// Send a message or an emergency broadcast.
     Send(Draft),
-    /// To do this in a conversation.
+    /// Perform a conversation action.
     Talk { patient: String, deed: Deed },
-    /// To cancel a sent message.
+    /// Cancel a sent broadcast.
     CallOff { message: String },
-    /// To have an emergency no more on the ward that not everybody has read.
+    /// Hide an emergency broadcast that some patients have not read.
     PutAway { message: String },
-    /// To lose what was typed in the screen below.
+    /// Discard the input of the underlying form or editor.
     Forget,
-    /// To admit somebody with the name and the room of a patient.
+    /// Admit a patient with the same name and room as an existing one.
     Again { person: Details },
-    /// To let another computer take the place of a patient's.
+    /// Replace a patient's paired app.
     Replace { patient: String },
-    /// To discharge a patient, which ends monitoring.
+    /// Discharge a patient, which ends monitoring.
     Discharge { patient: String },
-    /// To have no alarms of a patient for a while.
+    /// Put a patient on standby, which suspends their alarms.
     Standby { patient: String, until: UnixMillis },
-    /// To withdraw an observation; `said`: what, when and by whom.
+    /// Withdraw an observation. `said` describes its time, author and values.
     WithdrawObservation { patient: String, number: u64, said: String },
-    /// To watch over a patient again.
+    /// End a patient's standby and resume monitoring.
     Watch { patient: String },
-    /// To cancel a pairing code.
+    /// Cancel a pairing code.
     TakeBack { code: String },
-    /// To give an old device to a patient.
+    /// Assign a legacy device to a patient.
     Give { device: String, patient: String },
-    /// To take it from them.
+    /// Unassign a legacy device from a patient.
     TakeOff { device: String, patient: String },
-    /// To disconnect all patients' computers.
+    /// Disconnect all patient apps.
     DisconnectAll,
-    /// To end the gateway of this process.
+    /// Stop the gateway.
     Stop,
 }
 
-/// An open code.
+/// An active pairing code.
 #[derive(Debug)]
 pub(crate) struct Offered {
     pub(crate) offer: OfferView,
-    /// Whether this side shows the code.
+    /// Whether the console, rather than the device, displays the code.
     pub(crate) is_shown_here: bool,
-    /// When the gateway said so.
+    /// When the gateway confirmed the pairing code.
     pub(crate) since: Monotonic,
     pub(crate) expires: Monotonic,
 }

@@ -1,4 +1,4 @@
-//! How often alarms called somebody: shift by shift, bed by bed, and for what.
+//! Tables of alarm statistics by shift, bed and condition.
 
 use gateway_model::{
     text::duration,
@@ -9,12 +9,12 @@ use host::{plain::local, text::begin};
 
 use crate::table::wide_table;
 
-/// Columns of a bed's name.
+/// Width of the patient name column.
 const NAME: usize = 22;
-/// Conditions that are named.
+/// Maximum number of alarm conditions listed.
 const NAMED: usize = 8;
 
-/// The lines of three tables, for 76 columns.
+/// Formats the alarm statistics as three tables that fit in 76 columns.
 pub fn shifts(view: &ShiftsView) -> Vec<String> {
     let number = |count: u64| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
     let after = |calls: &CallsView| calls.taken_after_ms.map_or_else(|| "-".into(), duration);

@@ -1,4 +1,4 @@
-//! The connection on which a device's signals come while its bed is open.
+//! Streams a device's waveforms while its bed screen is open.
 
 use std::time::Duration;
 
@@ -11,23 +11,23 @@ use tokio::{
 
 use crate::client::{Client, Target, Watch};
 
-/// What a wearable is asked for, and what an old device: a patient may wear both.
+/// The waveforms requested from a wearable and from a legacy device; a patient may have both.
 pub(crate) const SIGNALS: [&[Signal]; 2] = [&[Signal::ECG, Signal::PPG_INFRARED], &[Signal::PULSE]];
-/// For how long a device is asked for its signals: if this program dies, it goes on for no longer.
+/// Duration of each waveform request, in seconds. It limits how long a device keeps streaming if the console crashes.
 const ASKED_FOR: u16 = 120;
-/// When it is asked again.
+/// Interval at which the waveform request is renewed.
 const ASK_AGAIN: Duration = Duration::from_secs(100);
-/// A device that sends nothing was not there, or has come back since.
+/// Repeat the request after this long without samples, since the device may have been offline or reconnected.
 const NOTHING_CAME: Duration = Duration::from_secs(10);
 
-/// A device that is looked at, by UUID, and who is signed in meanwhile.
+/// The UUID of the device being viewed, and the signed-in user who is viewing it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Look {
     pub(crate) device: String,
     pub(crate) by: Option<String>,
 }
 
-/// Asks the device that is looked at for its signals, again and again, and tells it when nobody looks any more.
+/// Keeps the viewed device streaming its waveforms, and stops it when it is no longer viewed.
 pub(crate) async fn watch_signals(
     target: Target,
     signals: &[Signal],
@@ -45,7 +45,7 @@ pub(crate) async fn watch_signals(
                 () = keep_signals(device, signals, &mut client, events, &samples) => {}
                 _ = devices.changed() => {}
             }
-            // What is under way on the old connection would be taken for the answer.
+            // Use a new connection: a pending response on the old one would be mistaken for this request's.
             if let Ok(client) = target.connect().await {
                 ask_signals(&mut client.signed_in(by.clone()), device, signals, 0).await;
             }
@@ -83,7 +83,7 @@ async fn keep_signals(
 async fn ask_signals(client: &mut Client, device: &str, signals: &[Signal], seconds: u16) {
     for signal in signals {
         let request = op::Waveform { name: device.to_owned(), signal: signal.to_string(), seconds };
-        // A device that is not there is asked again later.
+        // Ignore errors: the request to an offline device is repeated later.
         client.call(request).await.ok();
     }
 }

@@ -1,5 +1,4 @@
-//! What the console shows, as a plain value: events and answers go in, `view` reads it. It knows no terminal, no socket
-//! and no clock.
+//! The console's state, updated by events and responses and read by `view`. It does no I/O and reads no clock.
 
 mod answers;
 
@@ -29,13 +28,13 @@ use crate::{
     wishes::Wishes,
 };
 
-/// A gateway that has not answered for so long is said not to answer.
+/// The gateway is reported as unresponsive after this long without contact.
 const SILENCE: Duration = Duration::from_secs(5);
-/// How long a hint stays, and how long what somebody must read.
+/// How long the footer shows a hint (`HINT`) and a result or warning (`NOTICE`).
 const HINT: Duration = Duration::from_secs(8);
 const NOTICE: Duration = Duration::from_secs(20);
 
-/// A sentence for the person at the keys.
+/// A temporary message in the footer.
 #[derive(Debug)]
 pub(crate) struct Notice {
     pub(crate) text: String,
@@ -43,7 +42,7 @@ pub(crate) struct Notice {
     until: Monotonic,
 }
 
-/// When the gateway last sent anything, and when a snapshot.
+/// When the gateway last sent a response or snapshot, and when it last sent a snapshot.
 #[derive(Debug)]
 struct Contact {
     any: Monotonic,
@@ -56,61 +55,61 @@ impl Default for Contact {
     }
 }
 
-/// Everything that is shown.
+/// All data that the console displays.
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) status: Option<Status>,
-    /// In their places.
+    /// The admitted patients, sorted by room and name.
     pub(crate) patients: Vec<PatientView>,
     pub(crate) names: Names,
     pub(crate) wearables: Vec<WearableView>,
     pub(crate) calls: Calls,
     pub(crate) desk: Desk,
-    /// What the clinic knows of them; read when a bed is opened.
+    /// Patients' personal details, such as phone numbers and notes.
     pub(crate) people: Vec<PersonView>,
-    /// Newest first.
+    /// Sent broadcasts, newest first.
     pub(crate) messages: Vec<AlertReport>,
-    /// Messages that somebody does not want to see on the ward any more.
+    /// The ids of the broadcasts that the user has hidden from the ward screen.
     pub(crate) put_away: BTreeSet<String>,
-    /// Newest first.
+    /// Refused connections, newest first.
     pub(crate) refusals: Vec<RefusalView>,
-    /// Absent: the gateway has not told yet.
+    /// Alarm statistics; `None` until loaded.
     pub(crate) shifts: Option<ShiftsView>,
     pub(crate) trends: Trends,
-    /// The opened bed whose past was asked for, and who was signed in.
+    /// The opened bed and signed-in user for which a trend was last requested.
     looked: Option<(String, Option<String>)>,
-    /// Of the opened bed.
+    /// The opened bed's waveforms.
     pub(crate) waves: Waves,
     pub(crate) log: Log,
-    /// What lies over the ward, the uppermost last.
+    /// The stack of open screens, topmost last.
     pub(crate) screens: Vec<Screen>,
     pub(crate) wishes: Wishes,
-    /// What was typed for wishes that the gateway refused, and why.
+    /// The forms of rejected requests, with their error messages, waiting to be reopened.
     refused: Vec<(Screen, String)>,
-    /// Open codes that were made here, the newest last.
+    /// The active pairing codes created at this console, newest last.
     pub(crate) offered: Vec<Offered>,
-    /// The bed that keys are about, by id.
+    /// The selected patient's id.
     chosen: Option<String>,
-    /// Whether somebody has chosen it. Until then a small screen stays with the worst.
+    /// Whether the user has selected a bed. Until then, a small screen shows the most urgent beds.
     pub(crate) is_led: bool,
-    /// Which beds were drawn last, as counted in [`Self::order`].
+    /// The beds visible in the last frame, as indices into [`Self::order`].
     pub(crate) seen: Range<usize>,
-    /// Whether the screen has room for trends on the ward, or for nearly nothing.
+    /// Whether the terminal is wide enough for trends in the ward overview.
     pub(crate) is_wide: bool,
     pub(crate) is_small: bool,
     pub(crate) notice: Option<Notice>,
-    /// What stays below the beds, for somebody who sees a ward for the first time.
+    /// Introductory lines that are permanently displayed below the beds.
     pub(crate) about: Vec<String>,
-    /// Why the lists could not be read.
+    /// The error from the last list reload, if it failed.
     pub(crate) trouble: Option<String>,
-    /// Since when the gateway is gone.
+    /// When the connection to the gateway was lost.
     pub(crate) gone: Option<Monotonic>,
-    /// Whether the person here has asked the gateway to end.
+    /// Whether this console's user has asked the gateway to stop.
     pub(crate) ends_gateway: bool,
     pub(crate) bell: Bell,
-    /// Whether the last key was the one that made it quiet.
+    /// Whether the last key press muted the outage sound.
     pub(crate) was_loud: bool,
-    /// When somebody's name was enough, or the last digit of a PIN came that they typed all the same.
+    /// When the user last responded to an alarm without needing a PIN, or typed a digit of that unneeded PIN.
     pub(crate) needless_pin: Option<Monotonic>,
     contact: Contact,
 }
@@ -120,7 +119,7 @@ impl State {
         Self { contact: Contact { any: now.mono, snapshot: now.mono }, ..Self::default() }
     }
 
-    /// Takes an event in. How many of the newest messages may be others now; 0: only codes.
+    /// Applies an event. Returns how many of the newest broadcasts to reload; 0 reloads only the other lists.
     pub(crate) fn see(&mut self, event: WardEvent, now: Now) -> Option<usize> {
         match event {
             WardEvent::Picture(picture) => self.picture(picture.take()?, now),
@@ -168,17 +167,17 @@ impl State {
         self.keep_chosen(&before, now);
     }
 
-    /// Whether the gateway has told how everything stands after that.
+    /// Whether a snapshot has arrived since `then`.
     pub(crate) fn is_pictured_since(&self, then: Monotonic) -> bool {
         self.contact.snapshot > then
     }
 
-    /// The chosen bed stays the same one, whatever its place. If its patient has left, the neighbour is chosen; an opened one stays open
-    /// and says so: what somebody is about to do there is not meant for the neighbour.
+    /// Preserves the selection across snapshots, moving it to a neighbour if the patient was discharged. An opened bed
+    /// stays open with a warning, so that the next action cannot hit the wrong patient.
     fn keep_chosen(&mut self, before: &[PatientView], now: Now) {
         let has_left = |id: &str| before.iter().any(|bed| bed.id == id) && !self.names.is_here(id);
         let gone = self.open_bed().filter(|(open, _)| has_left(open));
-        if let Some(said) = gone.map(|(open, _)| format!("{} is not here any more.", self.names.get(open))) {
+        if let Some(said) = gone.map(|(open, _)| format!("{} has left the ward.", self.names.get(open))) {
             self.say(Tone::Warning, said, now);
         }
         let place = match &self.chosen {
@@ -191,7 +190,7 @@ impl State {
         }
     }
 
-    /// Whether keys are letters of a text.
+    /// Whether the top screen takes text input.
     pub(crate) fn is_typing(&self) -> bool {
         use Screen as S;
         let Some(screen) = self.screens.last() else { return false };
@@ -208,7 +207,8 @@ impl State {
         )
     }
 
-    /// Whether somebody types or is asked something. Then nothing opens by itself: the next letter would mean something else.
+    /// Whether the user is typing or in a dialog. No screen may open automatically then, as it would capture the next
+    /// key.
     fn is_busy(&self) -> bool {
         use Screen as S;
         let is_asked =
@@ -216,17 +216,17 @@ impl State {
         self.is_typing() || self.screens.last().is_some_and(is_asked)
     }
 
-    /// There is no gateway any more: nobody is watched over from here.
+    /// Records that the connection to the gateway was lost.
     pub(crate) fn lose(&mut self, now: Now) {
         if self.gone.is_none() {
             self.gone = Some(now.mono);
-            // This is worse than a silence that somebody has heard of.
+            // Restart the outage sound, even if the user muted it while the gateway was merely unresponsive.
             self.bell.hear(false);
             self.bell.hear(true);
         }
     }
 
-    /// Messages that somebody has typed and that have not gone out, as far as is known here.
+    /// The texts of drafts and failed messages that are not known to have been sent.
     pub(crate) fn unsent(&self) -> impl Iterator<Item = &str> {
         let typed = self.screens.iter().chain(self.refused.iter().map(|(typed, _)| typed));
         typed.filter_map(|screen| match screen {
@@ -236,7 +236,7 @@ impl State {
         })
     }
 
-    /// Takes in what a device measures at this moment, if it is the one that is looked at: others' may still be on their way.
+    /// Adds waveform samples from the viewed devices, ignoring late samples from a previously opened bed.
     pub(crate) fn see_signal(&mut self, samples: WardEvent, now: Now) {
         if matches!(&samples, WardEvent::Waveform { device, .. } if self.all_looked_at().contains(&Some(device)))
         {
@@ -244,13 +244,13 @@ impl State {
         }
     }
 
-    /// Says something at the foot of the screen, for a while.
+    /// Shows a temporary message in the footer.
     pub(crate) fn say(&mut self, tone: Tone, text: impl Into<String>, now: Now) {
         let stays = if tone == Tone::Plain { HINT } else { NOTICE };
         self.notice = Some(Notice { text: text.into(), tone, until: now.mono + stays });
     }
 
-    /// Takes note of the time.
+    /// Advances all timers: outage detection, idle sign-out, and the expiry of notices and pairing codes.
     pub(crate) fn tick(&mut self, now: Now) {
         self.bell.hear(self.gone.is_some() || self.silence(now.mono).is_some());
         self.waves.tick(now.mono);
@@ -266,11 +266,11 @@ impl State {
         self.give_back(now);
     }
 
-    /// What should be asked for next, to fill the screen.
-    /// `is_awaiting`: an earlier question is not answered yet, and only a new look is asked for.
+    /// The next trend to request. While one is pending (`is_awaiting`), only a newly opened bed or a change of user
+    /// triggers another.
     pub(crate) fn wanted(&mut self, is_awaiting: bool, now: Now) -> Option<Ask> {
         let open = self.open_bed().map(|(patient, span)| (patient.to_owned(), span));
-        // The journal learns of a look by this question, so it is asked also where the ward has drawn the same already.
+        // The gateway audits bed views through this request, so send it even if the trend is cached.
         let look = open.as_ref().map(|(patient, _)| (patient.clone(), self.desk.name().map(str::to_owned)));
         let is_new = look != self.looked;
         self.looked = look;
@@ -283,7 +283,7 @@ impl State {
         let chosen = self.chosen().map(|patient| (patient.id.clone(), Span::Hour));
         let order = self.order();
         let seen = order.get(self.seen.clone()).unwrap_or_default().iter();
-        // Their lines show the heart rate: an hour of an old device is much to read, and has none.
+        // Skip temperature-only beds: the row shows a heart rate trend, and legacy device data is costly to read.
         let seen = seen.filter(|patient| !self.bed(patient, now).has_only_temperature());
         let seen = seen.filter(|_| self.is_wide).map(|patient| (patient.id.clone(), Span::Hour));
         let looked_at = match open {
@@ -295,13 +295,13 @@ impl State {
         Some(Ask::Trend { patient, span, until: now.wall, overview: self.looked.is_none() })
     }
 
-    /// Lays something over everything but an opened bed, in the place of what lay there.
+    /// Opens a screen, closing all others except the bed screen.
     pub(crate) fn over(&mut self, screen: Screen) {
         self.screens.retain(|screen| matches!(screen, Screen::Bed { .. }));
         self.screens.push(screen);
     }
 
-    /// The opened bed, and how much of its past is drawn.
+    /// The opened bed's patient id and trend period.
     pub(crate) fn open_bed(&self) -> Option<(&str, Span)> {
         self.screens.iter().find_map(|screen| match screen {
             Screen::Bed { patient, span } => Some((patient.as_str(), *span)),
@@ -309,7 +309,7 @@ impl State {
         })
     }
 
-    /// The device whose ECG and pulse should come.
+    /// The device from which to stream the opened bed's ECG and pulse waveforms.
     pub(crate) fn looked_at(&self) -> Option<&str> {
         let patient = self.patient(self.open_bed()?.0)?;
         let connected =
@@ -321,19 +321,19 @@ impl State {
             .or_else(|| connected.map(|wearable| wearable.id.as_str()))
     }
 
-    /// The old device of the opened bed; of several, the one whose values are shown.
+    /// The opened bed's legacy device, preferring the one whose readings are displayed.
     pub(crate) fn old_device(&self) -> Option<&WearableView> {
         let patient = self.patient(self.open_bed()?.0)?;
         let old = self.wearables_of(&patient.id).filter(|wearable| wearable.origin.is_some());
         old.max_by_key(|old| patient.readings.iter().any(|reading| reading.device == old.id))
     }
 
-    /// Both of these, by UUID.
+    /// The UUIDs of the opened bed's wearable and legacy device.
     pub(crate) fn all_looked_at(&self) -> [Option<&str>; 2] {
         [self.looked_at(), self.old_device().map(|old| old.id.as_str())]
     }
 
-    /// Old devices that send and are nobody's, by name.
+    /// The names of legacy devices that are sending but unassigned.
     pub(crate) fn nobodys(&self) -> &[String] {
         self.status.as_ref().and_then(|status| status.legacy.as_ref()).map_or(&[], |legacy| &legacy.waiting)
     }
@@ -342,7 +342,7 @@ impl State {
         self.patients.iter().find(|patient| patient.id == id)
     }
 
-    /// How many patients an emergency would reach, from the longest form to the shortest.
+    /// Labels for how many patients an emergency broadcast would reach, longest first.
     pub(crate) fn reach(&self, now: Now) -> Vec<String> {
         let reach = self.status.as_ref().and_then(|status| status.reach);
         reach.map_or_else(Vec::new, |reach| reach.said(self.age(now)))
@@ -352,12 +352,12 @@ impl State {
         Bed::new(patient, self.age(now))
     }
 
-    /// How long ago the gateway told how everything stands.
+    /// The age of the latest snapshot.
     pub(crate) fn age(&self, now: Now) -> Duration {
         now.mono.since(self.contact.snapshot)
     }
 
-    /// The beds as they are drawn: in their places, but where only a few fit, the worst first.
+    /// The beds in display order: by room and name or, on a small screen, most urgent first.
     pub(crate) fn order(&self) -> Vec<&PatientView> {
         let mut order: Vec<&PatientView> = self.patients.iter().collect();
         if self.is_small {
@@ -366,13 +366,13 @@ impl State {
         order
     }
 
-    /// The bed that keys are about: that which is open, or chosen. Absent also if its patient has left.
+    /// The opened or selected patient; `None` if they have been discharged.
     pub(crate) fn chosen(&self) -> Option<&PatientView> {
         let open = self.open_bed().map(|(id, _)| id);
         self.patient(open.or(self.chosen.as_deref())?)
     }
 
-    /// The bed that is chosen on the ward, whatever is open.
+    /// The patient selected in the ward overview, regardless of any opened bed.
     pub(crate) fn chosen_on_ward(&self) -> Option<&str> {
         self.chosen.as_deref()
     }
@@ -380,30 +380,30 @@ impl State {
     pub(crate) fn choose(&mut self, id: &str) {
         (self.chosen, self.is_led) = (Some(id.to_owned()), true);
         if let Some(Screen::Bed { patient, .. }) = self.screens.first_mut() {
-            // The lines of another patient's heart must not stay for a moment.
+            // Clear the waveforms, so that the previous patient's never appear under the new name.
             self.waves = Waves::default();
             *patient = id.to_owned();
         }
     }
 
-    /// Whether any number is simulated.
+    /// Whether any patient has simulated readings.
     pub(crate) fn is_simulated(&self) -> bool {
         self.patients.iter().any(|patient| Bed::new(patient, Duration::ZERO).is_simulated())
     }
 
-    /// Whether simulated numbers stand beside real ones: then each line must say what it is.
+    /// Whether simulated and real readings are mixed, so that each simulated bed needs its own label.
     pub(crate) fn is_partly_simulated(&self) -> bool {
         let is_real = |patient: &PatientView| patient.readings.iter().any(|reading| !reading.simulated);
         self.is_simulated() && self.patients.iter().any(is_real)
     }
 
-    /// Takes note of how large the screen is, in columns and lines.
+    /// Selects the layout for a terminal size, in columns and lines.
     pub(crate) const fn fit(&mut self, width: u16, height: u16) {
         self.is_small = width < 60 || height < 16;
         self.is_wide = width >= 110 && !self.is_small;
     }
 
-    /// How long the gateway has not answered, if that is too long.
+    /// How long the gateway has been unresponsive; `None` below the timeout.
     pub(crate) fn silence(&self, now: Monotonic) -> Option<Duration> {
         Some(now.since(self.contact.any)).filter(|silence| *silence > SILENCE)
     }
@@ -412,7 +412,7 @@ impl State {
         self.wearables.iter().filter(move |wearable| wearable.patient == patient)
     }
 
-    /// What people call a device.
+    /// A device's name, or the start of its UUID if it has none.
     pub(crate) fn device_name(&self, uuid: &str) -> String {
         let named = self.wearables.iter().find(|wearable| wearable.id == uuid);
         named.and_then(|wearable| wearable.name.clone()).unwrap_or_else(|| uuid.chars().take(8).collect())
@@ -422,7 +422,7 @@ impl State {
         self.messages.iter().find(|report| report.alert == id)
     }
 
-    /// Keeps what is scrolled within `last`.
+    /// Limits the top screen's scroll offset to `last`.
     pub(crate) fn clamp(&mut self, last: usize) {
         if let Some(Screen::Talk(talk)) = self.screens.last_mut() {
             talk.clamp(last);

@@ -1,28 +1,28 @@
-//! Rows below a head, as text: for verbs and for the console.
+//! Text tables for the CLI and the console.
 
 use host::{
     plain,
     text::{begin, columns, wrap},
 };
 
-/// Rows below a head, in columns that fit the terminal. What goes into a file or another program has whole lines.
+/// Formats a table to fit the terminal. Redirected output is neither truncated nor wrapped.
 pub fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     laid_out(head, rows, plain::width())
 }
 
-/// A table with more columns than a terminal may have room for: its lines stay whole.
+/// Formats a table at full width, even if the terminal is narrower.
 pub fn wide_table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     laid_out(head, rows, None)
 }
 
-/// Where there is too little room the widest columns give way; the last one goes on below itself.
+/// Lays out a table in `room` columns, truncating the widest table columns and wrapping the last one.
 fn laid_out<const N: usize>(
     head: [&str; N],
     rows: impl Iterator<Item = [String; N]>,
     room: Option<usize>,
 ) -> String {
     const GAP: usize = 2;
-    /// Columns that the last one has at least, and to which others give way.
+    /// Minimum widths to which the last column (`LAST`) and the others (`LEAST`) can shrink.
     const LAST: usize = 20;
     const LEAST: usize = 8;
     let rows: Vec<[String; N]> = std::iter::once(head.map(str::to_owned))
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_fits_its_terminal_and_a_file_gets_whole_lines() {
+    fn table_wraps_only_for_terminals() {
         let rows = || {
             let reason = "the clocks differ by an hour and three minutes, which is too much for a login";
             [["Jörg Müßig".into(), "x".repeat(60), reason.into()]].into_iter()

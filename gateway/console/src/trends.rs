@@ -1,5 +1,5 @@
-//! What the screen knows of the past of its beds, and what it should ask for next. One question at a time, and only for what is looked
-//! at: a ward of 300 costs no more than one of 30.
+//! The cache of vital sign trends. Only visible beds are loaded, one at a time, so the cost does not grow with the
+//! ward.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -8,30 +8,30 @@ use protocol::time::Now;
 
 use crate::screen::Span;
 
-/// All screens ask in the same minutes of the clock, so that two of them show the same.
+/// Trends are refreshed on each wall-clock minute, so that all consoles show the same data.
 const MINUTE_MS: u64 = 60_000;
-/// The same where nothing was measured yet.
+/// Refresh interval for a trend that has no measurements yet.
 const BEGINNING: Duration = Duration::from_secs(5);
-/// What nobody has looked at for so long is forgotten.
+/// A cached trend is evicted after this long without a refresh.
 const KEPT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(crate) struct Trends(HashMap<(String, Span), (Option<TrendView>, Now)>);
 
 impl Trends {
-    /// A patient's past, as far as it was told.
+    /// A patient's cached trend, if loaded.
     pub(crate) fn get(&self, patient: &str, span: Span) -> Option<&TrendView> {
         self.0.get(&(patient.to_owned(), span))?.0.as_ref()
     }
 
-    /// The first of these that is unknown or old.
+    /// The first of the visible trends that is missing or stale.
     pub(crate) fn wanted(
         &self,
         looked_at: impl Iterator<Item = (String, Span)>,
         now: Now,
     ) -> Option<(String, Span)> {
         let minute = |at: &Now| at.wall.0 / MINUTE_MS;
-        // Whoever has just been given a device is looked at most.
+        // Refresh empty trends sooner, because staff watch a newly paired patient closely.
         let begins = |trend: &Option<TrendView>| trend.as_ref().is_some_and(|trend| trend.signs.is_empty());
         let is_old = |(trend, at): &(Option<TrendView>, Now)| {
             minute(at) != minute(&now) || begins(trend) && now.mono.since(at.mono) >= BEGINNING
@@ -39,25 +39,25 @@ impl Trends {
         looked_at.into_iter().find(|key| self.0.get(key).is_none_or(is_old))
     }
 
-    /// Takes an answer; `None`: there was none, and it is asked for again later.
+    /// Caches a trend. `None` records a failed request, which is retried later.
     pub(crate) fn take(&mut self, patient: String, span: Span, trend: Option<TrendView>, now: Now) {
         self.0.retain(|_, (_, at)| now.mono.since(at.mono) < KEPT);
         self.0.insert((patient, span), (trend, now));
     }
 }
 
-/// The least and the greatest value of each point of one sign.
+/// The minimum and maximum at each point of one vital sign's trend.
 pub(crate) fn points<'a>(trend: &'a TrendView, quantity: &str) -> &'a [Option<(f32, f32)>] {
     let sign = trend.signs.iter().find(|sign| sign.name == quantity);
     sign.map_or(&[], |sign| &sign.points)
 }
 
-/// The middle of each point.
+/// The midpoint of each point's range.
 pub(crate) fn middles(points: &[Option<(f32, f32)>]) -> Vec<Option<f32>> {
     points.iter().map(|point| point.map(|(least, greatest)| f32::midpoint(least, greatest))).collect()
 }
 
-/// Between which values eight of ten points lie; `None` if there are none.
+/// The 10th and 90th percentiles of the points; `None` if there are no values.
 pub(crate) fn usual(points: &[Option<f32>]) -> Option<(f32, f32)> {
     let mut known: Vec<f32> = points.iter().copied().flatten().collect();
     known.sort_by(f32::total_cmp);
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_usual_leaves_a_tenth_out_at_each_end() {
+    fn typical_range_is_the_10th_to_90th_percentile() {
         let points: Vec<_> = (0..=20_u8).map(|n| Some(f32::from(n))).chain([None]).collect();
         assert_eq!(usual(&points), Some((2.0, 18.0)));
         assert_eq!(usual(&[None, Some(7.0)]), Some((7.0, 7.0)));
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn two_screens_ask_for_what_they_look_at_in_the_same_minute() {
+    fn trends_refresh_on_the_wall_clock_minute() {
         use gateway_model::fixtures::{START, after};
         let beds = || ["P1", "P2"].map(|id| (id.to_owned(), Span::Hour)).into_iter();
         let next = 60 - START.wall.0 / 1_000 % 60;

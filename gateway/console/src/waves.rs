@@ -1,62 +1,66 @@
-//! The last seconds of an opened bed's signals, as they come. What does not come any more is not shown as if it were now.
+//! Buffers the last seconds of the opened bed's waveforms. A waveform that stops is cleared, so that it does not look
+//! live.
 
 use std::{collections::VecDeque, time::Duration};
 
 use gateway_model::event::{WardEvent, millivolts};
 use protocol::{time::Monotonic, waveform::Signal};
 
-/// Slower changes than this are no heartbeat: the baseline wanders with breath and movement, and starts somewhere. Monitors cut there, too.
+/// High-pass cutoff that removes the offset and the baseline wander from breathing and movement, as bedside monitors
+/// do.
 const SLOWEST_HZ: f64 = 0.5;
-/// What a beat's ECG spans, in millivolts. What spans less is drawn smaller: magnified, the noise of a heart that has stopped would look like
-/// a wild one.
+/// Minimum vertical span of the ECG, in millivolts, so that noise during asystole is not magnified to look like
+/// fibrillation.
 const BEAT_MV: f64 = 1.0;
-/// The same for a pulse, as a part of the light: a weak one. Below a third of it oximeters find none.
+/// Minimum vertical span of the pulse waveform, as a fraction of the light level. It equals a weak pulse; oximeters
+/// detect none below a third of it.
 const PULSE: f64 = 0.01;
-/// A sensor that sees no finger has less light than this, in counts of its converter; that flickers.
+/// Minimum light level used for scaling, in ADC counts. Without a finger the sensor reads less, and its noise would be
+/// magnified.
 const DARK: f64 = 10_000.0;
-/// The least that an old device's pulse signal is drawn to span, in volts.
+/// Minimum vertical span of a legacy device's pulse waveform, in volts.
 const OLD_VOLTS: f64 = 0.5;
-/// How many seconds are kept: more than any screen shows.
+/// Seconds of waveform to buffer.
 const SECONDS: f64 = 12.0;
-/// After so long without samples there is no signal. Devices send some four times a second.
+/// A waveform shows "no signal" after this long without samples. Devices send about four times a second.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// The signals of one bed.
+/// The waveforms of one bed.
 #[derive(Debug, Default)]
 pub(crate) struct Waves {
     pub(crate) ecg: Wave,
     pub(crate) pulse: Wave,
-    /// The pulse signal of an old device.
+    /// A legacy device's pulse waveform.
     pub(crate) old: Wave,
 }
 
-/// One signal.
+/// One buffered waveform.
 #[derive(Debug, Default)]
 pub(crate) struct Wave {
-    /// Oldest first.
+    /// The filtered samples, oldest first.
     pub(crate) samples: VecDeque<f64>,
     pub(crate) rate_hz: f64,
-    /// The least that is drawn over the whole height.
+    /// The chart's minimum vertical span.
     pub(crate) least: f64,
-    /// Whether the device said that it has no such signal.
+    /// Whether the device reported that it lacks this waveform.
     pub(crate) is_missing: bool,
-    /// Whether no samples come.
+    /// Whether samples have stopped arriving.
     pub(crate) is_silent: bool,
-    /// When the last came, or since when they are waited for.
+    /// When samples last arrived or, before the first, when waiting began.
     came: Option<Monotonic>,
-    /// The last sample as it came, and as it is kept.
+    /// The last sample before and after filtering.
     last: Option<(f64, f64)>,
-    /// The device's run, and the number of the next sample in it.
+    /// The device's boot id and the next expected sample number.
     next: (String, u64),
 }
 
 impl Waves {
-    /// Takes the next samples in.
+    /// Filters and buffers the samples of a waveform event.
     pub(crate) fn take(&mut self, event: WardEvent, now: Monotonic) {
         let WardEvent::Waveform { signal, boot, first, rate_hz, scale, unit, samples, .. } = event else {
             return;
         };
-        // More blood swallows more light: upside down it is the pulse as people know it.
+        // Invert the PPG signal so that pulses point up: more blood absorbs more light.
         let is_ecg = signal == Signal::ECG.to_string();
         let is_old = signal == Signal::PULSE.to_string();
         let (wave, worth) = if is_ecg {
@@ -70,7 +74,7 @@ impl Waves {
         };
         (wave.is_missing, wave.is_silent, wave.came) = (samples.is_empty(), false, Some(now));
         let count = u64::try_from(samples.len()).unwrap_or_default();
-        // Across a gap no line is drawn that nobody measured.
+        // Restart the trace after a gap, rather than draw a line through missing data.
         if wave.next != (boot.clone(), first) {
             wave.samples.clear();
             wave.last = None;
@@ -81,7 +85,8 @@ impl Waves {
         for sample in samples {
             let sample = f64::from(sample) * worth;
             let (before, drawn) = wave.last.unwrap_or((sample, 0.0));
-            // An old device's beats may be as slow as what is cut off, and its sensor has a fixed baseline.
+            // Do not filter a legacy device's signal: its beats may be slower than the cutoff, and its baseline is
+            // fixed.
             let drawn = if is_old { sample } else { kept * (drawn + sample - before) };
             wave.last = Some((sample, drawn));
             wave.samples.push_back(drawn);
@@ -97,7 +102,7 @@ impl Waves {
         }
     }
 
-    /// Takes note of the time.
+    /// Clears waveforms whose samples have stopped arriving.
     pub(crate) fn tick(&mut self, now: Monotonic) {
         for wave in [&mut self.ecg, &mut self.pulse, &mut self.old] {
             let came = *wave.came.get_or_insert(now);
@@ -134,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_begins_a_new_line_and_old_samples_go() {
+    fn buffer_is_bounded_and_restarts_after_a_gap() {
         let mut waves = Waves::default();
         waves.take(wave(0, vec![0; 512]), Monotonic(0));
         waves.take(wave(512, vec![0; 512]), Monotonic(0));
@@ -142,11 +147,11 @@ mod tests {
         waves.take(wave(1_024, vec![0; 512]), Monotonic(0));
         assert_eq!(waves.ecg.samples.len(), 1_200);
         waves.take(wave(1_600, vec![1, 2]), Monotonic(0));
-        assert_eq!(waves.ecg.samples.len(), 2, "nobody measured what lies between");
+        assert_eq!(waves.ecg.samples.len(), 2, "a gap restarts the trace");
     }
 
     #[test]
-    fn a_beat_stands_out_of_a_baseline_far_away() {
+    fn filter_removes_baseline_drift_and_keeps_beats() {
         let mut waves = Waves::default();
         let beat = |n: i32| if n == 400 { 50 } else { 0 };
         waves.take(wave(0, (0..500).map(|n| 9_000 - n + beat(n)).collect()), Monotonic(0));
@@ -155,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_line_does_not_look_live() {
+    fn stale_waveform_is_cleared() {
         let mut waves = Waves::default();
         waves.take(wave(0, vec![0, 9]), Monotonic(1_000));
         waves.tick(Monotonic(5_999));
@@ -163,6 +168,6 @@ mod tests {
         waves.tick(Monotonic(6_000));
         assert!(waves.ecg.samples.is_empty() && waves.ecg.is_silent);
         waves.take(wave(2, vec![0, 9]), Monotonic(7_000));
-        assert!(waves.ecg.samples.len() == 2 && !waves.ecg.is_silent, "it is back");
+        assert!(waves.ecg.samples.len() == 2 && !waves.ecg.is_silent, "the waveform resumes");
     }
 }

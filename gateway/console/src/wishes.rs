@@ -1,5 +1,5 @@
-//! What somebody has asked the gateway for and has no answer to yet, with what was typed for it. It stands at the foot of the screen until
-//! the answer comes: nobody takes a message for sent that is not.
+//! Tracks the user's pending requests and their input. They are shown in the footer until answered, so that an unsent
+//! message is not assumed sent.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use protocol::time::{Monotonic, Readable};
 
 use crate::{ask::Ask, screen::Screen, talk::Deed};
 
-/// Answers come within milliseconds. Whoever waits for longer is told what to do meanwhile.
+/// A request that is pending for this long shows a warning; responses normally take milliseconds.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// All of them, the oldest first.
+/// The pending requests, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Wishes(Vec<Wish>);
 
@@ -27,13 +27,13 @@ impl Wishes {
         self.0.push(Wish { ask, typed, since: now });
     }
 
-    /// There is an answer; what was typed for it.
+    /// Removes a completed request, and returns its saved form or editor.
     pub(crate) fn end(&mut self, ask: &Ask) -> Option<Screen> {
         let at = self.0.iter().position(|wish| wish.ask == *ask)?;
         self.0.remove(at).typed
     }
 
-    /// What is to be read about them, messages first.
+    /// A status line for each pending request, messages first.
     pub(crate) fn said(&self, now: Monotonic) -> Vec<String> {
         let mut said: Vec<(bool, String)> = self.0.iter().map(|wish| wish.said(now)).collect();
         said.sort_by_key(|(is_message, _)| !is_message);
@@ -46,7 +46,7 @@ impl Wish {
         let waits = now.since(self.since);
         let is_long = waits >= PATIENCE;
         let text = match &self.ask {
-            // What it says is not for whoever comes by.
+            // Do not display a confidential message's text, which passers-by could read.
             Ask::Talk { patient, deed: Deed::Write { file: Some(_), .. } } => {
                 return (true, format!("NOT SENT YET: the file for {patient} is on its way."));
             }
@@ -56,12 +56,12 @@ impl Wish {
         match text {
             Some(text) if is_long => {
                 let said =
-                    format!("NOT SENT YET after {}: telephone them, or go there. {text}", Readable(waits));
+                    format!("NOT SENT YET after {}: telephone or visit the patients. {text}", Readable(waits));
                 (true, said)
             }
             Some(text) => (true, format!("NOT SENT YET: {text}")),
-            None if is_long => (false, format!("The gateway has not answered for {}.", Readable(waits))),
-            None => (false, "Asking the gateway ...".into()),
+            None if is_long => (false, format!("The gateway has not responded for {}.", Readable(waits))),
+            None => (false, "Waiting for the gateway ...".into()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Alarms are answered, and people say who they are: a choice of names, and a PIN where the gateway needs one.
+//! Key handling for alarm responses and sign-in: the staff picker and, where required, the PIN prompt.
 
 use alarms::LONGEST_SILENCE;
 use crossterm::event::{KeyCode, KeyEvent};
@@ -13,7 +13,7 @@ use protocol::time::Now;
 use super::{Act, PAGE, asked, hint, is_letter, moved, show, warn};
 use crate::{ask::Ask, screen::Screen, state::State};
 
-/// Keys about the alarm in the line at the top: `a` takes it, `r` passes it on, `s` silences all.
+/// Handles the alarm banner's keys: `a` accepts, `r` escalates and `s` silences all alarms.
 pub(super) fn answer(state: &mut State, letter: char, now: Now) -> Act {
     if letter == 's' && state.calls.silence(now.mono).is_some() {
         return asked(state, Ask::call(op::Silence { time_ms: 0 }), now);
@@ -24,33 +24,33 @@ pub(super) fn answer(state: &mut State, letter: char, now: Now) -> Act {
     let (alarm, owner) = (alarm.alarm, alarm.owner.as_deref().map(text::owner));
     if state.is_line_unread(now.mono) {
         let said =
-            format!("Another alarm came into the line at this moment. Read it; then press {letter} again.");
+            format!("The alarm in the banner has just changed. Read it, then press {letter} again.");
         return warn(state, said, now);
     }
     match (letter, owner) {
         ('a', None) => by_somebody(state, Ask::call(op::TakeAlarm { alarm, name: None }), now),
         ('s', None) => asked(state, Ask::call(op::Silence { time_ms: millis(LONGEST_SILENCE) }), now),
         ('r', None) if !state.calls.have_names() => {
-            let said = "It is for everybody: nobody is asked by name here yet. To begin: gateway staff add NAME --role nurse";
+            let said = "There are no staff to escalate this alarm to. To add a nurse: gateway staff add NAME --role nurse";
             hint(state, said, now)
         }
         ('r', _) => by_somebody(state, Ask::call(op::PassAlarm { alarm, name: None }), now),
         (_, owner) => {
             let owner = owner.map_or_else(String::new, |owner| text::begin(&owner));
-            hint(state, format!("{owner}. To help, go there."), now)
+            hint(state, format!("{owner}. To help, go to the patient."), now)
         }
     }
 }
 
-/// Gives back the alarm that somebody has taken of the chosen bed.
+/// Hands back an accepted alarm of the selected bed, so that it escalates again.
 pub(super) fn give_back(state: &mut State, now: Now) -> Act {
     let Some(alarm) = state.held().map(|alarm| alarm.alarm) else {
-        return hint(state, "Nobody has taken an alarm of the chosen bed.", now);
+        return hint(state, "The selected bed has no accepted alarm.", now);
     };
     by_somebody(state, Ask::call(op::PassAlarm { alarm, name: None }), now)
 }
 
-/// Answers an alarm, once it is known who does.
+/// Sends an alarm response, first asking which staff member is responding if that is unknown.
 fn by_somebody(state: &mut State, ask: Ask, now: Now) -> Act {
     let role = state.desk.name().and_then(|name| state.calls.list.staff.get(name));
     if !state.calls.have_names() || role.is_some_and(|role| role.is_clinical()) {
@@ -59,29 +59,30 @@ fn by_somebody(state: &mut State, ask: Ask, now: Now) -> Act {
     who(state, ask)
 }
 
-/// Somebody comes to this screen, or goes.
+/// Signs the current user out, or starts sign-in if there is none.
 pub(super) fn sign_in(state: &mut State, now: Now) -> Act {
     if let Some(name) = state.desk.name() {
         let said = format!("{name} is signed out.");
         state.desk.leave();
         hint(state, said, now)
     } else if state.calls.list.staff.is_empty() {
-        hint(state, "Nobody has a PIN here yet. To begin: gateway staff add NAME --role nurse", now)
+        hint(state, "There are no staff accounts yet. To add one: gateway staff add NAME --role nurse", now)
     } else {
         who(state, Ask::SignIn)
     }
 }
 
-/// Asks who wants that.
+/// Opens the staff picker to identify who is making a request.
 pub(super) fn who(state: &mut State, ask: Ask) -> Act {
     let names = state.calls.people(ask.alarm());
-    // Where nobody is asked or on duty, a second key must not name somebody who is at home.
+    // For an alarm, preselect only its assignee or staff on duty, so that a double key press cannot pick an absent
+    // colleague.
     let is_likely =
         ask.alarm().is_none() || names.first().is_some_and(|first| state.calls.is_near(ask.alarm(), first));
     show(state, [Screen::Who { ask, names, chosen: is_likely.then_some(0) }])
 }
 
-/// A key while somebody is chosen. The key that led here chooses, too.
+/// Handles a key in the staff picker. The key that opened the picker also confirms the selection.
 pub(super) fn choose(
     state: &mut State,
     ask: Ask,
@@ -110,7 +111,7 @@ pub(super) fn choose(
     }
     let to = moved(chosen, names.len(), key.code, PAGE);
     if to.is_none() {
-        state.say(Tone::Plain, "Up and Down choose, Enter is the marked one, Esc goes back.", now);
+        state.say(Tone::Plain, "Select with Up and Down, confirm with Enter, or go back with Esc.", now);
     }
     show(state, [Screen::Who { ask, names, chosen: to.or(chosen) }])
 }

@@ -1,4 +1,4 @@
-//! Old devices have no code to type: one is chosen from a list, and given to a patient or taken back.
+//! Key handling for assigning and unassigning legacy devices, which have no pairing code and are picked from a list.
 
 use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::text::Tone;
@@ -10,7 +10,8 @@ use crate::{
     state::State,
 };
 
-/// Opens the list, those first that are nobody's. It stays as it is: one that is switched on must not shift what a key is about.
+/// Opens the legacy device list, unassigned devices first. The list is not refreshed, so a new device cannot shift the
+/// selection.
 pub(super) fn open(state: &mut State, now: Now) {
     let waiting = state.nobodys().iter().map(|name| LegacyDevice { name: name.clone(), patient: None });
     let worn = state.wearables.iter().filter(|wearable| wearable.origin.is_some());
@@ -20,13 +21,13 @@ pub(super) fn open(state: &mut State, now: Now) {
     let mut devices: Vec<LegacyDevice> = waiting.chain(worn).collect();
     devices.sort_by_cached_key(|device| (device.patient.is_some(), device.name.clone()));
     if devices.is_empty() {
-        state.say(Tone::Plain, "No old device sends here. For any other device press n.", now);
+        state.say(Tone::Plain, "No legacy device is sending data. To pair another device, press n.", now);
     } else {
         state.over(Screen::OldDevices { devices, chosen: 0 });
     }
 }
 
-/// A key in the list.
+/// Handles a key in the legacy device list.
 pub(super) fn choose(
     state: &mut State,
     devices: Vec<LegacyDevice>,
@@ -37,12 +38,12 @@ pub(super) fn choose(
     let next = match devices.get(chosen).filter(|_| key.code == KeyCode::Enter).cloned() {
         None => None,
         Some(_) if state.patients.is_empty() => {
-            return hint(state, "There is no patient here: press n to admit one.", now);
+            return hint(state, "There are no patients: press n to admit one.", now);
         }
         Some(LegacyDevice { name: device, patient: Some(patient) }) => {
             Some(Screen::ask(Question::TakeOff { device, patient }))
         }
-        // Nobody is chosen: one Enter too many must not put a stranger's fever on a bed.
+        // Preselect no patient, so that a stray Enter cannot assign the device to the wrong one.
         Some(LegacyDevice { name: device, patient: None }) => {
             Some(Screen::pick(Purpose::Give { device }, None))
         }

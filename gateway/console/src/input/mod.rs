@@ -1,5 +1,7 @@
-//! What a key means: it moves what lies over the ward, and says what to ask the gateway. Letters mean the same wherever nothing is typed.
-//! Esc goes back and never further. Nothing that other people would notice happens without a `y`.
+//! Key handling: updates the stack of open screens and produces requests to the gateway.
+//!
+//! Outside text fields, a letter has the same meaning everywhere. Esc goes back one step. Actions that affect other
+//! people are confirmed with `y`.
 
 mod answer;
 mod legacy;
@@ -34,30 +36,30 @@ use crate::{
     waves::Waves,
 };
 
-/// Lines that a page key moves a list by.
+/// Number of lines that Page Up and Page Down scroll.
 const PAGE: usize = 10;
-/// For so long a page that came by itself does not go by a key: that was meant for what was there before.
+/// The "connection lost" page ignores keys for this long, as they were probably meant for the previous screen.
 const UNREAD: Duration = Duration::from_secs(1);
 
-/// The digits of a PIN follow a name, and one another, sooner than this.
+/// Maximum gap between key presses for digits typed after a name to count as a PIN.
 const PIN_PAUSE: Duration = Duration::from_secs(3);
 
-/// No hand presses two keys so soon after one another.
+/// Keys that arrive closer together than this are treated as pasted text.
 const BY_HAND: Duration = Duration::from_millis(20);
 
-/// What a key leads to.
+/// The outcome of a key press.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Act {
     Nothing,
     Ask(Ask),
-    /// What was refused is wanted.
+    /// Reloads the list of refused connections.
     Refresh,
-    /// The console closes.
+    /// Closes the console.
     Close,
 }
 
-/// Whether a key only goes on with a text that the terminal types in for somebody who pasted it: after a line end in it, a letter of the
-/// next line would answer the question, or an alarm. `before`: when the last key came.
+/// Whether to ignore a key as part of pasted text. After a pasted line break, the next letter could otherwise confirm a
+/// dialog or accept an alarm. `before` is the time of the previous key.
 pub(crate) fn is_pasted(state: &State, key: KeyEvent, before: Option<Monotonic>, now: Monotonic) -> bool {
     let matters = match state.screens.last() {
         Some(Screen::Ask { .. } | Screen::Menu(Menu::Talk)) => true,
@@ -69,9 +71,9 @@ pub(crate) fn is_pasted(state: &State, key: KeyEvent, before: Option<Monotonic>,
     matters && before.is_some_and(|before| now.since(before) < BY_HAND)
 }
 
-/// Carries out a key.
+/// Handles a key press.
 pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
-    // Whoever is writing has perhaps not looked up.
+    // Typing text does not mute the outage sound, because the user may not have seen the warning.
     state.desk.press(now.mono);
     state.was_loud = !state.is_typing() && state.bell.is_loud();
     if !state.is_typing() {
@@ -85,11 +87,11 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
     if key.modifiers.contains(KeyModifiers::CONTROL) && matches!(key.code, KeyCode::Char('c' | 'd')) {
         return Act::Close;
     }
-    // Digits are keys of the ward, too: a PIN that nobody asked for would become the text of an emergency.
+    // Swallow a PIN typed out of habit: digits are also shortcuts, and `2` would start an emergency broadcast.
     let follows_name = state.needless_pin.take().is_some_and(|last| now.mono.since(last) < PIN_PAUSE);
     if follows_name && !state.is_typing() && matches!(key.code, KeyCode::Char('0'..='9')) {
         state.needless_pin = Some(now.mono);
-        return hint(state, "You were asked for this alarm, so it needs no PIN.", now);
+        return hint(state, "This alarm was sent to you, so it needs no PIN.", now);
     }
     if let Some(first) = state.screens.last_mut().and_then(Screen::scroll_mut)
         && let Some(to) = moved(Some(*first), usize::MAX, key.code, PAGE)
@@ -111,12 +113,12 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
         | Screen::Shifts { .. }
         | Screen::Help { .. } => within_list(state, screen, key, now),
         Screen::Offered { code } => match key.code {
-            // Out of the way, not closed: somebody may be typing it at this moment.
+            // Hide the pairing code without cancelling it, as it may be being entered right now.
             KeyCode::Esc | KeyCode::Enter => Act::Nothing,
             KeyCode::Char('x' | 'X') => confirm(state, Question::TakeBack { code }),
             _ => {
                 state.screens.push(Screen::Offered { code });
-                hint(state, "Esc hides the code, and it still works; x takes it back.", now)
+                hint(state, "Esc hides the pairing code, which stays valid; x cancels it.", now)
             }
         },
         Screen::Talk(open) => talk::within(state, open, key, now),
@@ -125,11 +127,11 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
     }
 }
 
-/// Puts pasted text into the field that is being typed into; elsewhere it would be taken for keys.
+/// Inserts pasted text into the active text field. Without one it is dropped, so that it cannot trigger shortcuts.
 pub(crate) fn paste(state: &mut State, text: &str, now: Now) {
     let one_line = text.trim().replace(['\r', '\n', '\t'], " ");
     for character in one_line.chars().filter(|character| !character.is_control()) {
-        // A blank marks somebody there.
+        // Skip spaces in the patient picker, where Space toggles a recipient.
         let marks = character == ' ' && matches!(state.screens.last(), Some(Screen::Pick(_)));
         if state.is_typing() && !marks {
             press(state, KeyEvent::new(KeyCode::Char(character), KeyModifiers::NONE), now);
@@ -137,25 +139,25 @@ pub(crate) fn paste(state: &mut State, text: &str, now: Now) {
     }
 }
 
-/// Ends a key press with a hint.
+/// Shows a hint in the footer, and takes no further action.
 fn hint(state: &mut State, text: impl Into<String>, now: Now) -> Act {
     state.say(Tone::Plain, text, now);
     Act::Nothing
 }
 
-/// Ends a key press with a warning.
+/// Shows a warning in the footer, and takes no further action.
 fn warn(state: &mut State, text: impl Into<String>, now: Now) -> Act {
     state.say(Tone::Warning, text, now);
     Act::Nothing
 }
 
-/// Ends a key press by opening screens, the uppermost last.
+/// Opens screens, with the last one on top.
 fn show(state: &mut State, screens: impl IntoIterator<Item = Screen>) -> Act {
     state.screens.extend(screens);
     Act::Nothing
 }
 
-/// Ends a key press with a yes-or-no question.
+/// Opens a yes-or-no confirmation dialog.
 fn confirm(state: &mut State, question: Question) -> Act {
     show(state, [Screen::ask(question)])
 }
@@ -164,7 +166,7 @@ fn is_letter(key: KeyEvent, letter: char) -> bool {
     matches!(key.code, KeyCode::Char(typed) if typed.to_ascii_lowercase() == letter)
 }
 
-/// The keys that mean the same everywhere.
+/// Handles the global shortcuts.
 fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
     let KeyCode::Char(letter) = key.code else {
         if state.open_bed().is_none() {
@@ -174,18 +176,20 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
     };
     match letter.to_ascii_lowercase() {
         'm' | 'c' | 'e' | '2' | '/' if state.patients.is_empty() => {
-            state.say(Tone::Plain, "There is no patient here: press n to admit one.", now);
+            state.say(Tone::Plain, "There are no patients: press n to admit one.", now);
         }
-        // Whoever writes types at once; to whom stands above the text. What is for one must not go to all by mistake.
+        // Open the editor at once, addressed to the selected patient, so that a private message is not broadcast by
+        // mistake.
         'm' => match state.chosen().map(|patient| vec![patient.id.clone()]) {
-            None => state.say(Tone::Plain, "Nobody is chosen: Esc goes back to the ward.", now),
+            None => state.say(Tone::Plain, "No patient is selected: Esc goes back to the ward.", now),
             to => write(state, false, to),
         },
-        // In lists of messages it calls one off.
+        // In the message lists, `c` cancels a broadcast instead.
         'c' if matches!(state.screens.last(), None | Some(Screen::Bed { .. })) => {
             return talk::open(state, now);
         }
-        // It means the same wherever somebody is: who runs to the next screen because of a fire must not have warned one.
+        // An emergency defaults to all patients, even from an opened bed, so that a fire warning does not reach just
+        // one.
         'e' | '2' => write(state, true, None),
         'n' => state.over(Screen::Menu(Menu::New)),
         'i' if let Some(patient) = state.chosen().filter(|patient| state.bed(patient, now).wants_name()) => {
@@ -210,20 +214,20 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
             let open = state.open_messages(now).next();
             match open.map(|message| message.alert.clone()) {
                 Some(message) => put_away(state, message, now),
-                None => state.say(Tone::Plain, "There is no message to put away.", now),
+                None => state.say(Tone::Plain, "There is no message to hide.", now),
             }
         }
         'x' => match state.offered.last().map(|offered| offered.offer.code.clone()) {
             Some(code) => state.over(Screen::ask(Question::TakeBack { code })),
-            None => state.say(Tone::Plain, "No code is open.", now),
+            None => state.say(Tone::Plain, "There is no active pairing code.", now),
         },
         '1' => state.over(Screen::Computers { first: 0 }),
         '3' if !state.patients.iter().any(|patient| patient.connected) => {
-            state.say(Tone::Plain, "No computer is connected.", now);
+            state.say(Tone::Plain, "No patient app is connected.", now);
         }
         '3' => state.over(Screen::ask(Question::DisconnectAll)),
         'q' if state.was_loud => {
-            let said = "It is quiet now, and the gateway still does not answer. q once more closes the view.";
+            let said = "Sound muted; the gateway is still not responding. Press q once more to close.";
             state.say(Tone::Warning, said, now);
         }
         'q' => return Act::Close,
@@ -236,7 +240,7 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
     Act::Nothing
 }
 
-/// Chooses a bed, or opens it. An open one gives way to the chosen one.
+/// Handles the keys that select or open a bed. If a bed is open, the newly selected one replaces it.
 fn within_ward(state: &mut State, key: KeyCode, now: Now) {
     let order = state.order();
     let chosen = state.chosen().map(|patient| patient.id.clone());
@@ -246,11 +250,11 @@ fn within_ward(state: &mut State, key: KeyCode, now: Now) {
     let at = order.iter().position(|patient| Some(&patient.id) == chosen.as_ref());
     let to = if key == KeyCode::Tab {
         let at = at.unwrap_or_default();
-        // The next one that needs somebody; an alarm before all others.
+        // Tab moves to the next bed of the highest urgency.
         let rank = |patient: &&PatientView| Bed::new(patient, Duration::ZERO).rank();
         let worst = order.iter().map(rank).filter(|rank| !matches!(rank, Rank::Taken | Rank::Fine)).min();
         let round = || (at + 1..order.len()).chain(0..=at);
-        // First where the line at the top sends people.
+        // Prefer the bed with the most urgent unaccepted alarm.
         let first = state.calls.untaken().next().and_then(|alarm| alarm.patient.as_ref());
         let first = first.filter(|first| Some(*first) != chosen.as_ref());
         let first = order.iter().position(|patient| Some(&patient.id) == first);
@@ -261,12 +265,12 @@ fn within_ward(state: &mut State, key: KeyCode, now: Now) {
     };
     match to.and_then(|to| order.get(to)).map(|patient| patient.id.clone()) {
         Some(id) => state.choose(&id),
-        None if key == KeyCode::Tab => state.say(Tone::Plain, "Nobody needs you at the moment.", now),
+        None if key == KeyCode::Tab => state.say(Tone::Plain, "No patient needs attention.", now),
         None => {}
     }
 }
 
-/// Opens a patient's own screen.
+/// Opens a patient's bed screen.
 fn open(state: &mut State, patient: &str) {
     state.choose(patient);
     state.waves = Waves::default();
@@ -289,7 +293,7 @@ fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now
         KeyCode::Up | KeyCode::Down => {
             let next = match state.patients.iter().position(|bed| bed.id == patient) {
                 Some(at) => moved(Some(at), state.patients.len(), key.code, 1),
-                // Whose bed it was has left.
+                // The opened bed's patient was discharged, so continue from the ward's selection.
                 None => state.patients.iter().position(|bed| Some(bed.id.as_str()) == state.chosen_on_ward()),
             };
             let next = next.and_then(|to| state.patients.get(to)).map(|bed| bed.id.clone());
@@ -298,7 +302,7 @@ fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now
             }
         }
         KeyCode::Char('t' | 'T' | 'd' | 'D' | 'i' | 'I' | 'o' | 'O' | 'z' | 'Z') if !is_here => {
-            state.say(Tone::Plain, "This patient is not here any more; Esc goes back.", now);
+            state.say(Tone::Plain, "This patient has left the ward; Esc goes back.", now);
         }
         KeyCode::Char('t' | 'T') if standby => state.screens.push(Screen::ask(Question::Watch { patient })),
         KeyCode::Char('t' | 'T') => state.screens.push(Screen::Until { patient, field: Field::new(16) }),
@@ -311,7 +315,7 @@ fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now
     Act::Nothing
 }
 
-/// A key that has no meaning of its own in a list.
+/// Handles other keys in a list: Esc and Enter close it, and the rest are global shortcuts.
 fn within_list(state: &mut State, list: Screen, key: KeyEvent, now: Now) -> Act {
     if matches!(key.code, KeyCode::Esc | KeyCode::Enter) {
         return Act::Nothing;
@@ -339,7 +343,7 @@ fn within_messages(state: &mut State, chosen: Option<String>, key: KeyEvent, now
         Some(message) if is_letter(key, 'h') => {
             state.screens.push(stay);
             if state.put_away.remove(&message) {
-                state.say(Tone::Plain, "On the ward again.", now);
+                state.say(Tone::Plain, "The message is shown on the ward screen again.", now);
             } else {
                 put_away(state, message, now);
             }
@@ -349,13 +353,13 @@ fn within_messages(state: &mut State, chosen: Option<String>, key: KeyEvent, now
     }
 }
 
-/// Takes a message off the ward's screen. An emergency that somebody should still read does not go by one key.
+/// Hides a broadcast from the ward screen. An emergency that is still unread needs confirmation first.
 fn put_away(state: &mut State, message: String, now: Now) {
     let Some(report) = state.message(&message) else { return };
     if state.is_of_emergency(report) && state.is_open(report, now.wall) {
         state.screens.push(Screen::ask(Question::PutAway { message }));
     } else {
-        let said = format!("Put away, and still under l: {}", state.title(report));
+        let said = format!("Message hidden; press l to find it: {}", state.title(report));
         state.put_away.insert(message);
         state.say(Tone::Plain, said, now);
     }
@@ -369,13 +373,14 @@ fn call_off(state: &mut State, message: &str, now: Now) -> Act {
     }
 }
 
-/// Opens the text of a message.
+/// Opens the message editor.
 fn write(state: &mut State, is_emergency: bool, to: Option<Vec<String>>) {
     let draft = Draft { is_emergency, to, text: String::new() };
     state.over(Screen::Write { draft, field: Field::new(MAX_ALERT_TEXT) });
 }
 
-/// A wish is on its way; what led to it is done. What was typed comes back if the gateway refuses.
+/// Submits a request and closes its dialogs, asking for sign-in first if required. The input is saved, to be restored
+/// if the request fails.
 fn asked(state: &mut State, ask: Ask, now: Now) -> Act {
     if ask.can_harm() && !state.calls.list.staff.is_empty() && state.desk.login(&ask).is_none() {
         return answer::who(state, ask);
@@ -400,7 +405,8 @@ fn asked(state: &mut State, ask: Ask, now: Now) -> Act {
     Act::Ask(ask)
 }
 
-/// Where a list of `count` stands after a key that moves it; it starts at the first.
+/// The selected index in a list of `count` items after a navigation key; `None` for other keys. With no selection, it
+/// starts at 0.
 fn moved(at: Option<usize>, count: usize, key: KeyCode, page: usize) -> Option<usize> {
     let last = count.saturating_sub(1);
     let to = |to: usize| at.map_or(0, |_| to.min(last));
@@ -417,7 +423,7 @@ fn moved(at: Option<usize>, count: usize, key: KeyCode, page: usize) -> Option<u
 }
 
 impl State {
-    /// Messages that somebody should still read and that nobody has put away, emergencies first.
+    /// Broadcasts that are still unread by a recipient and are not hidden, emergencies first.
     pub(crate) fn open_messages(&self, now: Now) -> impl Iterator<Item = &AlertReport> {
         let is_shown = move |message: &&AlertReport| {
             self.is_open(message, now.wall) && !self.put_away.contains(&message.alert)

@@ -1,4 +1,4 @@
-//! Questions before something happens that others notice: what is asked, with its consequences, and what a `y` does.
+//! Confirmation dialogs: their text, and the action that `y` performs.
 
 use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::{
@@ -16,27 +16,27 @@ use crate::{
     talk::Deed,
 };
 
-/// Said when a message is for nobody.
-pub(super) const NOBODY: &str = "Not sent: whom you chose is not here any more. Tab chooses others.";
-/// People who are named one by one.
+/// The warning shown when all of a message's recipients have been discharged.
+pub(super) const NOBODY: &str = "Not sent: the recipients have left the ward. Press Tab to select others.";
+/// Maximum number of patients listed by name in a dialog.
 const NAMED: usize = 6;
 
-/// The answer to a question. Anything but `y` is a no, and leads back to what was there before; keys that scroll do not get here.
+/// Handles a key in a confirmation dialog: `y` confirms, and any other key cancels. Scroll keys are handled earlier.
 pub(super) fn decide(state: &mut State, question: Question, key: KeyEvent, now: Now) -> Act {
-    // Esc has asked this. As a no it would lead in a circle, and never to the ward.
+    // Esc opens the discard dialog, so a second Esc confirms it; otherwise repeated Esc would never reach the ward.
     let leaves = question == Question::Forget && key.code == KeyCode::Esc;
     if !is_letter(key, 'y') && !leaves {
         let said = match question {
-            // A typing error may be why.
+            // The user may have cancelled to correct a typo.
             Question::Send(_) | Question::Talk { deed: Deed::Write { .. }, .. } => {
                 "Not sent. Change the text, or Esc to leave."
             }
-            Question::Forget => "What you typed is still here.",
-            Question::CallOff { .. } => "The message stays as it is.",
-            Question::PutAway { .. } => "It stays on the ward.",
-            Question::TakeBack { .. } => "The code still works.",
-            Question::DisconnectAll => "Everybody stays connected.",
-            Question::Stop => "Monitoring goes on.",
+            Question::Forget => "Your input was kept.",
+            Question::CallOff { .. } => "The message was not cancelled.",
+            Question::PutAway { .. } => "The message was not hidden.",
+            Question::TakeBack { .. } => "The pairing code is still valid.",
+            Question::DisconnectAll => "All patient apps stay connected.",
+            Question::Stop => "Monitoring continues.",
             _ => "Nothing was changed.",
         };
         return hint(state, said, now);
@@ -49,11 +49,11 @@ pub(super) fn decide(state: &mut State, question: Question, key: KeyEvent, now: 
         }
         Question::PutAway { message } => {
             state.put_away.insert(message);
-            return hint(state, "Put away, and still under l.", now);
+            return hint(state, "Message hidden; press l to find it.", now);
         }
         Question::Again { person } => Ask::call(op::Admit { patient: None, person }),
         Question::Send(mut draft) => {
-            // Somebody who has left would stop it for all.
+            // Drop discharged recipients, or the gateway would reject the whole broadcast.
             let here: Vec<String> = state.meant(&draft).iter().map(|patient| patient.id.clone()).collect();
             if here.is_empty() {
                 return warn(state, NOBODY, now);
@@ -74,12 +74,12 @@ pub(super) fn decide(state: &mut State, question: Question, key: KeyEvent, now: 
         Question::TakeBack { code } => Ask::call(op::CancelOffer { code }),
         Question::Give { device, patient } => Ask::call(op::LegacyAssign { name: device, patient }),
         Question::TakeOff { device, patient } => {
-            // Another screen may have given it to somebody else meanwhile.
+            // Another console may have reassigned the device in the meantime.
             let worn = state
                 .wearables_of(&patient)
                 .find(|worn| worn.origin.is_some() && worn.name.as_ref() == Some(&device));
             let Some(device) = worn.map(|worn| worn.id.clone()) else {
-                return hint(state, "Nothing was changed: it is not theirs any more.", now);
+                return hint(state, "Nothing was changed: this patient no longer has the device.", now);
             };
             Ask::call(op::Revoke { kind: "wearable".into(), name: device, lost: false })
         }
@@ -95,18 +95,18 @@ pub(super) fn decide(state: &mut State, question: Question, key: KeyEvent, now: 
     asked(state, ask, now)
 }
 
-/// For whom a message is and what is done, if it goes into a conversation.
+/// The recipient and conversation action for a draft that is a private message to one patient.
 fn confidential(draft: &Draft) -> Option<(String, Deed)> {
     let deed = Deed::Write { text: draft.text.clone(), file: None, reader: None };
     Some((draft.only_reader()?.to_owned(), deed))
 }
 
-/// What those are told who got a message that is called off.
+/// The notice sent to the recipients of a cancelled broadcast.
 fn told(state: &State, message: &str) -> String {
     text::called_off(state.message(message).map_or("", |report| &report.text))
 }
 
-/// What is asked, and what one should know before.
+/// A confirmation dialog's title, and the lines that explain the consequences.
 pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, Vec<String>) {
     let connected = state.patients.iter().filter(|patient| patient.connected).count();
     let one = |said: &str| vec![said.to_owned()];
@@ -115,8 +115,8 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
         Question::Talk { patient, deed } => talk::wording(patient, deed, state),
         Question::CallOff { message } => {
             let text = state.message(message).map_or_else(String::new, |report| state.title(report));
-            let told = format!("Whoever got it reads: {}", told(state, message));
-            ("Call this off? y/N".into(), vec![text, String::new(), told])
+            let told = format!("Its recipients will see: {}", told(state, message));
+            ("Cancel this message? y/N".into(), vec![text, String::new(), told])
         }
         Question::PutAway { message } => {
             let report = state.message(message);
@@ -125,24 +125,24 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
                 let unread: Vec<&PatientView> =
                     state.unread(report, now.wall).map(|(patient, _)| patient).collect();
                 let who = named(&unread, |patient| placed(state, patient));
-                vec![state.title(report), String::new(), progress, format!("Not yet: {who}")]
+                vec![state.title(report), String::new(), progress, format!("Not read by: {who}")]
             });
-            ("Not everybody has read this EMERGENCY. Put it away? y/N".into(), lines)
+            ("Some patients have not read this EMERGENCY. Hide it? y/N".into(), lines)
         }
         Question::Forget => (
-            "Throw away what you typed? y/N".into(),
-            one("Esc once more throws it away, too. Any other key goes back to it."),
+            "Discard what you typed? y/N".into(),
+            one("Esc also discards your input. Any other key returns to editing."),
         ),
         Question::Again { person } => {
             let [name, room] = [&person.name, &person.room].map(|text| text.as_deref().unwrap_or_default());
             let room = if room.is_empty() { "without a room".into() } else { format!("in room {room}") };
-            let said = "There is one already. For a device or computer of theirs press n, then c.";
+            let said = "This patient may already be admitted. To pair their device or app, press n, then c.";
             (format!("Admit a second {name} {room}? y/N"), one(said))
         }
         Question::Replace { patient } => (
-            format!("Another computer for {}? y/N", state.names.get(patient)),
+            format!("Replace the patient app of {}? y/N", state.names.get(patient)),
             one(
-                "There is one already. When the new one is connected, the old one gets no messages any more.",
+                "An app is already paired. It stops receiving messages when the new one connects.",
             ),
         ),
         Question::Discharge { patient } => {
@@ -155,37 +155,37 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
         Question::Standby { patient, until } => {
             let (name, until) = (state.names.get(patient), time::ahead(*until, now.wall));
             let lines = [
-                "Nobody is called to them until then, not even if the heart stops.",
-                "Their own screen does not say so: tell them.",
+                "Until then, vital signs raise no alarms, not even asystole.",
+                "The patient app does not show standby, so inform the patient.",
             ];
             (format!("No alarms for {name} until {until}? y/N"), with_alarm(state, patient, now, &lines))
         }
         Question::WithdrawObservation { patient, said, .. } => (
             format!("Withdraw the last observation of {}? y/N", state.names.get(patient)),
-            vec![said.clone(), "It counts no more, and stays in the record as a mistake.".into()],
+            vec![said.clone(), "The observation no longer counts, and stays in the record as entered in error.".into()],
         ),
         Question::Watch { patient } => (
-            format!("Watch over {} again? y/N", state.names.get(patient)),
-            one("The standby ends now; what is missing is shown again."),
+            format!("Resume monitoring {}? y/N", state.names.get(patient)),
+            one("Standby ends now, and missing data is reported again."),
         ),
         Question::TakeBack { code } => (
-            format!("Take the code {code} back? y/N"),
-            one("Whoever is typing it now cannot connect with it."),
+            format!("Cancel pairing code {code}? y/N"),
+            one("The code stops working at once, even if it is being entered."),
         ),
         Question::Give { device, patient } => {
             let whom = state.patient(patient).map_or_else(|| patient.clone(), |bed| placed(state, bed));
-            let said = "It watches only the temperature, and sends over an insecure link.";
-            (format!("Give {device} to {whom}? y/N"), one(said))
+            let said = "This device monitors only temperature, over an insecure link.";
+            (format!("Assign {device} to {whom}? y/N"), one(said))
         }
         Question::TakeOff { device, patient } => (
-            format!("Take {device} from {}? y/N", state.names.get(patient)),
-            with_alarm(state, patient, now, &["What it sends is no longer watched or kept."]),
+            format!("Unassign {device} from {}? y/N", state.names.get(patient)),
+            with_alarm(state, patient, now, &["The device's data will no longer be monitored or stored."]),
         ),
         Question::DisconnectAll => (
-            format!("Disconnect the computers of {}? y/N", text::patients(connected)),
+            format!("Disconnect the apps of {}? y/N", text::patients(connected)),
             vec![
-                "They get NO messages and NO emergencies until somebody there presses r.".into(),
-                "Devices go on sending.".into(),
+                "Patients get NO messages and NO emergencies until they press r in their app.".into(),
+                "Devices continue to send data.".into(),
             ],
         ),
         Question::Stop => {
@@ -196,19 +196,19 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
                 0 => "Stop the gateway? y/N".into(),
                 count => format!("Stop monitoring {}? y/N", text::patients(count)),
             };
-            let said = "Without the gateway nobody is watched over, from no screen, and no message is sent. Devices keep \
-                        what they measure until it is started again. To leave this screen alone, press q.";
+            let said = "While the gateway is stopped, no patient is monitored and no message is sent. Devices store \
+                        their readings until it restarts. To close only this console, press q.";
             let alarms = match state.calls.urgent().count() {
                 0 => None,
-                1 => Some("There is an ALARM at this moment.".to_owned()),
-                count => Some(format!("There are {count} ALARMS at this moment.")),
+                1 => Some("There is an active ALARM.".to_owned()),
+                count => Some(format!("There are {count} active ALARMS.")),
             };
             (what, alarms.into_iter().chain(one(said)).collect())
         }
     }
 }
 
-/// What one should know before a patient is watched over no more, first of all that there is an alarm.
+/// Prepends warnings about the patient's active alarms to the text of a dialog that ends monitoring.
 fn with_alarm(state: &State, patient: &str, now: Now, lines: &[&str]) -> Vec<String> {
     let bed = state.patient(patient).map(|patient| state.bed(patient, now));
     bed.iter()
@@ -217,15 +217,15 @@ fn with_alarm(state: &State, patient: &str, now: Now, lines: &[&str]) -> Vec<Str
         .collect()
 }
 
-/// So many names make a title.
+/// Maximum number of recipients named in a dialog title.
 const FEW: usize = 3;
 
-/// For whom a message is, by name where they are few.
+/// Describes a draft's recipients: by name if there are few, otherwise by count.
 pub(crate) fn whom(draft: &Draft, state: &State) -> String {
     let meant = state.meant(draft);
     let names: Vec<&str> = meant.iter().map(|patient| state.names.get(&patient.id)).collect();
     match names.as_slice() {
-        [] => "nobody".into(),
+        [] => "no recipients".into(),
         [one] => (*one).to_owned(),
         all if draft.to.is_none() => format!("all {}", text::patients(all.len())),
         [first @ .., last] if first.len() < FEW => format!("{} and {last}", first.join(", ")),
@@ -233,11 +233,12 @@ pub(crate) fn whom(draft: &Draft, state: &State) -> String {
     }
 }
 
-/// How many get it, who does not now and why, and whether it fits their screens.
+/// The send confirmation: how many patients receive the message now, who does not and why, and whether it fits their
+/// screens.
 fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     let meant = state.meant(draft);
     if meant.is_empty() {
-        return ("There is nobody left to send this to".into(), vec![NOBODY.into()]);
+        return ("All recipients have left the ward".into(), vec![NOBODY.into()]);
     }
     if let Some((patient, deed)) = confidential(draft) {
         return talk::wording(&patient, &deed, state);
@@ -251,9 +252,9 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     }
     let (now_there, absent): (Vec<_>, Vec<_>) = meant.iter().copied().partition(|patient| patient.connected);
     lines.push(match (now_there.len(), meant.len()) {
-        (0, _) => "NOBODY gets it now.".into(),
-        (1, 1) => "It arrives now.".into(),
-        (there, all) if there == all => "Everybody gets it now.".into(),
+        (0, _) => "NO PATIENT can receive it now.".into(),
+        (1, 1) => "It will be delivered immediately.".into(),
+        (there, all) if there == all => "All recipients get it now.".into(),
         (1, all) => format!("1 of {all} gets it now."),
         (there, all) => format!("{there} of {all} get it now."),
     });
@@ -265,16 +266,16 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
         };
         let life = if draft.is_emergency { "24 h" } else { "7 days" };
         let off = named(&off, since);
-        lines.push(format!("Computer off, so they get it when it is on again within {life}: {off}"));
+        lines.push(format!("App offline; delivered if it reconnects within {life}: {off}"));
     }
     if !without.is_empty() {
         let without = named(&without, |patient| placed(state, patient));
-        lines.push(format!("No computer, so tell them yourself: {without}"));
+        lines.push(format!("No patient app, so inform them yourself: {without}"));
     }
     let gone = draft.to.iter().flatten().filter(|id| !state.names.is_here(id));
     let gone: Vec<&str> = gone.map(|id| state.names.get(id)).collect();
     if !gone.is_empty() {
-        lines.push(format!("Not here any more, so they are left out: {}", gone.join(", ")));
+        lines.push(format!("No longer on the ward, so left out: {}", gone.join(", ")));
     }
     if text::is_longer_than_a_screen(&draft.text) {
         lines.push(
@@ -282,12 +283,12 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
                 .into(),
         );
     }
-    // Last, so that a long one hides nothing.
+    // The message text comes last, so that a long one cannot push the warnings off the screen.
     lines.extend([String::new(), text::quoted(&draft.text)]);
     (format!("Send {what} to {whom}? y/N"), lines)
 }
 
-/// A name with where to go.
+/// A patient's name and room, such as `Anna Berg (room 12)`.
 pub(crate) fn placed(state: &State, patient: &PatientView) -> String {
     let name = state.names.get(&patient.id);
     names::room(patient).map_or_else(|| name.to_owned(), |room| format!("{name} ({room})"))

@@ -1,4 +1,4 @@
-//! The steps that lead to a wish: choosing by letters, choosing patients, and typing.
+//! Key handling for menus, patient pickers, forms and text prompts.
 
 use alarms::Condition;
 use crossterm::event::{KeyCode, KeyEvent};
@@ -26,10 +26,10 @@ use crate::{
     state::State,
 };
 
-/// Characters of a code with its dashes.
+/// Length of a pairing code, including its dashes.
 const CODE: usize = 11;
 
-/// A key while a step is taken. What stays is put back.
+/// Handles a key in a menu, picker, form or prompt. The caller has popped `step`; it is pushed back if it stays open.
 pub(super) fn within(state: &mut State, mut step: Screen, key: KeyEvent, now: Now) -> Act {
     if key.code == KeyCode::Esc {
         let is_typed = match &step {
@@ -65,7 +65,7 @@ pub(super) fn within(state: &mut State, mut step: Screen, key: KeyEvent, now: No
                 state.say(Tone::Plain, "Type what patients will read, or Esc to leave.", now);
             } else if key.code != KeyCode::Enter && !field.press(key) && matches!(key.code, KeyCode::Char(_))
             {
-                state.say(Tone::Warning, "The text is as long as it can be.", now);
+                state.say(Tone::Warning, "The text has reached its maximum length.", now);
             }
             field.text().clone_into(&mut draft.text);
             let question = is_done.then(|| Screen::ask(Question::Send(draft.clone())));
@@ -78,8 +78,8 @@ pub(super) fn within(state: &mut State, mut step: Screen, key: KeyEvent, now: No
                 return show(state, [Screen::Until { patient, field }, Screen::ask(question)]);
             }
             let advice = match field.text().parse::<u32>() {
-                Ok(n) => format!("{n} may be a time or how long: type 14:30, or {n} h, or {n} min."),
-                Err(_) => "Type a time such as 14:30, or how long: 2 h, 30 min.".into(),
+                Ok(n) => format!("{n} could be a time or a duration: type 14:30, {n} h or {n} min."),
+                Err(_) => "Type a time such as 14:30, or a duration: 2 h, 30 min.".into(),
             };
             state.say(Tone::Plain, advice, now);
             show(state, [Screen::Until { patient, field }])
@@ -95,11 +95,11 @@ pub(super) fn within(state: &mut State, mut step: Screen, key: KeyEvent, now: No
     }
 }
 
-/// What can be chosen in a menu: its letter, and what it means.
+/// A menu's entries, each as its key and label.
 pub(crate) fn choices(menu: &Menu, state: &State) -> Vec<(char, String)> {
     match menu {
         Menu::Whom => {
-            let said = |patient: &PatientView| format!("{}, the chosen bed", state.names.get(&patient.id));
+            let said = |patient: &PatientView| format!("{}, the selected bed", state.names.get(&patient.id));
             let chosen = state.chosen().map(|patient| ('c', said(patient)));
             let all = ('a', format!("all {}", text::patients(state.patients.len())));
             [Some(all), chosen, Some(('s', "several, from a list".into()))].into_iter().flatten().collect()
@@ -109,15 +109,15 @@ pub(crate) fn choices(menu: &Menu, state: &State) -> Vec<(char, String)> {
             let open = state
                 .offered
                 .last()
-                .map(|offered| ('o', format!("show the open code {}", offered.offer.code)));
-            let new = [('p', "a new patient"), ('c', "a computer or device for a patient who is here")];
+                .map(|offered| ('o', format!("show the pairing code {}", offered.offer.code)));
+            let new = [('p', "a new patient"), ('c', "an app or device for an admitted patient")];
             let old =
-                state.nobodys().first().map(|_| ('g', "an old device that sends, and is nobody's".into()));
+                state.nobodys().first().map(|_| ('g', "an unassigned legacy device".into()));
             new.into_iter().map(|(key, said)| (key, said.to_owned())).chain(old).chain(open).collect()
         }
         Menu::Connect { .. } => vec![
-            ('c', "their computer: it shows messages and says when they are read".into()),
-            ('d', "a device that is worn: it sends heart rate, oxygen, temperature".into()),
+            ('c', "the patient app: shows messages and sends read receipts".into()),
+            ('d', "a wearable device: sends heart rate, SpO2 and temperature".into()),
         ],
     }
 }
@@ -130,7 +130,7 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
         state.screens.push(Screen::Menu(menu));
         return hint(state, format!("Press {}, or Esc to go back.", letters.join(" or ")), now);
     }
-    // Esc leads back here from all but what is done at once.
+    // Keep the menu on the stack, so that Esc returns to it from the next step.
     state.screens.push(Screen::Menu(menu.clone()));
     match (menu, letter) {
         (Menu::Talk, _) => {
@@ -148,7 +148,7 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
             }
         }
         (Menu::New, _) if state.patients.is_empty() => {
-            state.say(Tone::Plain, "There is no patient here: press p to admit one.", now);
+            state.say(Tone::Plain, "There are no patients: press p to admit one.", now);
         }
         (Menu::New, _) => state.screens.push(pick(state, Purpose::Connect)),
         (Menu::Connect { patient }, 'c') => {
@@ -157,7 +157,7 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
             }
             return asked(state, Ask::pair("patient", patient, false, None), now);
         }
-        // No choice by letters comes between: who sees a code on the device types it at once.
+        // Go straight to the code field: a user who sees a code on the device starts typing it at once.
         (Menu::Connect { patient }, _) => {
             state.screens.push(Screen::Code { patient, field: Field::new(CODE) });
         }
@@ -165,7 +165,7 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
     Act::Nothing
 }
 
-/// Goes back to the text that is being written, which is for these now.
+/// Sets the draft's recipients and returns to the message editor.
 fn address(state: &mut State, whom: Option<Vec<String>>) {
     while let Some(screen) = state.screens.last_mut() {
         if let Screen::Write { draft, .. } = screen {
@@ -176,13 +176,13 @@ fn address(state: &mut State, whom: Option<Vec<String>>) {
     }
 }
 
-/// A list of patients to choose from; it begins at the one that is open or chosen.
+/// Builds a patient picker with the opened or selected patient preselected.
 pub(super) fn pick(state: &State, purpose: Purpose) -> Screen {
     let chosen = state.chosen().or_else(|| state.patients.first()).map(|patient| patient.id.clone());
     Screen::pick(purpose, chosen)
 }
 
-/// Patients whose name, room or id has all these words in it, whatever their case.
+/// Patients whose name, room or id contains all the search words, ignoring case.
 pub(crate) fn matching<'a>(state: &'a State, words: &str) -> Vec<&'a PatientView> {
     let words: Vec<String> = words.split_whitespace().map(str::to_lowercase).collect();
     let is_it = |patient: &&PatientView| {
@@ -212,17 +212,17 @@ fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act
             return Act::Nothing;
         }
         (KeyCode::Enter, Purpose::Write, _) => {
-            state.say(Tone::Plain, "Space marks whom you mean; then Enter.", now);
+            state.say(Tone::Plain, "Mark recipients with Space, then press Enter.", now);
         }
         (KeyCode::Enter, _, None) if found.is_empty() => {
-            state.say(Tone::Plain, "Nobody here has this name, room or id.", now);
+            state.say(Tone::Plain, "No patient matches this name, room or id.", now);
         }
         (KeyCode::Enter, Purpose::Give { .. }, None) => {
-            state.say(Tone::Plain, "Type the name of who wears it, or choose with Up and Down.", now);
+            state.say(Tone::Plain, "Type the wearer's name, or select with Up and Down.", now);
         }
         (KeyCode::Enter, _, None) => {
             picker.chosen = found.first().cloned();
-            state.say(Tone::Plain, "Whom you chose is not here any more; choose again.", now);
+            state.say(Tone::Plain, "The selected patient has left the ward; select again.", now);
         }
         (KeyCode::Char(' '), Purpose::Write, Some(patient)) => {
             if !picker.marked.remove(&patient) {
@@ -242,7 +242,7 @@ fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act
     show(state, [Screen::Pick(picker)])
 }
 
-/// What the clinic knows of a patient, to be changed.
+/// Builds the form for editing a patient's details.
 pub(super) fn edit(state: &State, patient: &str) -> Screen {
     let person = state.people.iter().find(|person| person.id == patient);
     let details = person.map(|person| Details {
@@ -253,7 +253,7 @@ pub(super) fn edit(state: &State, patient: &str) -> Screen {
         notes: person.notes.clone(),
     });
     let bed = state.patient(patient);
-    // Without what the clinic knows, name and room are on the ward's screen.
+    // If the patient's record is not loaded, use the name and room from the ward snapshot.
     let details = details.unwrap_or_else(|| Details {
         name: bed.and_then(|bed| bed.name.clone()),
         room: bed.and_then(|bed| bed.room.clone()),
@@ -262,8 +262,8 @@ pub(super) fn edit(state: &State, patient: &str) -> Screen {
     Screen::Form(form(About::Patient(patient.to_owned()), details))
 }
 
-/// What somebody observes at a bed; of what devices measure only what they do not say now, unless a bad value that somebody
-/// observed stands: only another observation ends that.
+/// Builds the observations form. Signs that a device is measuring are omitted, unless an abnormal manual value is in
+/// effect, which only a new observation can clear.
 pub(super) fn observe(state: &State, patient: &str, now: Now) -> Screen {
     let bed = state.patient(patient).map(|patient| state.bed(patient, now));
     let is_by_hand = |bed: &PatientView| {
@@ -281,18 +281,18 @@ pub(super) fn observe(state: &State, patient: &str, now: Now) -> Screen {
     Screen::Form(Form { about: About::Observed(patient.to_owned()), lines: lines.collect(), at: 0 })
 }
 
-/// The lines in which observations are typed, in the order of `observed::typed`.
+/// The labels of the observations form, in the order that `observed::typed` expects.
 const OBSERVED: [&str; 7] = [
     "Blood pressure (120/80)",
-    "Awake (A, C, V, P, U)",
+    "Consciousness (ACVPU)",
     "On oxygen (yes, no)",
     "Temperature",
-    "Breaths in a minute",
+    "Respiratory rate /min",
     "SpO2 %",
-    "Pulse in a minute",
+    "Pulse /min",
 ];
 
-/// A new patient is entered in three lines; the rest can wait.
+/// Builds the patient details form. Admission asks only for name, room and phone.
 fn form(about: About, Details { name, room, phone, born, notes }: Details) -> Form {
     let line = |label, limit, was: Option<String>| {
         let was = was.unwrap_or_default();
@@ -308,7 +308,7 @@ fn form(about: About, Details { name, room, phone, born, notes }: Details) -> Fo
 fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
     let last = form.lines.len().saturating_sub(1);
     match key.code {
-        // A mistake is said in its line, not after the last.
+        // Report an invalid value as soon as its field is entered.
         KeyCode::Enter
             if matches!(form.about, About::Observed(_))
                 && (form.at == last || form.lines.get(form.at).is_some_and(is_wrong)) =>
@@ -316,7 +316,7 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
             return observed(state, form, now);
         }
         KeyCode::Enter if form.at == last => {
-            // What was not touched stays as it is, also if somebody else has changed it since.
+            // Send only the edited fields, so that concurrent changes to the others are preserved.
             let mut typed = form.lines.iter().map(|line| {
                 let text = line.field.text();
                 (text != line.was).then(|| text.to_owned())
@@ -354,14 +354,14 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
     show(state, [Screen::Form(form)])
 }
 
-/// Whether a line of an observation cannot be understood, or be true.
+/// Whether an observation field holds a malformed or impossible value.
 fn is_wrong(line: &Line) -> bool {
     let text = line.field.text();
     let alone = OBSERVED.map(|label| if label == line.label { text.to_owned() } else { String::new() });
     !text.is_empty() && observed::typed(&alone).is_err()
 }
 
-/// What was typed goes to the gateway if it can be understood.
+/// Validates the observations form, and submits it if it is valid.
 fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
     let About::Observed(patient) = form.about.clone() else { return Act::Nothing };
     let text = |label: &str| {
@@ -369,11 +369,11 @@ fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
         line.map_or_else(String::new, |line| line.field.text().to_owned())
     };
     let typed = OBSERVED.map(text);
-    // The cursor goes where the fault is.
+    // Move the cursor to the first invalid field.
     form.at = form.lines.iter().position(is_wrong).unwrap_or(form.at);
     state.screens.push(Screen::Form(form));
     if typed.iter().all(String::is_empty) {
-        return hint(state, "Type what you observed, or Esc to leave; what you did not stays empty.", now);
+        return hint(state, "Enter at least one observation, or press Esc to leave.", now);
     }
     match observed::typed(&typed) {
         Ok(observation) => asked(state, Ask::call(op::Observe { patient, observation }), now),
@@ -402,7 +402,7 @@ fn type_code(state: &mut State, patient: String, mut field: Field, key: KeyEvent
                 return asked(state, ask, now);
             }
             Err(error) => {
-                let what = if error == InvalidCode::Other { "This is no code: " } else { "" };
+                let what = if error == InvalidCode::Other { "Invalid pairing code: " } else { "" };
                 state.say(Tone::Plain, format!("{what}{error}."), now);
             }
         },

@@ -1,4 +1,4 @@
-//! Keys in a conversation. Letters are text there; all else, alarms too, is behind Tab.
+//! Key handling in a conversation. Letters enter text, so all actions, including alarm responses, are in the Tab menu.
 
 use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::{text, text::Tone, view::MessageView};
@@ -14,15 +14,15 @@ use crate::{
     talk::{Deed, Prompt, Talk},
 };
 
-/// Opens the conversation of the chosen bed.
+/// Opens the conversation with the selected patient.
 pub(super) fn open(state: &mut State, now: Now) -> Act {
     let Some(patient) = state.chosen().map(|patient| patient.id.clone()) else {
-        return hint(state, "Nobody is chosen: Esc goes back to the ward.", now);
+        return hint(state, "No patient is selected: Esc goes back to the ward.", now);
     };
     asked(state, Ask::Talk { patient, deed: Deed::Open { at: now.mono, reason: None } }, now)
 }
 
-/// What the screen does as a wish goes out.
+/// Updates the screen when a conversation request is submitted: opens the conversation, or clears the sent draft.
 pub(super) fn begin(state: &mut State, ask: &Ask) {
     let Ask::Talk { patient, deed } = ask else { return };
     if let Deed::Open { .. } = deed {
@@ -34,7 +34,7 @@ pub(super) fn begin(state: &mut State, ask: &Ask) {
     }
 }
 
-/// A key in it.
+/// Handles a key in an open conversation.
 pub(super) fn within(state: &mut State, mut talk: Box<Talk>, key: KeyEvent, now: Now) -> Act {
     let is_typed = !talk.field.text().is_empty() || talk.file.is_some();
     match key.code {
@@ -47,7 +47,7 @@ pub(super) fn within(state: &mut State, mut talk: Box<Talk>, key: KeyEvent, now:
         _ => {}
     }
     if !talk.field.press(key) && matches!(key.code, KeyCode::Char(_)) && key.modifiers.is_empty() {
-        state.say(Tone::Warning, "The text is as long as it can be.", now);
+        state.say(Tone::Warning, "The text has reached its maximum length.", now);
     }
     let (patient, is_given) = (talk.patient.clone(), talk.shown.is_some());
     state.screens.push(Screen::Talk(talk));
@@ -58,7 +58,7 @@ pub(super) fn within(state: &mut State, mut talk: Box<Talk>, key: KeyEvent, now:
         KeyCode::Enter if is_typed => {
             show(state, state.writing().map(|deed| Screen::ask(Question::Talk { patient, deed })))
         }
-        KeyCode::Enter => hint(state, "Type a message; Tab shows what else can be done.", now),
+        KeyCode::Enter => hint(state, "Type a message, or press Tab for other actions.", now),
         _ => Act::Nothing,
     }
 }
@@ -67,18 +67,18 @@ fn has_file(message: &MessageView) -> bool {
     message.attachment.as_ref().is_some_and(said::is_here)
 }
 
-/// What can be done now, alarms first.
+/// The available entries of the conversation menu, alarm actions first.
 pub(super) fn choices(state: &State) -> Vec<(char, String)> {
     let Some(talk) = state.talk() else { return Vec::new() };
     let calls = state.in_line().is_some_and(|alarm| alarm.owner.is_none());
     let all = [
-        ('a', "take the ALARM", calls),
-        ('r', "pass the alarm on", calls),
-        ('s', "silence, or sound again", calls),
+        ('a', "accept the ALARM", calls),
+        ('r', "escalate the alarm", calls),
+        ('s', "silence or unsilence alarms", calls),
         ('f', "attach a file", talk.shown.is_some()),
-        ('v', "save the file of a message", talk.messages().iter().any(has_file)),
-        ('x', "withdraw a message of yours", talk.messages().iter().any(|message| talk.is_own(message))),
-        ('n', "what they wrote needs no answer", talk.waits()),
+        ('v', "save an attachment", talk.messages().iter().any(has_file)),
+        ('x', "withdraw one of your messages", talk.messages().iter().any(|message| talk.is_own(message))),
+        ('n', "mark as needing no answer", talk.waits()),
         ('e', "EMERGENCY to all; it closes the conversation", true),
     ];
     all.into_iter()
@@ -87,7 +87,7 @@ pub(super) fn choices(state: &State) -> Vec<(char, String)> {
         .collect()
 }
 
-/// One of these is chosen.
+/// Runs the conversation menu entry for `letter`.
 pub(super) fn decide(state: &mut State, letter: char, now: Now) -> Act {
     let Some(talk) = state.talk() else { return Act::Nothing };
     let newest = |is_it: &dyn Fn(&MessageView) -> bool| {
@@ -128,11 +128,11 @@ pub(super) fn prompted(state: &mut State, patient: String, what: Prompt, field: 
             Ok(ask(Deed::Withdraw(message.number)))
         }
         (Prompt::Reason, reason @ Some(_), _) => Ok(ask(Deed::Open { at: now.mono, reason })),
-        (Prompt::Save, ..) => Err("No message of this number is shown with a file."),
-        (Prompt::Withdraw, ..) => Err("No message of yours is shown with this number."),
-        (Prompt::SaveAs(_) | Prompt::Reason, None, _) => Err("Type it, or Esc to leave."),
+        (Prompt::Save, ..) => Err("No displayed message with this number has an attachment."),
+        (Prompt::Withdraw, ..) => Err("None of your displayed messages has this number."),
+        (Prompt::SaveAs(_) | Prompt::Reason, None, _) => Err("This field is required; press Esc to leave."),
     };
-    // A reason that the gateway refuses comes back.
+    // Keep the emergency access prompt, so that its text is restored if the gateway rejects the reason.
     if next.is_err() || what == Prompt::Reason {
         state.screens.push(Screen::Prompt { patient, what, field });
     }
@@ -142,19 +142,19 @@ pub(super) fn prompted(state: &mut State, patient: String, what: Prompt, field: 
     }
 }
 
-/// What is asked before it is done, and what one should know.
+/// The title and explanation of the dialog that confirms a conversation action.
 pub(super) fn wording(patient: &str, deed: &Deed, state: &State) -> (String, Vec<String>) {
     let name = state.names.get(patient);
     match deed {
         Deed::Write { text, file, .. } => {
-            let mut lines = vec![format!("It is confidential; {}.", said::computer(state.computer(patient)))];
-            lines.extend(file.iter().map(|file| format!("With the file {file}")));
+            let mut lines = vec![format!("This message is confidential; {}.", said::computer(state.computer(patient)))];
+            lines.extend(file.iter().map(|file| format!("Attachment: {file}")));
             lines.extend([String::new(), text::quoted(text)].into_iter().filter(|_| !text.is_empty()));
             (format!("Send this message to {name}? y/N"), lines)
         }
         Deed::Withdraw(number) => {
             let message = state.talk().and_then(|talk| talk.message(*number));
-            let known = "They may have read it, and see that there was one.".to_owned();
+            let known = "The patient may have read it already, and will see that it was withdrawn.".to_owned();
             let body = message.into_iter().flat_map(|message| said::body(message, usize::MAX));
             (
                 format!("Withdraw message {number}? y/N"),
@@ -162,13 +162,13 @@ pub(super) fn wording(patient: &str, deed: &Deed, state: &State) -> (String, Vec
             )
         }
         Deed::Open { reason, .. } => {
-            let told = "You have it for an hour. The patient and the journal are told who, and why:".into();
+            let told = "Access lasts one hour. Your name and reason are logged and shown to the patient:".into();
             let reason = text::quoted(reason.as_deref().unwrap_or_default());
             (format!("Take EMERGENCY ACCESS to {name}? y/N"), vec![told, reason])
         }
         _ => (
-            format!("What {name} wrote needs no answer? y/N"),
-            vec!["Then it waits no more, and becomes no alarm.".into()],
+            format!("Mark the messages from {name} as needing no answer? y/N"),
+            vec!["They will no longer count as unanswered or raise an alarm.".into()],
         ),
     }
 }

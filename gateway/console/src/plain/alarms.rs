@@ -1,4 +1,4 @@
-//! Announces alarms as they begin, call again and end.
+//! Announces alarms in plain mode when they start, need accepting again, or end.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,7 +12,7 @@ struct Announced {
     text: String,
     since: Monotonic,
     is_accepted: bool,
-    /// It is late or interrupted, so its end is no recovery.
+    /// Whether the alarm was reported late or interrupted, so that its end does not mean the patient has recovered.
     has_latch: bool,
 }
 
@@ -21,7 +21,7 @@ struct Announced {
 pub(super) struct Announcer(BTreeMap<u64, Announced>);
 
 impl Announcer {
-    /// The sentences for what has changed since the last call.
+    /// Returns the announcements for alarms that have changed since the last call.
     pub(super) fn news(&mut self, state: &State, now: Monotonic) -> Vec<String> {
         let (mut before, mut calls) = (std::mem::take(&mut self.0), Vec::new());
         for alarm in &state.calls.list.alarms {
@@ -37,21 +37,21 @@ impl Announcer {
                 calls.push(match alarm.priority {
                     Priority::High => format!("HIGH ALARM: {text}"),
                     Priority::Medium => format!("MEDIUM ALARM: {text}"),
-                    Priority::Low => format!("LOOK: {text}"),
+                    Priority::Low => format!("LOW ALARM: {text}"),
                 });
                 text
             });
             self.0.insert(alarm.alarm, Announced { text, since, is_accepted, has_latch });
         }
         let ends = before.into_iter().map(|(number, Announced { text, since, has_latch, .. })| {
-            // An accepted alarm is closed at once, so only the log has its interruption.
+            // An accepted alarm closes as soon as it is interrupted, so only the event log shows the interruption.
             let interrupts = |entry: &Entry| {
                 matches!(entry.what, JournalEvent::Alarm { alarm, step: Step::Interrupted { .. } | Step::Dismissed {}, .. } if alarm == number)
             };
             if has_latch || state.log.newest_first().any(interrupts) {
-                format!("CLOSED, the cause may last: {text}")
+                format!("CLOSED, the condition may persist: {text}")
             } else {
-                format!("OVER after {}: {text}", Readable(now.since(since)))
+                format!("RESOLVED after {}: {text}", Readable(now.since(since)))
             }
         });
         ends.chain(calls).collect()
@@ -70,7 +70,7 @@ mod tests {
     use crate::fixtures::ward;
 
     #[test]
-    fn each_call_of_each_alarm_is_announced_once() {
+    fn each_alarm_and_reminder_is_announced_once() {
         let (mut state, mut announcer) = (ward(), Announcer::default());
         let mut news = |alarms: &[&AlarmView]| -> Vec<String> {
             state.calls.list.alarms = alarms.iter().copied().cloned().collect();

@@ -1,4 +1,5 @@
-//! A conversation in sentences: each message is said once, and a line is a message unless it is one letter that means something.
+//! Conversations in plain mode. Each message is printed once. An input line is a message, unless it is a single letter,
+//! which is a command.
 
 use crossterm::event::KeyCode;
 use gateway_model::{text, text::Tone};
@@ -13,7 +14,7 @@ use crate::{
     state::State,
 };
 
-/// What was not said yet of the open conversation; `is_first`: nothing was.
+/// Returns the open conversation's unprinted lines. `is_first` adds the heading and the key help.
 pub(super) fn news(state: &mut State, is_first: bool, now: Now) -> Vec<String> {
     let Some(patient) = state.talk().map(|talk| talk.patient.clone()) else { return Vec::new() };
     let name = state.names.get(&patient).to_owned();
@@ -40,13 +41,13 @@ pub(super) fn news(state: &mut State, is_first: bool, now: Now) -> Vec<String> {
 fn keys(state: &State) -> String {
     let shown = state.talk().and_then(|talk| talk.shown.as_ref()).filter(|shown| shown.before.is_some());
     let unread = shown.and_then(said::unread_before).map_or_else(String::new, |unread| format!(", {unread}"));
-    let earlier = shown.map(|_| ('b', format!("messages before these{unread}")));
+    let earlier = shown.map(|_| ('b', format!("earlier messages{unread}")));
     let all = choices(&Menu::Talk, state).into_iter().filter(|(key, _)| *key != 'e').chain(earlier);
     let all: Vec<String> = all.map(|(key, said)| format!("{key}: {said}")).collect();
     format!("Type a message, or one letter. {}; q: close the conversation.", all.join("; "))
 }
 
-/// Presses a key at the bed of the patient whom these words mean.
+/// Selects the one patient who matches `words`, and presses `key` for their bed.
 pub(super) fn at_bed(state: &mut State, key: char, words: &str, now: Now) -> Act {
     let mut found = matching(state, words);
     if let Some(exact) = found.iter().copied().find(|patient| patient.id.eq_ignore_ascii_case(words)) {
@@ -54,7 +55,7 @@ pub(super) fn at_bed(state: &mut State, key: char, words: &str, now: Now) -> Act
     }
     let [patient] = found.as_slice() else {
         let said = format!(
-            "That may be {}. Type {key} and the name or id of one: {key} P001",
+            "That matches {}. Type {key} and one patient's name or id: {key} P001",
             text::patients(found.len())
         );
         state.say(Tone::Plain, said, now);
@@ -64,7 +65,7 @@ pub(super) fn at_bed(state: &mut State, key: char, words: &str, now: Now) -> Act
     input::press(state, KeyCode::Char(key).into(), now)
 }
 
-/// What a line means in it.
+/// Handles a line of input in an open conversation.
 pub(super) fn take(state: &mut State, line: &str, now: Now) -> Act {
     let press = |state: &mut State, code: KeyCode| input::press(state, code.into(), now);
     state.desk.press(now.mono);
@@ -108,13 +109,13 @@ mod tests {
     };
 
     #[test]
-    fn a_conversation_is_said_once_and_a_line_is_sent_after_a_yes() {
+    fn plain_conversation_prints_once_and_confirms_sending() {
         let mut state = ward();
         assert_eq!(at_bed(&mut state, 'c', "p009", START), Act::Nothing);
         let Act::Ask(ask) = at_bed(&mut state, 'c', "p001", START) else { panic!("{:?}", state.screens) };
         give(&mut state, &ask, vec![written(5, None, "It hurts")]);
         let said = news(&mut state, true, START).join("\n");
-        assert!(said.contains("| It hurts") && said.contains("n: what they wrote"), "{said}");
+        assert!(said.contains("| It hurts") && said.contains("n: mark as needing no answer"), "{said}");
         assert!(news(&mut state, false, START).is_empty());
         assert_eq!(take(&mut state, "Come in", START), Act::Nothing);
         let sent = pressed(&mut state, "y");

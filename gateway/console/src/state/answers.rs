@@ -1,4 +1,4 @@
-//! What the gateway answers, taken in: lists, and what came of somebody's wishes.
+//! Applies the gateway's responses to the console's state.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -19,11 +19,12 @@ use crate::{
     talk::Talked,
 };
 
-/// Messages that are kept: more than anybody sends in a day.
+/// Maximum number of broadcasts held in memory; more than a ward sends in a day.
 const MESSAGES: usize = 800;
 
 impl State {
-    /// Takes the answer to something in; as [`Self::see`].
+    /// Completes a pending request and applies its result. Returns the number of broadcasts to reload, like
+    /// [`Self::see`].
     pub(crate) fn answered(&mut self, ask: &Ask, answer: Answer, now: Now) -> Option<usize> {
         let typed = self.wishes.end(ask);
         let is_done = !matches!(answer, Answer::Refused(_) | Answer::Unproven(_));
@@ -32,7 +33,8 @@ impl State {
             self.hear_in_talk(patient, deed, &answer, now);
         }
         match (&answer, typed, ask.name().map(str::to_owned).or(who)) {
-            // After a PIN it would be read, and shown to nobody.
+            // Do not prompt for a PIN for a background refresh: it would mark messages as read without displaying
+            // them.
             (Answer::Unproven(_), ..) if matches!(ask, Ask::Talk { deed, .. } if deed.is_by_itself()) => {
                 self.desk.leave();
             }
@@ -46,7 +48,7 @@ impl State {
         self.hear(answer, now)
     }
 
-    /// Opens what an answer leads to; if somebody is busy, it is only said.
+    /// Opens a follow-up screen or, if the user is busy, shows the notice `said` instead.
     fn lead_to(&mut self, screen: Screen, said: String, now: Now) {
         if self.is_busy() {
             self.say(Tone::Good, said, now);
@@ -56,13 +58,13 @@ impl State {
         }
     }
 
-    /// Says why the gateway did not do something; it knows patients by id, and people here by name.
+    /// Shows a gateway error, with patient ids replaced by names and times localised.
     fn refuse(&mut self, why: &str, now: Now) {
         let said = self.names.in_prose(&time::localised(why, now.wall));
         self.say(Tone::Warning, said, now);
     }
 
-    /// Nobody types it all again: what the gateway refused comes back, as soon as nothing else is typed.
+    /// Reopens a rejected request's form once the user is not busy, so that nothing has to be retyped.
     pub(super) fn give_back(&mut self, now: Now) {
         if !self.is_busy()
             && let Some((typed, why)) = self.refused.pop()
@@ -72,7 +74,7 @@ impl State {
         }
     }
 
-    /// Takes an answer in; as [`Self::see`].
+    /// Applies a response. Returns the number of broadcasts to reload, like [`Self::see`].
     pub(crate) fn hear(&mut self, answer: Answer, now: Now) -> Option<usize> {
         self.contact.any = now.mono;
         match answer {
@@ -92,16 +94,16 @@ impl State {
                 self.messages.retain(|message| message.alert != report.alert);
                 self.messages.insert(0, *report);
             }
-            Answer::Disconnected(0) => self.say(Tone::Plain, "No computer was connected.", now),
+            Answer::Disconnected(0) => self.say(Tone::Plain, "No patient app was connected.", now),
             Answer::Disconnected(count) => {
                 let said =
-                    format!("{count} disconnected. They get no messages until somebody there presses r.");
+                    format!("{count} disconnected. Patients get no messages until they press r in their app.");
                 self.say(Tone::Good, said, now);
             }
             Answer::Offered { offer, is_shown_here } => {
                 let left =
                     time::parsed(&offer.expires).map_or(Duration::ZERO, |expires| expires.since(now.wall));
-                let said = format!("The code {} is open; n, then o shows it.", offer.code);
+                let said = format!("Pairing code {} is ready; press n, then o to show it.", offer.code);
                 self.lead_to(Screen::Offered { code: offer.code.clone() }, said, now);
                 let expires = now.mono + left;
                 self.offered.push(Offered { offer, is_shown_here, since: now.mono, expires });
@@ -111,10 +113,10 @@ impl State {
                 self.say(Tone::Plain, format!("The code {code} no longer works."), now);
             }
             Answer::Given { device, patient } => {
-                let said = format!("{} wears {device} now.", self.names.get(&patient));
+                let said = format!("{} is now assigned {device}.", self.names.get(&patient));
                 self.say(Tone::Good, said, now);
             }
-            Answer::TakenOff => self.say(Tone::Good, "The device is nobody's now.", now),
+            Answer::TakenOff => self.say(Tone::Good, "The device is now unassigned.", now),
             Answer::Admitted(person) => {
                 let name = person.name.clone().unwrap_or_else(|| person.id.clone());
                 let said = format!("{name} is admitted as {}.", person.id);
@@ -132,7 +134,7 @@ impl State {
                         let end = time::parsed(until).map(|end| time::ahead(end, now.wall));
                         format!("{name} is on standby until {}.", end.unwrap_or_default())
                     }
-                    (None, None) => format!("{name}: changed."),
+                    (None, None) => format!("{name}: details updated."),
                 };
                 if person.discharged.is_some() {
                     let is_theirs = |screen: &Screen| matches!(screen, Screen::Bed { patient, .. } if *patient == person.id);
@@ -149,10 +151,10 @@ impl State {
                     Some(total) if score.risk > Risk::Low => {
                         (Tone::Warning, format!("NEWS2 {total}. {}", text::begin(&score.response)))
                     }
-                    Some(total) => (Tone::Good, format!("NEWS2 {total}, as it should be")),
+                    Some(total) => (Tone::Good, format!("NEWS2 {total}, low risk")),
                     None => {
                         let missing: Vec<&str> = score.missing.iter().map(|part| part.said()).collect();
-                        (Tone::Plain, format!("written down. NEWS2 still needs: {}", missing.join(", ")))
+                        (Tone::Plain, format!("recorded. NEWS2 still needs: {}", missing.join(", ")))
                     }
                 };
                 self.say(tone, format!("{name}: {said}. A mistake? z withdraws it."), now);
@@ -162,13 +164,13 @@ impl State {
                     format!("{}, {}: {}", time::shortly(&last.time, now.wall), last.by, last.observation);
                 let question =
                     Question::WithdrawObservation { patient, number: last.number, said: harmless(&said) };
-                let said = "Nothing was withdrawn; z in the bed asks again.";
+                let said = "Nothing was withdrawn; press z on the bed screen to try again.";
                 self.lead_to(Screen::ask(question), said.into(), now);
             }
             Answer::Withdrawn => self.say(Tone::Good, "The observation is withdrawn.", now),
             Answer::Taken(alarm) => {
                 let (room, name) = self.whereto(&alarm);
-                // Nothing that is measured ends it, so it stays on the screen after somebody was there.
+                // No measurement resolves a call for help, so explain why it stays on screen after it is accepted.
                 let stays = alarm.condition == alarms::Condition::Help && alarm.state == alarms::State::Ack;
                 let what = if stays {
                     "until the patient ends the call, 15 min at most".into()
@@ -177,22 +179,22 @@ impl State {
                 };
                 let name = name + &harmless(&alarm.telephone());
                 let place: Vec<String> = room.into_iter().chain([name, what]).collect();
-                let who = alarm.owner.as_deref().map_or_else(|| "taken".into(), text::owner);
+                let who = alarm.owner.as_deref().map_or_else(|| "accepted".into(), text::owner);
                 self.say(Tone::Good, format!("{}: {}.", text::begin(&who), place.join(", ")), now);
             }
             Answer::Passed(alarm) => {
-                let with = self.with(&alarm).unwrap_or_else(|| "nobody has it now".into());
-                self.say(Tone::Plain, format!("Passed on: {with}."), now);
+                let with = self.with(&alarm).unwrap_or_else(|| "not accepted yet".into());
+                self.say(Tone::Plain, format!("Escalated: {with}."), now);
             }
             Answer::Silent(time) if time.is_zero() => self.say(Tone::Plain, "Alarms sound again.", now),
             Answer::Silent(time) => {
                 let said =
-                    format!("No sound for {}. A new urgent alarm sounds all the same.", Readable(time));
+                    format!("Alarms silenced for {}. A new urgent alarm will still sound.", Readable(time));
                 self.say(Tone::Plain, said, now);
             }
             Answer::SignedIn => {
                 let name = self.desk.name().unwrap_or_default();
-                let said = format!("{name} is signed in here, until u or 5 minutes without a key.");
+                let said = format!("{name} is signed in until u is pressed or the console is idle for 5 minutes.");
                 self.say(Tone::Good, said, now);
             }
             Answer::Talked(Talked::Done(said)) => self.say(Tone::Good, said, now),
@@ -212,7 +214,8 @@ impl State {
         if let Some(refusals) = refusals {
             self.refusals = refusals;
         }
-        // One that is not listed was used, guessed wrong too often, or taken back; unless it is newer than the list.
+        // Drop pairing codes that the gateway no longer lists (used, locked or cancelled), unless they are newer than
+        // the list.
         self.offered.retain_mut(|offered| {
             let listed = offers.iter().find(|offer| offer.code == offered.offer.code);
             if let Some(listed) = listed {
@@ -220,7 +223,7 @@ impl State {
             }
             listed.is_some() || offered.since > asked
         });
-        // They must reach back to what is known, or for as long as a message matters.
+        // Fetch more broadcasts until the list overlaps the cached ones or reaches expired ones.
         let is_recent = |time| now.wall.since(time) < MESSAGE_LIFE;
         let is_gap = messages.len() >= lists::NEW
             && messages.last().is_some_and(|last| {
@@ -242,15 +245,15 @@ impl State {
         if let Some(code) = self.offered.iter().find(|offered| is_it(offered)).map(|o| o.offer.code.clone()) {
             self.forget(&code);
         }
-        // The list may have known first that the code was used.
+        // A list reload may already have removed the used pairing code, so close its dialog too.
         let works = |code: &str| self.offered.iter().any(|offered| offered.offer.code == code);
         self.screens.retain(|screen| !matches!(screen, Screen::Offered { code } if !works(code)));
         let other = match kind {
             ClientKind::Patient if self.wearables_of(patient).next().is_none() => {
-                " For a device, too: n, then c."
+                " To add a device: n, then c."
             }
             ClientKind::Wearable if self.patient(patient).is_some_and(|bed| !bed.has_computer) => {
-                " For a computer, too: n, then c."
+                " To add the app: n, then c."
             }
             _ => "",
         };
@@ -259,7 +262,7 @@ impl State {
         self.say(Tone::Good, said, now);
     }
 
-    /// A code that no longer works, on the screen neither.
+    /// Removes an invalid pairing code and closes its dialog.
     pub(super) fn forget(&mut self, code: &str) {
         self.offered.retain(|offered| offered.offer.code != code);
         self.screens.retain(|screen| !matches!(screen, Screen::Offered { code: shown } if shown == code));

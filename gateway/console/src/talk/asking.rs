@@ -1,4 +1,4 @@
-//! What a screen asks the gateway about a conversation.
+//! The console's conversation requests to the gateway.
 
 use std::path::PathBuf;
 
@@ -13,19 +13,19 @@ use protocol::time::Monotonic;
 
 use crate::{ask::Answer, client::Client, files, files::Outgoing, said};
 
-/// Messages that are asked for at once: about two screens, since all of them count as read.
+/// Messages fetched per page: only about two screens, because fetching marks them as read.
 const PAGE: u32 = 20;
 
-/// What is done in a conversation.
+/// An action in a conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Deed {
-    /// `at` tells its answer from that to somebody before; `reason`: for an emergency access.
+    /// Opens the conversation. `at` distinguishes this request from earlier ones; a `reason` requests emergency access.
     Open { at: Monotonic, reason: Option<String> },
-    /// The last messages, again.
+    /// Reloads the latest messages.
     Latest,
-    /// Those before a number.
+    /// Loads the messages before this message number.
     Earlier(u64),
-    /// `reader`: who gets the text back if it is refused.
+    /// Sends a message. If that fails, the draft is restored only for its author, `reader`.
     Write { text: String, file: Option<String>, reader: Option<String> },
     /// Saves a message's attachment at the path `to`.
     Save { message: u64, to: String },
@@ -36,23 +36,23 @@ pub(crate) enum Deed {
 }
 
 impl Deed {
-    /// Whether the screen asks for it, and nobody waits.
+    /// Whether this is a background load rather than an explicit user action.
     pub(crate) const fn is_by_itself(&self) -> bool {
         matches!(self, Self::Latest | Self::Earlier(_))
     }
 }
 
-/// What came of it.
+/// The result of a conversation action.
 #[derive(Debug)]
 pub(crate) enum Talked {
     Shown(ConversationView),
-    /// In a sentence.
+    /// The action succeeded, with this confirmation text.
     Done(String),
-    /// The PIN was right, and the patient is somebody else's.
+    /// The user is authenticated but has no access to this patient.
     NoAccess,
 }
 
-/// Does it; each request has its own patience, a file takes many.
+/// Executes a conversation action. The timeout applies per request, since a file transfer takes many.
 pub(crate) async fn carry_out(client: &mut Client, patient: String, deed: Deed) -> Result<Answer, Stop> {
     let reads = deed.is_by_itself() || matches!(deed, Deed::Open { .. });
     let not = if matches!(deed, Deed::Write { .. }) { "NOT SENT" } else { "Not done" };
@@ -61,10 +61,10 @@ pub(crate) async fn carry_out(client: &mut Client, patient: String, deed: Deed) 
         Err(stop) => match (Stop::exit_of(&stop), stop.code()) {
             (_, Some("no_access")) if reads => Ok(Answer::Talked(Talked::NoAccess)),
             (_, Some("no_access")) => Ok(Answer::Refused(format!(
-                "{not}: this is not your patient. If it cannot wait, c on their bed offers emergency access."
+                "{not}: you have no access to this patient. For emergency access, press c on their bed."
             ))),
             (Exit::Unavailable, _) if !reads => Ok(Answer::Refused(format!(
-                "{stop}. It may be done all the same: look before you try again."
+                "{stop}. The action may still have succeeded: check before you try again."
             ))),
             (Exit::Usage, None) if !reads => Ok(Answer::Refused(format!("{not}: {stop}."))),
             _ => Err(stop),
@@ -84,7 +84,7 @@ async fn done(client: &mut Client, patient: String, deed: Deed) -> Result<Talked
         Deed::Write { text, file, .. } => {
             let (id, mut attachment) = (files::message_id(), None);
             if let Some(file) = file {
-                // Alarms are drawn meanwhile.
+                // Read the file on another thread, so that alarms are still drawn.
                 let read = tokio::task::spawn_blocking(move || Outgoing::read(&path(&file))).await;
                 let file = read.map_err(exit::failed)??;
                 attachment = Some(file.attach(client, &patient, &id, |_, _| {}).await?);
@@ -92,7 +92,7 @@ async fn done(client: &mut Client, patient: String, deed: Deed) -> Result<Talked
             let sent: MessageView =
                 client.ask(&Request::Message { patient, text, id, attachment, wait_ms: 0 }).await?;
             let older = if sent.as_notice {
-                " Their older program shows it as a notice, and cannot answer."
+                " The patient's outdated app shows it as a notice and cannot answer."
             } else {
                 ""
             };
@@ -113,7 +113,7 @@ async fn done(client: &mut Client, patient: String, deed: Deed) -> Result<Talked
     })
 }
 
-/// As a shell would read it: people type `~/`, and a terminal quotes a file that is dropped on it.
+/// Parses a typed path: expands `~/`, and strips the quotes that terminals add to a dropped file.
 fn path(typed: &str) -> PathBuf {
     let typed = typed.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(typed);
     let at_home = typed.strip_prefix("~/").zip(std::env::var_os("HOME"));

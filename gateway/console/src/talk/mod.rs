@@ -1,5 +1,5 @@
-//! The conversation with a patient as this screen has it. Asking for messages marks them as read and stands in the journal, so they are
-//! asked for only while somebody looks, and forgotten when that person has gone.
+//! The state of an open conversation with a patient. Fetching messages marks them as read and is audited, so they are
+//! fetched only while visible and are discarded when the reader leaves.
 
 mod asking;
 
@@ -25,65 +25,67 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Talk {
     pub(crate) patient: String,
-    /// Who has opened it; absent: nobody has a PIN here.
+    /// The staff member who opened the conversation; `None` if the gateway has no staff accounts.
     reader: Option<String>,
-    /// Absent: the gateway has not given it yet.
+    /// The loaded messages; `None` until the gateway responds.
     pub(crate) shown: Option<ConversationView>,
     pub(crate) field: Field,
-    /// The path of what goes with the next message.
+    /// The path of the file to attach to the next message.
     pub(crate) file: Option<String>,
-    /// How many lines it is scrolled up from its end.
+    /// The scroll offset, in lines from the end of the conversation.
     pub(crate) up: usize,
-    /// Whether something has happened in it since it was given.
+    /// Whether the conversation has changed since it was loaded.
     pub(crate) is_stale: bool,
     pub(crate) wants_earlier: bool,
-    /// The messages that were asked for and have not come.
+    /// The pending request for messages, if any.
     awaits: Option<Deed>,
-    /// What `plain` has said of each message; here, so that it is forgotten with the rest.
+    /// The state of each message as last printed in plain mode. Stored here so that it is discarded with the
+    /// conversation.
     pub(crate) told: BTreeMap<u64, String>,
 }
 
-/// What is typed in a line of its own.
+/// The value that a conversation prompt asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Prompt {
     /// The path of a file to send.
     Attach,
-    /// The number of a message whose file is saved.
+    /// The number of the message whose attachment is to be saved.
     Save,
-    /// Where the file of this message goes.
+    /// The path at which to save this message's attachment.
     SaveAs(u64),
-    /// The number of a message that is taken back.
+    /// The number of the message to withdraw.
     Withdraw,
-    /// Why somebody needs a patient who is not theirs.
+    /// The reason for emergency access to a patient.
     Reason,
 }
 
 impl Prompt {
-    /// What is asked, and what one should know. `name`: the patient's.
+    /// The prompt's title and hint. `name` is the patient's name.
     pub(crate) fn wording(self, name: &str) -> (String, &'static str) {
         match self {
             Self::Attach => (
-                "Which file goes with the message?".into(),
-                "Its path: a picture, PDF or .txt file up to 20 MB. Empty: none.",
+                "Attach which file?".into(),
+                "Type the path of a picture, PDF or .txt file up to 20 MB, or leave empty for none.",
             ),
-            Self::Save => ("The file of which message?".into(), "Its number stands before it."),
-            Self::SaveAs(_) => ("Save it as?".into(), "A file or a folder. Nothing is overwritten."),
-            Self::Withdraw => ("Withdraw which message of yours?".into(), "Its number stands before it."),
+            Self::Save => ("Save the attachment of which message?".into(), "Type the message's number."),
+            Self::SaveAs(_) => ("Save the attachment as?".into(), "A file or a folder. Nothing is overwritten."),
+            Self::Withdraw => ("Withdraw which of your messages?".into(), "Type the message's number."),
             Self::Reason => (
-                format!("{name} is not your patient. Why can it not wait?"),
-                "A reason and Enter: EMERGENCY ACCESS for an hour, and the patient is told. Else Esc; who has them: gateway access list",
+                format!("You have no access to {name}. Reason for emergency access?"),
+                "EMERGENCY ACCESS lasts one hour, and the patient is notified. Esc cancels. To see the care team: gateway access list",
             ),
         }
     }
 }
 
 impl Talk {
-    /// It is on the screen before its messages are: what somebody types meanwhile must not be taken for keys.
+    /// Creates an empty conversation that is shown while messages load, so that early typing does not trigger
+    /// shortcuts.
     pub(crate) fn opening(patient: String, reader: Option<String>, deed: Deed) -> Self {
         Self { patient, reader, field: Field::new(MAX_TEXT), awaits: Some(deed), ..Self::default() }
     }
 
-    /// The oldest first.
+    /// The loaded messages, oldest first.
     pub(crate) fn messages(&self) -> &[MessageView] {
         self.shown.as_ref().map_or(&[], |shown| &shown.messages)
     }
@@ -92,7 +94,7 @@ impl Talk {
         self.messages().iter().find(|message| message.number == number)
     }
 
-    /// Whether who reads may take it back.
+    /// Whether the current reader wrote the message and can withdraw it.
     pub(crate) fn is_own(&self, message: &MessageView) -> bool {
         message.by.as_deref() == Some(self.reader.as_deref().unwrap_or_default())
             && message.kind == MessageKind::Text
@@ -103,12 +105,12 @@ impl Talk {
         self.shown.as_ref().is_some_and(|shown| shown.question_since.is_some())
     }
 
-    /// The number before which there are more.
+    /// The message number from which to load the previous page, if there is one.
     pub(crate) fn earlier(&self) -> Option<u64> {
         self.shown.as_ref()?.before
     }
 
-    /// Keeps it within what is here; whoever scrolls beyond that wants more.
+    /// Limits the scroll offset to the loaded messages. Scrolling past them requests the previous page.
     pub(crate) fn clamp(&mut self, last: usize) {
         self.wants_earlier |= self.up > last;
         self.up = self.up.min(last);
@@ -121,7 +123,7 @@ impl Talk {
         (self.shown, self.wants_earlier) = (Some(given), false);
     }
 
-    /// Nobody types it all again.
+    /// Restores a rejected message's text and attachment to the editor.
     fn give_back(&mut self, text: &str, file: Option<&String>) {
         self.field = Field::with(MAX_TEXT, format!("{text} {}", self.field.text()).trim());
         self.file = self.file.take().or_else(|| file.cloned());
@@ -140,14 +142,14 @@ impl State {
         screens.find_map(|screen| if let Screen::Talk(talk) = screen { Some(&mut **talk) } else { None })
     }
 
-    /// Forgets it, with all that lies on it.
+    /// Closes the conversation and all dialogs above it.
     fn close_talk(&mut self) {
         if let Some(at) = self.screens.iter().position(|screen| matches!(screen, Screen::Talk(_))) {
             self.screens.truncate(at);
         }
     }
 
-    /// How a patient's computer stands now; that its program is an older one, only the conversation knows.
+    /// The patient app's current status. An outdated app is detected only while the conversation is open.
     pub(crate) fn computer(&self, patient: &str) -> Computer {
         let told = self.talk().filter(|talk| talk.patient == patient).and_then(|talk| talk.shown.as_ref());
         match self.patient(patient) {
@@ -160,18 +162,20 @@ impl State {
         }
     }
 
-    /// Closes it when who opened it is not here any more. Also where nobody has a PIN: an empty room reads nothing.
+    /// Closes the conversation when its reader signs out or the console is idle, so that an unattended console marks
+    /// nothing as read.
     pub(crate) fn guard_talk(&mut self, now: Now) {
         let Some(talk) = self.talk().filter(|talk| talk.shown.is_some()) else { return };
         let is_other = !self.calls.list.staff.is_empty()
             && (talk.reader.is_none() || talk.reader.as_deref() != self.desk.name());
         if is_other || self.desk.is_idle(now.mono) {
             self.close_talk();
-            self.say(Tone::Plain, "The conversation is closed: nobody was here. c opens it again.", now);
+            self.say(Tone::Plain, "The conversation was closed for privacy. Press c to reopen it.", now);
         }
     }
 
-    /// Takes note of what happened. That staff have read something is no news, or two screens would keep each other reading.
+    /// Applies a journal event to the open conversation. Reads by staff cause no reload, or two consoles would trigger
+    /// each other forever.
     pub(crate) fn see_in_talk(&mut self, happening: &JournalEvent, now: Now) {
         let Some(talk) = self.talk_mut() else { return };
         match happening {
@@ -179,7 +183,7 @@ impl State {
                 let is_looking =
                     matches!(step, ConsultationStep::Read { .. } | ConsultationStep::FileOpened { .. });
                 talk.is_stale |= !(is_looking && by.is_some());
-                // Also far up, where nothing is asked for again.
+                // Blank a withdrawn message locally, because nothing is reloaded while the user is scrolled up.
                 if let (ConsultationStep::Withdrawn { message }, Some(shown)) = (step, &mut talk.shown)
                     && let Some(gone) = shown.messages.iter_mut().find(|known| known.number == *message)
                 {
@@ -193,7 +197,8 @@ impl State {
             {
                 self.lose_talk(now);
             }
-            // A first grant to somebody else ends it, too; the gateway says whether it has.
+            // A patient's first access grant removes ward-wide access, so reload to check whether the reader still has
+            // it.
             JournalEvent::Access { patient, step: AccessStep::Granted { .. }, .. } => {
                 talk.is_stale |= patient.as_str() == talk.patient;
             }
@@ -203,10 +208,11 @@ impl State {
 
     fn lose_talk(&mut self, now: Now) {
         self.close_talk();
-        self.say(Tone::Warning, "The conversation is closed: this is not your patient any more.", now);
+        self.say(Tone::Warning, "The conversation was closed: you no longer have access to this patient.", now);
     }
 
-    /// The messages that should be asked for now. Who reads far up does not see new ones, so these wait and stay unread.
+    /// The next request for messages, if any. New messages are not fetched while the user is scrolled up, so they stay
+    /// unread.
     pub(crate) fn wanted_in_talk(&mut self) -> Option<Ask> {
         let is_gone = self.gone.is_some();
         let talk = self.talk_mut().filter(|talk| talk.awaits.is_none() && !is_gone)?;
@@ -219,7 +225,8 @@ impl State {
         Some(Ask::Talk { patient: talk.patient.clone(), deed })
     }
 
-    /// What an answer does to the conversation. One that comes when that is closed, or opened anew, is dropped.
+    /// Applies a response to the open conversation. It is ignored if the conversation has since been closed or
+    /// reopened.
     pub(crate) fn hear_in_talk(&mut self, patient: &str, deed: &Deed, answer: &Answer, now: Now) {
         let Some(talk) = self.talk_mut().filter(|talk| talk.patient == patient) else { return };
         let is_awaited = talk.awaits.take_if(|awaited| awaited == deed).is_some();
@@ -238,7 +245,7 @@ impl State {
         }
     }
 
-    /// Writing this in the open conversation.
+    /// The action that sends the open conversation's draft.
     pub(crate) fn writing(&self) -> Option<Deed> {
         let Talk { field, file, reader, .. } = self.talk()?;
         Some(Deed::Write { text: field.text().to_owned(), file: file.clone(), reader: reader.clone() })

@@ -1,4 +1,4 @@
-//! Alarms: which one keys are about, who takes it, and who is at the screen.
+//! Tests of the alarm banner, alarm responses and sign-in.
 
 use ::alarms::{LONGEST_SILENCE, Standing};
 use gateway_model::{
@@ -9,7 +9,7 @@ use gateway_model::{
 
 use super::*;
 
-/// Three beds: in room 2 no pulse is found (alarm 1), in room 10 the finger sensor is off (2), in room 12 the heart has stopped (3).
+/// Three beds with alarms: no pulse in room 2 (alarm 1), SpO2 sensor off in room 10 (2), and asystole in room 12 (3).
 fn called(staff: &[(&str, Role)], on_duty: &[&str]) -> State {
     let mut state = three();
     let needs = [Condition::NoPulse, Condition::FingerOff, Condition::NoHeartbeat];
@@ -26,7 +26,7 @@ fn called(staff: &[(&str, Role)], on_duty: &[&str]) -> State {
     state
 }
 
-/// The gateway tells which alarms there are, and somebody has had time to read that.
+/// Applies an alarm list, and backdates the banner so that alarm keys work at once.
 fn tell(state: &mut State, list: AlarmList) {
     state.see(WardEvent::Alarms(list), START);
     state.read_line(protocol::time::Monotonic(0));
@@ -49,7 +49,7 @@ fn taken(mut list: AlarmList, alarm: u64) -> AlarmList {
 }
 
 #[test]
-fn the_line_has_the_most_urgent_alarm_that_nobody_has_taken_and_in_a_bed_its_own() {
+fn banner_prefers_open_bed_then_most_urgent_unaccepted_alarm() {
     let mut state = called(&[], &[]);
     let line = |state: &State| state.in_line().map(|alarm| alarm.alarm);
     assert_eq!(line(&state), Some(3));
@@ -63,11 +63,11 @@ fn the_line_has_the_most_urgent_alarm_that_nobody_has_taken_and_in_a_bed_its_own
     tell(&mut state, list);
     assert_eq!((line(&state), state.calls.untaken().count()), (Some(3), 0));
     assert_eq!(keys(&mut state, "a"), Act::Nothing);
-    assert_eq!(notice(&state), "Ann has it. To help, go there.");
+    assert_eq!(notice(&state), "Ann has it. To help, go to the patient.");
 }
 
 #[test]
-fn beds_follow_at_once_when_an_alarm_begins_or_ends() {
+fn beds_update_when_an_alarm_starts_or_ends() {
     let mut state = three();
     let heart = AlarmView { for_ms: 0, ..need(Condition::NoHeartbeat, "NO HEARTBEAT") };
     let battery = need(Condition::Battery, "battery 9 %");
@@ -80,28 +80,28 @@ fn beds_follow_at_once_when_an_alarm_begins_or_ends() {
     assert_eq!(words(&state), ["NO HEARTBEAT 1 s", "battery 9 %"]);
     assert_eq!(state.bell.rings(after(1).mono).map(|priority| priority as u8), Some(2), "high");
     state.see(WardEvent::Alarms(AlarmList::default()), after(1));
-    assert_eq!(words(&state), ["no device, not watched"]);
+    assert_eq!(words(&state), ["no device, unmonitored"]);
 }
 
 #[test]
-fn in_a_clinic_without_staff_one_key_takes_an_alarm_passes_it_on_or_silences_all() {
+fn alarm_keys_need_no_name_without_clinical_staff() {
     let mut state = called(&[("Cleo", Role::Technician)], &[]);
     assert_eq!(keys(&mut state, "a"), take(3, None));
     assert_eq!(keys(&mut state, "r"), Act::Nothing);
-    assert!(notice(&state).contains("gateway staff add"), "there is nobody to pass it on to");
+    assert!(notice(&state).contains("gateway staff add"), "there are no staff to escalate to");
     assert_eq!(keys(&mut state, "s"), Act::Ask(Ask::call(op::Silence { time_ms: millis(LONGEST_SILENCE) })));
     let silent = AlarmList { silent_ms: Some(114_000), sound: None, ..state.calls.list.clone() };
     tell(&mut state, silent);
     assert_eq!(
         keys(&mut state, "s"),
         Act::Ask(Ask::call(op::Silence { time_ms: 0 })),
-        "again: there is sound"
+        "a second press ends the silence"
     );
     assert_eq!(keys(&mut three(), "a"), Act::Nothing);
 }
 
 #[test]
-fn a_key_that_was_meant_for_the_alarm_before_takes_nothing() {
+fn alarm_keys_are_ignored_just_after_the_banner_changes() {
     let mut state = called(&[], &[]);
     let list = state.calls.list.clone();
     tell(&mut state, AlarmList { alarms: list.alarms[1..].to_vec(), ..list.clone() });
@@ -112,14 +112,14 @@ fn a_key_that_was_meant_for_the_alarm_before_takes_nothing() {
     state.see(WardEvent::Alarms(list), START);
     for (letter, ms) in [('a', 0), ('a', 1_499), ('s', 1_499), ('r', 1_499)] {
         assert_eq!(press(&mut state, letter, ms), Act::Nothing);
-        assert!(notice(&state).contains("Another alarm came into the line"), "{}", notice(&state));
+        assert!(notice(&state).contains("The alarm in the banner has just changed"), "{}", notice(&state));
         state.tick(START);
     }
     assert_eq!(press(&mut state, 'a', 1_500), take(3, None));
 }
 
 #[test]
-fn two_keys_take_an_alarm_for_who_is_asked_and_others_type_their_pin() {
+fn only_the_assignee_accepts_without_a_pin() {
     for again in ["a", "\n", "1"] {
         assert_eq!(keys(&mut staffed(), &format!("a{again}")), take(3, Some("Ben")), "{again:?}");
     }
@@ -127,35 +127,35 @@ fn two_keys_take_an_alarm_for_who_is_asked_and_others_type_their_pin() {
     keys(&mut state, "a");
     key(&mut state, KeyCode::Down);
     assert_eq!(keys(&mut state, "\n4071"), Act::Nothing);
-    assert!(matches!(state.screens.last(), Some(Screen::Pin { name, .. }) if name == "Ann"), "no technician");
+    assert!(matches!(state.screens.last(), Some(Screen::Pin { name, .. }) if name == "Ann"), "technicians are not listed");
     let asked = key(&mut state, KeyCode::Enter);
     assert_eq!(asked, take(3, None));
     let Act::Ask(ask) = asked else { unreachable!() };
-    assert!(state.desk.login(&ask).is_some() && state.desk.name().is_none(), "the gateway has not said yes");
+    assert!(state.desk.login(&ask).is_some() && state.desk.name().is_none(), "the PIN is not verified yet");
     let alarm = AlarmView { owner: Some("Ann".into()), ..state.calls.list.alarms[0].clone() };
     state.answered(&ask, Answer::Taken(Box::new(alarm)), START);
     assert_eq!(
         (notice(&state), state.desk.name()),
         ("Ann has it: room 12, Anna Berg, NO HEARTBEAT.", Some("Ann"))
     );
-    assert_eq!(keys(&mut state, "a"), take(3, None), "who is signed in is not asked again");
+    assert_eq!(keys(&mut state, "a"), take(3, None), "a signed-in user is not prompted again");
     for (on_duty, here) in [("Ann", Some("Ann")), ("Ben", None)] {
         let list = AlarmList { on_duty: vec![on_duty.into()], ..state.calls.list.clone() };
         tell(&mut state, list);
-        assert_eq!(state.desk.name(), here, "who goes off duty is signed out");
+        assert_eq!(state.desk.name(), here, "going off duty signs the user out");
     }
 }
 
 #[test]
-fn where_nobody_is_on_duty_a_second_key_names_nobody() {
+fn staff_picker_preselects_no_one_off_duty() {
     let mut state = called(&[("Ann", Role::Nurse)], &[]);
     assert_eq!(keys(&mut state, "aa"), Act::Nothing);
     key(&mut state, KeyCode::Down);
-    assert_eq!(keys(&mut state, "a"), take(3, Some("Ann")), "everybody is asked");
+    assert_eq!(keys(&mut state, "a"), take(3, Some("Ann")), "an alarm sent to all staff needs no PIN");
 }
 
 #[test]
-fn a_wrong_pin_is_asked_for_again_and_signs_nobody_in() {
+fn wrong_pin_prompts_again_without_signing_in() {
     let mut state = staffed();
     let Act::Ask(ask) = keys(&mut state, "a21111\n") else { panic!("{:?}", state.screens) };
     state.answered(&ask, Answer::Unproven("this is not the PIN of Ann".into()), START);
@@ -163,7 +163,7 @@ fn a_wrong_pin_is_asked_for_again_and_signs_nobody_in() {
         matches!(state.screens.last(), Some(Screen::Pin { name, field, .. }) if name == "Ann" && field.text().is_empty())
     );
     assert_eq!((notice(&state), state.desk.name()), ("this is not the PIN of Ann", None));
-    // Whom the gateway has stopped asking since.
+    // The alarm has meanwhile escalated to a colleague, so the former assignee needs a PIN.
     let mut state = staffed();
     let Act::Ask(ask) = keys(&mut state, "aa") else { panic!("{:?}", state.screens) };
     state.answered(&ask, Answer::Unproven("the PIN".into()), START);
@@ -171,7 +171,7 @@ fn a_wrong_pin_is_asked_for_again_and_signs_nobody_in() {
 }
 
 #[test]
-fn what_can_harm_is_done_by_somebody_whom_the_gateway_knows() {
+fn safety_critical_actions_require_sign_in() {
     let mut state = staffed();
     assert_eq!(keys(&mut state, "4y"), Act::Nothing);
     assert!(
@@ -187,12 +187,12 @@ fn what_can_harm_is_done_by_somebody_whom_the_gateway_knows() {
     }
     assert!(
         matches!(keys(&mut staffed(), "eFire\ny"), Act::Ask(ask) if ask.text() == Some("Fire")),
-        "an emergency waits for no PIN"
+        "an emergency broadcast needs no PIN"
     );
 }
 
 #[test]
-fn a_pin_that_nobody_asked_for_presses_no_keys() {
+fn unneeded_pin_digits_trigger_no_shortcuts() {
     let mut state = staffed();
     assert_eq!(keys(&mut state, "a1"), take(3, Some("Ben")));
     for (digit, second) in "482913".chars().zip((2..).step_by(2)) {
@@ -204,7 +204,7 @@ fn a_pin_that_nobody_asked_for_presses_no_keys() {
 }
 
 #[test]
-fn who_is_signed_in_is_signed_out_after_five_minutes_without_a_key() {
+fn user_is_signed_out_after_five_idle_minutes() {
     let mut state = staffed();
     let Act::Ask(ask) = keys(&mut state, "u24071\n") else { panic!("{:?}", state.screens) };
     state.answered(&ask, Answer::SignedIn, START);
@@ -219,12 +219,12 @@ fn who_is_signed_in_is_signed_out_after_five_minutes_without_a_key() {
 }
 
 #[test]
-fn a_taken_alarm_is_given_back_at_its_bed_while_another_one_has_the_line() {
+fn accepted_alarm_can_be_handed_back_from_its_bed() {
     let mut state = staffed();
     let list = taken(state.calls.list.clone(), 3);
     tell(&mut state, list);
     assert_eq!(keys(&mut state, "b"), Act::Nothing);
-    assert_eq!(notice(&state), "Nobody has taken an alarm of the chosen bed.");
+    assert_eq!(notice(&state), "The selected bed has no accepted alarm.");
     key(&mut state, KeyCode::End);
     for steps in ["bb", "\nb\n"] {
         assert_eq!(
@@ -236,37 +236,37 @@ fn a_taken_alarm_is_given_back_at_its_bed_while_another_one_has_the_line() {
 }
 
 #[test]
-fn a_bed_is_looked_at_when_it_is_opened_and_again_when_somebody_signs_in_before_it() {
+fn bed_view_is_audited_on_opening_and_on_sign_in() {
     let mut state = staffed();
     let is_overview = |state: &mut State| {
         let Ask::Trend { patient, span, overview, .. } = state.wanted(false, START)? else { panic!() };
         state.trends.take(patient, span, None, START);
         Some(overview)
     };
-    assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(true), None], "it is only chosen");
+    assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(true), None], "the bed is selected but not opened");
     keys(&mut state, "\n");
     assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(false), None]);
     let Act::Ask(ask) = keys(&mut state, "u24071\n") else { panic!("{:?}", state.screens) };
     state.answered(&ask, Answer::SignedIn, START);
     assert!(
         matches!(state.wanted(true, START), Some(Ask::Trend { overview: false, .. })),
-        "it waits for no other answer"
+        "a pending trend must not delay the audited request"
     );
 }
 
 #[test]
-fn what_is_over_is_said_to_be_the_alarm() {
+fn event_log_names_the_resolved_alarm() {
     use ::alarms::{Priority, Step};
     let mut state = three();
     let (patient, condition) = ("P001".parse().ok(), Condition::ComputerLost);
     let over =
         JournalEvent::Alarm { alarm: 1, patient, condition, priority: Priority::Low, step: Step::Ended {} };
     state.see(WardEvent::Happened(over), START);
-    assert_eq!(happened(&state), ["Anna Berg: the alarm \"computer off\" is over"]);
+    assert_eq!(happened(&state), ["Anna Berg: alarm \"app offline\" resolved"]);
 }
 
 #[test]
-fn a_number_beyond_its_limit_has_a_mark_without_an_alarm() {
+fn out_of_limit_value_is_marked_without_an_alarm() {
     let mut state = ward();
     state.patients[0].beyond = vec![::alarms::Sign::SpO2];
     assert_eq!(shown(&state, 0), ["72", "98!", "14", "36.8"]);

@@ -1,23 +1,23 @@
-//! Messages and emergencies: for whom they are, who has read them, and what calls them off.
+//! Tests of broadcasts: recipients, receipts and cancellation.
 
 use super::*;
 
 #[test]
-fn a_message_says_how_many_have_read_it_and_names_who_has_not() {
+fn broadcast_shows_read_count_and_unread_recipients() {
     let state = three();
     let mut message = AlertReport { no_computer: vec!["P003".into()], ..report(2, &["P002"]) };
-    assert_eq!(state.progress(&message, START.wall), "read by 1 of 3; tell 1 yourself");
+    assert_eq!(state.progress(&message, START.wall), "read by 1 of 3; 1 without app");
     let since = format!("not connected since {}", time::clock(START.wall));
     let unread = state.unread(&message, START.wall).map(|(patient, why)| (patient.id.as_str(), why));
-    assert_eq!(unread.collect::<Vec<_>>(), [("P002", since), ("P003", "no computer".into())]);
+    assert_eq!(unread.collect::<Vec<_>>(), [("P002", since), ("P003", "no patient app".into())]);
     assert!(state.is_open(&message, START.wall) && !state.is_open(&message, after(86_400).wall));
     message.cancelled_by = Some("alert-2".into());
     assert!(!state.is_open(&message, START.wall));
-    assert_eq!(state.progress(&message, START.wall), "1 of 3 has read it", "nobody is sent to tell them");
+    assert_eq!(state.progress(&message, START.wall), "1 of 3 has read it", "a cancelled broadcast needs no follow-up");
 }
 
 #[test]
-fn a_message_goes_to_all_the_chosen_bed_or_several() {
+fn message_can_go_to_all_one_or_several_patients() {
     let sent = |steps: &str| {
         let mut state = three();
         match keys(&mut state, steps) {
@@ -47,12 +47,12 @@ fn a_message_goes_to_all_the_chosen_bed_or_several() {
     assert_eq!(
         sent("\nmTea\ny"),
         (false, to(&["P002"]), "confidential: Tea".into()),
-        "from a bed, for that one"
+        "from a bed, a message goes to that patient"
     );
 }
 
 #[test]
-fn before_a_message_goes_the_question_names_who_will_not_get_it() {
+fn send_confirmation_names_unreachable_patients() {
     let mut state = three();
     let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
     let patients = state.patients.iter().cloned().map(|bed| if bed.id == "P002" { off.clone() } else { bed });
@@ -60,7 +60,7 @@ fn before_a_message_goes_the_question_names_who_will_not_get_it() {
     keys(&mut state, "eFire\n");
     let (title, text) = question(&state);
     assert_eq!(title, "Send this EMERGENCY to all 3 patients? y/N");
-    for part in ["1 of 3 get", "Computer off", "Ben Carr (since", "tell them yourself: Cem Ak"] {
+    for part in ["1 of 3 get", "App offline", "Ben Carr (since", "inform them yourself: Cem Ak"] {
         assert!(text.contains(part), "{part} in {text}");
     }
     assert!(!text.contains("longer than"));
@@ -69,7 +69,7 @@ fn before_a_message_goes_the_question_names_who_will_not_get_it() {
 }
 
 #[test]
-fn a_call_off_shows_what_it_calls_off_and_happens_once() {
+fn broadcast_is_cancelled_once_after_confirmation() {
     let mut state = three();
     state.messages = vec![report(2, &["P002"])];
     keys(&mut state, "lc");
@@ -79,11 +79,11 @@ fn a_call_off_shows_what_it_calls_off_and_happens_once() {
     assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call_off("alert-1".into(), told, LIFE)));
     state.messages[0].cancelled_by = Some("alert-2".into());
     keys(&mut state, "lc");
-    assert_eq!(notice(&state), "It was called off already.");
+    assert_eq!(notice(&state), "This message is already cancelled.");
 }
 
 #[test]
-fn a_message_can_be_put_away_and_an_unread_emergency_only_after_a_yes() {
+fn hiding_an_unread_emergency_needs_confirmation() {
     let mut state = three();
     state.messages = vec![AlertReport { kind: AlertKind::Message, ..report(2, &["P002"]) }];
     assert_eq!(state.open_messages(START).count(), 1);
@@ -98,17 +98,17 @@ fn a_message_can_be_put_away_and_an_unread_emergency_only_after_a_yes() {
     }
     state.put_away.clear();
     keys(&mut state, "h");
-    assert!(question(&state).1.contains("Not yet: Ben Carr (room 2)"), "{:?}", question(&state));
+    assert!(question(&state).1.contains("Not read by: Ben Carr (room 2)"), "{:?}", question(&state));
 }
 
-/// The messages of a list, by id.
+/// A list response with one broadcast for each id.
 fn listed(ids: &[&str]) -> Answer {
     let message = |id: &&str| AlertReport { alert: (*id).into(), text: (*id).into(), ..report(2, &["P002"]) };
     Answer::Listed(lists(ids.iter().map(message).collect(), START))
 }
 
 #[test]
-fn a_new_message_does_not_shift_what_is_called_off() {
+fn new_broadcast_does_not_shift_the_selection() {
     let mut state = three();
     state.hear(listed(&["fire"]), START);
     keys(&mut state, "l");
@@ -120,7 +120,7 @@ fn a_new_message_does_not_shift_what_is_called_off() {
 }
 
 #[test]
-fn a_message_to_several_goes_to_those_who_are_still_here() {
+fn discharged_recipients_are_left_out() {
     let mut state = three();
     keys(&mut state, "e\ts ");
     key(&mut state, KeyCode::Down);
@@ -145,7 +145,7 @@ fn a_message_to_several_goes_to_those_who_are_still_here() {
 }
 
 #[test]
-fn a_message_to_who_has_left_is_not_open_any_more() {
+fn broadcast_closes_when_its_last_recipient_is_discharged() {
     let mut state = three();
     state.messages = vec![AlertReport { acknowledged: 0, ..report(1, &["P002"]) }];
     assert_eq!(state.open_messages(START).count(), 1);
@@ -155,19 +155,19 @@ fn a_message_to_who_has_left_is_not_open_any_more() {
 }
 
 #[test]
-fn who_has_not_heard_that_an_emergency_is_over_is_listed() {
+fn unread_emergency_cancellation_stays_listed() {
     let mut state = three();
     let fire = AlertReport { cancelled_by: Some("over".into()), ..report(2, &["P002"]) };
     let over = AlertReport { alert: "over".into(), cancels: Some("alert-1".into()), ..report(2, &["P002"]) };
     state.messages = vec![over, fire];
     let open: Vec<String> = state.open_messages(START).map(|message| state.title(message)).collect();
-    assert_eq!(open, ["call-off of \"Leave the building\""]);
+    assert_eq!(open, ["cancellation of \"Leave the building\""]);
     state.messages[1].kind = AlertKind::Message;
-    assert_eq!(state.open_messages(START).count(), 0, "nobody runs from an appointment");
+    assert_eq!(state.open_messages(START).count(), 0, "a cancelled announcement needs no follow-up");
 }
 
 #[test]
-fn an_unread_emergency_comes_before_fifty_newer_messages() {
+fn unread_emergency_sorts_before_newer_messages() {
     let mut state = three();
     let sent = |n: u64| AlertReport {
         alert: format!("m{n}"),
@@ -176,17 +176,17 @@ fn an_unread_emergency_comes_before_fifty_newer_messages() {
         ..report(2, &["P002"])
     };
     let further = state.hear(Answer::Listed(lists((0..50).map(sent).collect(), START)), START);
-    assert_eq!(further, Some(200), "they do not reach back a day");
+    assert_eq!(further, Some(200), "older broadcasts may still be valid");
     assert_eq!(state.hear(Answer::Listed(lists((0..60).map(sent).collect(), START)), START), Some(240));
     assert_eq!(state.hear(Answer::Listed(lists((0..60).map(sent).collect(), START)), START), None);
     assert_eq!(state.in_order(START)[0].alert, "m55");
-    // A list of the newest few takes nothing away.
+    // A partial reload keeps the older broadcasts.
     state.hear(Answer::Listed(lists((0..2).map(sent).collect(), START)), START);
     assert_eq!((state.in_order(START)[0].alert.as_str(), state.messages.len()), ("m55", 60));
 }
 
 #[test]
-fn a_question_names_for_whom_a_message_is_and_namesakes_by_room() {
+fn send_confirmation_distinguishes_duplicate_names() {
     let patients =
         vec![named("P001", "Anna Berg", "12"), named("P002", "Anna Berg", "2"), named("P003", "Cem Ak", "3")];
     let mut state = state(picture(patients, Vec::new()));
@@ -195,17 +195,17 @@ fn a_question_names_for_whom_a_message_is_and_namesakes_by_room() {
     keys(&mut state, " \nTea\n");
     assert_eq!(question(&state).0, "Send this message to Anna Berg (P002, room 2) and Cem Ak? y/N");
     state.see(picture(Vec::new(), Vec::new()), START);
-    assert_eq!(question(&state).0, "There is nobody left to send this to");
+    assert_eq!(question(&state).0, "All recipients have left the ward");
 }
 
 #[test]
-fn a_message_matters_for_a_week_and_an_emergency_for_a_day() {
+fn messages_expire_after_a_week_and_emergencies_after_a_day() {
     assert_eq!([life(true), life(false)], [LIFE, MESSAGE_LIFE]);
     let mut state = three();
     let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
     state.see(picture(vec![off], Vec::new()), START);
     for (steps, said) in
-        [("m\taTea\n", "within 7 days"), ("mTea\n", "when they are back"), ("eFire\n", "within 24 h")]
+        [("m\taTea\n", "within 7 days"), ("mTea\n", "when it reconnects"), ("eFire\n", "within 24 h")]
     {
         state.screens.clear();
         keys(&mut state, steps);

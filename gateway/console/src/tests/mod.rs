@@ -1,4 +1,4 @@
-//! State and keys without a terminal.
+//! Tests of the console's state and key handling, without a terminal.
 
 mod alarms;
 mod messages;
@@ -53,7 +53,7 @@ fn shown(state: &State, seconds: u64) -> [String; 4] {
     Sign::ALL.map(|sign| bed.number(sign).short().trim().to_owned())
 }
 
-/// What is said to have happened, newest first.
+/// The event log's texts, newest first.
 fn happened(state: &State) -> Vec<String> {
     state.log.newest_first().map(|entry| entry.said(state, |id| state.names.get(id).into()).1).collect()
 }
@@ -62,7 +62,7 @@ fn order(state: &State) -> Vec<&str> {
     state.patients.iter().map(|patient| patient.id.as_str()).collect()
 }
 
-/// Three with names, rooms and computers; P003 has none.
+/// A ward of three named patients, of whom P003 has no patient app.
 fn three() -> State {
     let alone = PatientView { connected: false, has_computer: false, ..named("P003", "Cem Ak", "10") };
     let patients = vec![named("P001", "Anna Berg", "12"), named("P002", "Ben Carr", "2"), alone];
@@ -76,7 +76,7 @@ fn question(state: &State) -> (String, String) {
 }
 
 #[test]
-fn numbers_are_shown_until_their_age_limit_and_not_longer() {
+fn readings_are_hidden_after_their_age_limit() {
     let state = ward();
     assert_eq!(shown(&state, 12), ["72", "98", "14", "36.8"]);
     assert_eq!(shown(&state, 13), ["--"; 4]);
@@ -85,7 +85,7 @@ fn numbers_are_shown_until_their_age_limit_and_not_longer() {
 }
 
 #[test]
-fn a_line_is_read_as_it_was_written() {
+fn snapshot_round_trips_through_json() {
     let written = picture(vec![measured(patient("P001"), sample(1, START))], Vec::new());
     let patients = |event: &WardEvent| match event {
         WardEvent::Picture(picture) => picture.get().unwrap().patients.clone(),
@@ -97,7 +97,7 @@ fn a_line_is_read_as_it_was_written() {
 }
 
 #[test]
-fn the_pulse_stands_in_for_a_heart_rate_but_not_for_a_heart_that_does_not_beat() {
+fn pulse_replaces_heart_rate_except_in_asystole() {
     let heart = |heart: Option<Reason>, pulse: QuantityView| {
         let mut state = ward();
         let mut newer = sample(2, START);
@@ -114,7 +114,7 @@ fn the_pulse_stands_in_for_a_heart_rate_but_not_for_a_heart_that_does_not_beat()
 }
 
 #[test]
-fn the_skins_temperature_of_a_wearable_is_the_beds_as_that_of_earlier_ones_was() {
+fn bed_shows_skin_or_body_temperature() {
     for name in ["skin temperature", "body temperature"] {
         let mut state = ward();
         let mut newer = sample(2, START);
@@ -126,7 +126,7 @@ fn the_skins_temperature_of_a_wearable_is_the_beds_as_that_of_earlier_ones_was()
 }
 
 #[test]
-fn beds_stand_by_room_and_name_and_nothing_that_happens_moves_them() {
+fn beds_stay_sorted_by_room_during_alarms() {
     let mut state = three();
     assert_eq!(order(&state), ["P002", "P003", "P001"], "room 2 before 10 before 12");
     let alarm = PatientView {
@@ -144,11 +144,11 @@ fn beds_stand_by_room_and_name_and_nothing_that_happens_moves_them() {
     state.see(picture(patients, Vec::new()), START);
     assert_eq!(order(&state), ["P002", "P003", "P001", "P9", "P010"]);
     state.fit(40, 12);
-    assert_eq!(state.order()[0].id, "P001", "where few fit, the worst comes first");
+    assert_eq!(state.order()[0].id, "P001", "a small screen shows the most urgent bed first");
 }
 
 #[test]
-fn what_happened_is_said_with_names_and_starts_before_the_console() {
+fn event_log_includes_past_events_with_names() {
     let mut state = three();
     let client = Client { id: ClientId::Wearable(WORN), patient: "P001".parse().unwrap() };
     let lost = JournalEvent::Disconnected { client, reason: "link lost".into(), on_purpose: false };
@@ -159,14 +159,14 @@ fn what_happened_is_said_with_names_and_starts_before_the_console() {
     state.see(WardEvent::Happened(lost.clone()), START);
     let entry = |n, happening| EntryView { n, time: rfc3339(START.wall), happening };
     state.hear(Answer::Past(vec![entry(2, lost), entry(1, beats)]), START);
-    assert_eq!(happened(&state), ["Anna Berg: device W001 off", "Ben Carr: HEARTBEAT GONE"]);
+    assert_eq!(happened(&state), ["Anna Berg: device W001 offline", "Ben Carr: HEARTBEAT LOST"]);
 }
 
 #[test]
-fn escape_goes_back_step_by_step_and_on_the_ward_does_nothing() {
+fn escape_closes_one_screen_at_a_time() {
     let mut state = three();
     keys(&mut state, "\nm\t");
-    assert_eq!(state.screens.len(), 3, "a bed, the text, to whom");
+    assert_eq!(state.screens.len(), 3, "the bed, the editor and the recipient menu");
     for left in [2, 1, 0, 0, 0] {
         assert_eq!(key(&mut state, KeyCode::Esc), Act::Nothing);
         assert_eq!(state.screens.len(), left);
@@ -175,7 +175,7 @@ fn escape_goes_back_step_by_step_and_on_the_ward_does_nothing() {
 }
 
 #[test]
-fn closing_the_view_ends_nothing_and_ending_the_gateway_needs_a_yes() {
+fn stopping_the_gateway_needs_confirmation() {
     let mut state = three();
     let control_c = KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL);
     assert_eq!(input::press(&mut state, control_c, START), Act::Close);
@@ -183,17 +183,17 @@ fn closing_the_view_ends_nothing_and_ending_the_gateway_needs_a_yes() {
     assert_eq!(keys(&mut state, "4"), Act::Nothing);
     let (title, text) = question(&state);
     assert_eq!(title, "Stop monitoring 2 patients? y/N");
-    assert!(text.contains("nobody is watched over"));
+    assert!(text.contains("no patient is monitored"));
     assert_eq!(key(&mut state, KeyCode::Enter), Act::Nothing);
-    assert_eq!(notice(&state), "Monitoring goes on.");
+    assert_eq!(notice(&state), "Monitoring continues.");
     assert_eq!(keys(&mut state, "4y"), Act::Ask(Ask::call(op::Stop {})));
     assert!(state.ends_gateway);
     state.hear(Answer::Refused("not allowed".into()), START);
-    assert!(!state.ends_gateway, "if it ends now, nobody here wanted that");
+    assert!(!state.ends_gateway, "after a rejected stop, a shutdown is unexpected");
 }
 
 #[test]
-fn a_key_that_makes_an_alarm_quiet_does_not_close_the_view_as_well() {
+fn key_that_mutes_the_outage_sound_does_not_quit() {
     let mut state = three();
     state.tick(after(6));
     assert!(state.bell.rings(after(6).mono).is_some(), "the gateway is silent");
@@ -204,7 +204,7 @@ fn a_key_that_makes_an_alarm_quiet_does_not_close_the_view_as_well() {
 }
 
 #[test]
-fn disconnecting_all_needs_a_yes() {
+fn disconnecting_all_apps_needs_confirmation() {
     let mut state = three();
     assert_eq!(keys(&mut state, "3n"), Act::Nothing);
     keys(&mut state, "3");
@@ -213,7 +213,7 @@ fn disconnecting_all_needs_a_yes() {
 }
 
 #[test]
-fn a_patient_is_found_by_name_room_or_id_in_any_case() {
+fn search_matches_name_room_or_id_ignoring_case() {
     for typed in ["ANNA", "12", "p001", "berg 12"] {
         let mut state = three();
         keys(&mut state, &format!("/{typed}\n"));
@@ -222,7 +222,7 @@ fn a_patient_is_found_by_name_room_or_id_in_any_case() {
 }
 
 #[test]
-fn in_a_bed_arrows_change_the_time_and_the_patient() {
+fn bed_arrow_keys_change_period_and_patient() {
     let mut state = three();
     keys(&mut state, "\n");
     assert_eq!(state.open_bed(), Some(("P002", Span::Hour)));
@@ -235,7 +235,7 @@ fn in_a_bed_arrows_change_the_time_and_the_patient() {
 }
 
 #[test]
-fn a_device_is_asked_for_its_signals_only_while_its_bed_is_open() {
+fn waveforms_are_requested_only_for_the_open_bed() {
     let mut state = ward();
     assert_eq!(state.looked_at(), None);
     keys(&mut state, "\n");
@@ -245,7 +245,7 @@ fn a_device_is_asked_for_its_signals_only_while_its_bed_is_open() {
 }
 
 #[test]
-fn pasted_text_presses_no_keys() {
+fn pasted_text_triggers_no_shortcuts() {
     let mut state = three();
     input::paste(&mut state, "2 y", START);
     assert!(state.screens.is_empty());
@@ -255,7 +255,7 @@ fn pasted_text_presses_no_keys() {
 }
 
 #[test]
-fn the_next_line_of_a_text_that_a_terminal_types_in_answers_no_question() {
+fn unbracketed_paste_cannot_confirm_a_dialog() {
     let mut state = three();
     let is_pasted = |state: &State, ms| {
         input::is_pasted(
@@ -266,15 +266,15 @@ fn the_next_line_of_a_text_that_a_terminal_types_in_answers_no_question() {
         )
     };
     keys(&mut state, "eFire");
-    assert!(!is_pasted(&state, 0), "it is typed");
+    assert!(!is_pasted(&state, 0), "the editor accepts fast input");
     keys(&mut state, "\n");
     assert!(is_pasted(&state, 1) && !is_pasted(&state, 50));
     state.screens.clear();
-    assert!(is_pasted(&state, 1), "it takes no alarm, either");
+    assert!(is_pasted(&state, 1), "pasted text must not accept an alarm");
 }
 
 #[test]
-fn refusals_of_the_gateway_are_shown_as_they_are() {
+fn gateway_errors_are_shown_with_local_times() {
     let mut state = ward();
     let said = format!("P001 is paired since {}.", rfc3339(START.wall));
     state.hear(Answer::Refused(said), START);
@@ -287,7 +287,7 @@ fn refusals_of_the_gateway_are_shown_as_they_are() {
 }
 
 #[test]
-fn a_gateway_that_goes_away_or_does_not_answer_is_noticed() {
+fn lost_or_unresponsive_gateway_sounds_an_alarm() {
     let mut attached = state(picture(vec![patient("P001")], Vec::new()));
     assert_eq!(attached.silence(after(5).mono), None);
     assert_eq!(attached.silence(after(6).mono), Some(Duration::from_secs(6)));
@@ -296,14 +296,14 @@ fn a_gateway_that_goes_away_or_does_not_answer_is_noticed() {
         state.bell.rings(after(second).mono).is_some()
     };
     assert!(!rings(&mut attached, 5));
-    assert!(rings(&mut attached, 6), "nobody would hear of an alarm");
+    assert!(rings(&mut attached, 6), "an unresponsive gateway must trigger the sound");
     assert!(!rings(&mut attached, 7));
     attached.see(WardEvent::Happened(JournalEvent::Stopping { by: None }), after(8));
     assert!(attached.gone.is_some() && rings(&mut attached, 8), "at once");
 }
 
 #[test]
-fn whoever_writes_a_message_still_hears_the_next_alarm() {
+fn typing_does_not_mute_the_outage_sound() {
     let mut state = three();
     keys(&mut state, "m");
     state.tick(after(6));
@@ -313,21 +313,21 @@ fn whoever_writes_a_message_still_hears_the_next_alarm() {
 }
 
 #[test]
-fn a_letter_that_was_being_typed_does_not_close_the_page_that_says_the_gateway_is_gone() {
+fn stray_keys_do_not_close_the_connection_lost_page() {
     let mut state = three();
     keys(&mut state, "eFire on fl");
     state.hear(Answer::Gone, START);
     let mut press =
         |code, seconds| input::press(&mut state, KeyEvent::new(code, KeyModifiers::NONE), after(seconds));
     assert_eq!(press(KeyCode::Char('o'), 5), Act::Nothing);
-    assert_eq!(press(KeyCode::Enter, 0), Act::Nothing, "nobody has read it yet");
+    assert_eq!(press(KeyCode::Enter, 0), Act::Nothing, "the page has only just appeared");
     for code in [KeyCode::Char('q'), KeyCode::Esc, KeyCode::Enter] {
         assert_eq!(press(code, 1), Act::Close);
     }
 }
 
 #[test]
-fn control_c_asks_once_however_often_it_is_pressed() {
+fn repeated_control_c_opens_no_dialogs() {
     let mut state = three();
     keys(&mut state, "mFire");
     for _ in 0..5 {
@@ -338,7 +338,7 @@ fn control_c_asks_once_however_often_it_is_pressed() {
 }
 
 #[test]
-fn a_signal_that_was_on_its_way_is_not_drawn_under_the_next_name() {
+fn late_waveform_is_not_drawn_for_the_next_patient() {
     let other = WearableView { id: "other".into(), ..wearable("P002") };
     let patients = vec![named("P001", "Anna Berg", "1"), named("P002", "Ben Carr", "2")];
     let mut state = state(picture(patients, vec![wearable("P001"), other]));
@@ -347,13 +347,13 @@ fn a_signal_that_was_on_its_way_is_not_drawn_under_the_next_name() {
     assert!(!state.waves.ecg.samples.is_empty());
     key(&mut state, KeyCode::Down);
     state.see_signal(ecg(&WORN.to_string()), START);
-    assert!(state.waves.ecg.samples.is_empty(), "it is Anna Berg's");
+    assert!(state.waves.ecg.samples.is_empty(), "the samples belong to the previous patient");
     state.see_signal(ecg("other"), START);
     assert!(!state.waves.ecg.samples.is_empty());
 }
 
 #[test]
-fn a_question_lies_over_what_was_typed() {
+fn declining_to_discard_keeps_the_draft() {
     let mut state = three();
     keys(&mut state, "mFire");
     key(&mut state, KeyCode::Esc);
@@ -363,7 +363,7 @@ fn a_question_lies_over_what_was_typed() {
 }
 
 #[test]
-fn an_answer_opens_nothing_over_what_is_typed() {
+fn responses_open_no_screen_while_typing() {
     let mut state = three();
     keys(&mut state, "mI");
     let answers = [
@@ -381,7 +381,7 @@ fn an_answer_opens_nothing_over_what_is_typed() {
 }
 
 #[test]
-fn what_was_refused_comes_back_when_nothing_else_is_typed() {
+fn rejected_draft_reopens_when_the_user_is_free() {
     let mut state = three();
     let Act::Ask(fire) = keys(&mut state, "eFire\ny") else { panic!("{:?}", state.screens) };
     keys(&mut state, "mTea");
@@ -394,7 +394,7 @@ fn what_was_refused_comes_back_when_nothing_else_is_typed() {
 }
 
 #[test]
-fn every_earlier_heart_stop_is_told_and_what_came_live_only_once() {
+fn event_log_merges_past_and_live_events_without_duplicates() {
     let mut state = three();
     let beat = |heart| JournalEvent::Heartbeat { patient: "P001".parse().unwrap(), heart };
     let past = |n, minutes: u64, heart| EntryView {
@@ -406,12 +406,12 @@ fn every_earlier_heart_stop_is_told_and_what_came_live_only_once() {
     let stops = [past(5, 0, Heart::Stopped), past(4, 10, Heart::Beats), past(3, 12, Heart::Stopped)];
     let earlier = [past(2, 100, Heart::Beats), past(1, 102, Heart::Stopped)];
     state.hear(Answer::Past(stops.into_iter().chain(earlier).collect()), after(1));
-    let (gone, beats) = ("Anna Berg: HEARTBEAT GONE", "Anna Berg: the heart beats again");
+    let (gone, beats) = ("Anna Berg: HEARTBEAT LOST", "Anna Berg: heartbeat returned");
     assert_eq!(happened(&state), [gone, beats, gone, beats, gone]);
 }
 
 #[test]
-fn a_heart_stop_is_not_pushed_out_by_what_nobody_looks_for() {
+fn receipts_do_not_evict_asystole_from_the_event_log() {
     let mut state = three();
     let heart = Heart::Stopped;
     state
@@ -422,11 +422,11 @@ fn a_heart_stop_is_not_pushed_out_by_what_nobody_looks_for() {
         let receipt = JournalEvent::Receipt { alert, patient, stage, after_ms: 3 };
         state.see(WardEvent::Happened(receipt), after(1));
     }
-    assert_eq!(happened(&state).last().unwrap(), "Anna Berg: HEARTBEAT GONE");
+    assert_eq!(happened(&state).last().unwrap(), "Anna Berg: HEARTBEAT LOST");
 }
 
 #[test]
-fn a_new_patient_does_not_shift_who_is_chosen_in_a_list() {
+fn admission_does_not_shift_the_picker_selection() {
     let mut state = three();
     keys(&mut state, "/");
     let first = [named("P000", "Ada", "1")];
@@ -437,7 +437,7 @@ fn a_new_patient_does_not_shift_who_is_chosen_in_a_list() {
 }
 
 #[test]
-fn an_alarm_or_a_newcomer_does_not_move_the_chosen_bed() {
+fn alarms_and_admissions_do_not_change_the_selected_bed() {
     let mut state = three();
     assert_eq!(state.chosen().unwrap().id, "P002");
     state.fit(50, 12);
@@ -449,12 +449,12 @@ fn an_alarm_or_a_newcomer_does_not_move_the_chosen_bed() {
 }
 
 #[test]
-fn nobody_is_written_to_in_the_bed_of_who_has_left() {
+fn discharged_patients_bed_ignores_action_keys() {
     let mut state = three();
     keys(&mut state, "\n");
     let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
     state.see(picture(patients, Vec::new()), START);
-    assert_eq!(notice(&state), "Ben Carr (P002) is not here any more.");
+    assert_eq!(notice(&state), "Ben Carr (P002) has left the ward.");
     for letter in ["m", "d", "i", "t"] {
         keys(&mut state, letter);
         assert_eq!(state.screens.len(), 1, "{letter}");
@@ -464,7 +464,7 @@ fn nobody_is_written_to_in_the_bed_of_who_has_left() {
 }
 
 #[test]
-fn the_name_of_who_was_erased_leaves_a_screen_that_is_open() {
+fn erasure_removes_the_cached_patient_name() {
     let mut state = three();
     let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
     state.see(picture(patients, Vec::new()), START);
@@ -477,7 +477,7 @@ fn the_name_of_who_was_erased_leaves_a_screen_that_is_open() {
     assert_eq!(state.names.get("P002"), "P002");
 }
 
-/// As `three`, with a heart that has stopped in room 12.
+/// The ward from `three`, with an asystole alarm in room 12.
 fn alarmed() -> State {
     let mut state = three();
     let mut patients = state.patients.clone();
@@ -487,28 +487,28 @@ fn alarmed() -> State {
 }
 
 #[test]
-fn tab_leads_from_an_opened_bed_to_the_next_that_needs_somebody() {
+fn tab_opens_the_next_bed_that_needs_attention() {
     let mut state = alarmed();
     keys(&mut state, "\n\t");
     assert_eq!(state.open_bed(), Some(("P001", Span::Hour)));
     let mut calm = three();
     keys(&mut calm, "\n\t");
-    assert_eq!((calm.open_bed().unwrap().0, notice(&calm)), ("P002", "Nobody needs you at the moment."));
+    assert_eq!((calm.open_bed().unwrap().0, notice(&calm)), ("P002", "No patient needs attention."));
 }
 
 #[test]
-fn typed_text_goes_only_by_a_yes_or_a_second_escape() {
+fn discarding_input_needs_confirmation() {
     let mut state = three();
     let is_there = |state: &State| matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Fire");
     keys(&mut state, "eFire\n");
     for code in [KeyCode::Down, KeyCode::PageDown, KeyCode::Up] {
         key(&mut state, code);
-        assert!(question(&state).0.starts_with("Send"), "who reads on has not answered");
+        assert!(question(&state).0.starts_with("Send"), "scrolling must not close the dialog");
     }
     key(&mut state, KeyCode::Esc);
     assert!(is_there(&state), "{:?}", state.screens);
     key(&mut state, KeyCode::Esc);
-    assert_eq!(question(&state).0, "Throw away what you typed? y/N");
+    assert_eq!(question(&state).0, "Discard what you typed? y/N");
     key(&mut state, KeyCode::Enter);
     assert!(is_there(&state), "{:?}", state.screens);
     key(&mut state, KeyCode::Esc);
@@ -516,5 +516,5 @@ fn typed_text_goes_only_by_a_yes_or_a_second_escape() {
     assert!(state.screens.is_empty());
     keys(&mut state, "npDora");
     key(&mut state, KeyCode::Esc);
-    assert_eq!(question(&state).0, "Throw away what you typed? y/N", "a form, too");
+    assert_eq!(question(&state).0, "Discard what you typed? y/N", "a form, too");
 }

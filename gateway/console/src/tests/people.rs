@@ -1,9 +1,9 @@
-//! Patients who come and go, with their computers and devices.
+//! Tests of admission, discharge, observations and pairing.
 
 use super::*;
 
 #[test]
-fn a_new_patient_is_entered_and_then_offered_a_code() {
+fn admission_leads_to_pairing() {
     let mut state = three();
     assert_eq!(keys(&mut state, "np\n\n\n"), Act::Nothing);
     assert!(notice(&state).starts_with("Type at least a name"));
@@ -22,8 +22,8 @@ fn a_new_patient_is_entered_and_then_offered_a_code() {
         let code = code.map(str::to_owned);
         Act::Ask(Ask::pair(kind, "P004".into(), false, code))
     };
-    assert_eq!(keys(&mut state, "d\n"), pair("wearable", None), "a device alone is fine");
-    // Who is here is found in the list.
+    assert_eq!(keys(&mut state, "d\n"), pair("wearable", None), "a device can be paired without a patient app");
+    // An admitted patient can be found in the picker.
     state.patients.push(named("P004", "Dora Eng", "4"));
     keys(&mut state, "ncDORA\n");
     keys(&mut state, "dfye-vgvm\n");
@@ -32,16 +32,16 @@ fn a_new_patient_is_entered_and_then_offered_a_code() {
 }
 
 #[test]
-fn another_computer_takes_the_place_of_the_first_only_after_a_yes() {
+fn replacing_a_patient_app_needs_confirmation() {
     let mut state = three();
     keys(&mut state, "ncanna\nc");
-    assert_eq!(question(&state).0, "Another computer for Anna Berg? y/N");
+    assert_eq!(question(&state).0, "Replace the patient app of Anna Berg? y/N");
     let pair = Ask::pair("patient", "P001".into(), true, None);
     assert_eq!(keys(&mut state, "y"), Act::Ask(pair));
 }
 
 #[test]
-fn what_was_typed_comes_back_if_the_gateway_refuses_it() {
+fn rejected_form_is_restored() {
     let mut state = three();
     let Act::Ask(ask) = keys(&mut state, "npDora\n4\n\n") else { panic!("{:?}", state.screens) };
     assert!(state.screens.is_empty());
@@ -51,11 +51,11 @@ fn what_was_typed_comes_back_if_the_gateway_refuses_it() {
 }
 
 #[test]
-fn what_is_observed_at_a_bed_is_typed_line_by_line_and_understood_before_it_is_sent() {
+fn observations_are_validated_before_sending() {
     let mut state = three();
     assert_eq!(keys(&mut state, "\no120/80\nx\n"), Act::Nothing);
     assert!(notice(&state).starts_with("Type A (alert)"), "{}", notice(&state));
-    // The cursor is where the fault is.
+    // The cursor is on the invalid field.
     key(&mut state, KeyCode::Backspace);
     let typed = ["120/80", "a", "no", "", "", "", ""].map(str::to_owned);
     let observation = crate::observed::typed(&typed).unwrap();
@@ -63,19 +63,19 @@ fn what_is_observed_at_a_bed_is_typed_line_by_line_and_understood_before_it_is_s
         keys(&mut state, "a\nno\n\n\n\n\n"),
         Act::Ask(Ask::call(op::Observe { patient: "P002".into(), observation }))
     );
-    // What devices say now is not asked for.
+    // The form omits signs that a device is measuring.
     let mut state = ward();
     keys(&mut state, "\no");
     let Some(Screen::Form(form)) = state.screens.last() else { panic!("{:?}", state.screens) };
     let labels: Vec<&str> = form.lines.iter().map(|line| line.label).collect();
     assert_eq!(
         labels,
-        ["Blood pressure (120/80)", "Awake (A, C, V, P, U)", "On oxygen (yes, no)", "Temperature"]
+        ["Blood pressure (120/80)", "Consciousness (ACVPU)", "On oxygen (yes, no)", "Temperature"]
     );
 }
 
 #[test]
-fn what_was_not_touched_in_a_form_is_not_sent() {
+fn unchanged_form_fields_are_not_sent() {
     let mut state = three();
     assert_eq!(
         keys(&mut state, "\ni\n3\n\n\n\n"),
@@ -87,7 +87,7 @@ fn what_was_not_touched_in_a_form_is_not_sent() {
 }
 
 #[test]
-fn a_code_that_is_hidden_still_works_until_it_is_taken_back() {
+fn hidden_pairing_code_stays_valid_until_cancelled() {
     let mut state = three();
     let offered = || Answer::Offered { offer: offer("patient"), is_shown_here: true };
     state.hear(offered(), START);
@@ -103,7 +103,7 @@ fn a_code_that_is_hidden_still_works_until_it_is_taken_back() {
 }
 
 #[test]
-fn a_code_goes_from_the_screen_when_its_client_is_paired() {
+fn pairing_code_dialog_closes_after_pairing() {
     let mut state = three();
     state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
     let enrolled = |patient: &str| {
@@ -114,29 +114,29 @@ fn a_code_goes_from_the_screen_when_its_client_is_paired() {
         })
     };
     state.see(enrolled("P002"), START);
-    assert_eq!(state.offered.len(), 1, "another one");
-    assert_eq!(notice(&state), "The computer of Ben Carr is connected now. For a device, too: n, then c.");
+    assert_eq!(state.offered.len(), 1, "a different patient was paired");
+    assert_eq!(notice(&state), "The patient app of Ben Carr is connected now. To add a device: n, then c.");
     state.see(enrolled("P001"), START);
     assert!(state.offered.is_empty() && state.screens.is_empty());
-    assert_eq!(notice(&state), "The computer of Anna Berg is connected now.");
+    assert_eq!(notice(&state), "The patient app of Anna Berg is connected now.");
     state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
     state.hear(Answer::Listed(lists(Vec::new(), after(1))), after(1));
-    assert_eq!((state.offered.len(), state.screens.len()), (0, 1), "the list knew first that it was used");
+    assert_eq!((state.offered.len(), state.screens.len()), (0, 1), "the reload removed the code before the event arrived");
     state.see(enrolled("P001"), after(1));
-    assert!(state.screens.is_empty(), "nobody reads that a code does not work that has just worked");
+    assert!(state.screens.is_empty(), "a successfully used code must not be shown as invalid");
 }
 
 #[test]
-fn standby_and_discharge_are_asked_about() {
+fn standby_and_discharge_need_confirmation() {
     let mut state = three();
     assert_eq!(keys(&mut state, "\ntsoon\n"), Act::Nothing);
     key(&mut state, KeyCode::Esc);
     assert_eq!(keys(&mut state, "t14\ny"), Act::Nothing);
     key(&mut state, KeyCode::Enter);
-    assert_eq!(notice(&state), "Type a time such as 14:30, or how long: 2 h, 30 min.", "14y");
+    assert_eq!(notice(&state), "Type a time such as 14:30, or a duration: 2 h, 30 min.", "14y");
     key(&mut state, KeyCode::Backspace);
     key(&mut state, KeyCode::Enter);
-    assert_eq!(notice(&state), "14 may be a time or how long: type 14:30, or 14 h, or 14 min.");
+    assert_eq!(notice(&state), "14 could be a time or a duration: type 14:30, 14 h or 14 min.");
     key(&mut state, KeyCode::Esc);
     keys(&mut state, "t2 h\n");
     let title = question(&state).0;
@@ -150,7 +150,7 @@ fn standby_and_discharge_are_asked_about() {
 }
 
 #[test]
-fn a_fresh_code_is_not_called_dead_by_a_list_from_before() {
+fn stale_list_does_not_remove_a_new_pairing_code() {
     let mut state = three();
     state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, after(2));
     state.hear(Answer::Listed(lists(Vec::new(), after(1))), after(3));
@@ -160,7 +160,7 @@ fn a_fresh_code_is_not_called_dead_by_a_list_from_before() {
 }
 
 #[test]
-fn a_new_device_is_for_the_open_bed_unless_another_is_chosen() {
+fn pairing_defaults_to_the_open_bed() {
     let mut state = three();
     keys(&mut state, "/cem\nnc\n");
     assert!(
@@ -169,7 +169,7 @@ fn a_new_device_is_for_the_open_bed_unless_another_is_chosen() {
 }
 
 #[test]
-fn the_same_name_in_the_same_room_is_admitted_twice_only_after_a_yes() {
+fn duplicate_admission_needs_confirmation() {
     let mut state = three();
     keys(&mut state, "npanna berg\n12\n\n");
     assert_eq!(question(&state).0, "Admit a second anna berg in room 12? y/N");
@@ -178,20 +178,20 @@ fn the_same_name_in_the_same_room_is_admitted_twice_only_after_a_yes() {
 }
 
 #[test]
-fn nobody_ends_the_watching_without_hearing_of_an_alarm() {
+fn ending_monitoring_warns_of_active_alarms() {
     for steps in ["d", "t2 h\n"] {
         let mut state = alarmed();
         keys(&mut state, &format!("\t\n{steps}"));
         let (title, text) = question(&state);
-        assert!(text.starts_with("ALARM at this moment: NO HEARTBEAT for 7 min"), "{title} {text}");
+        assert!(text.starts_with("ACTIVE ALARM: NO HEARTBEAT for 7 min"), "{title} {text}");
     }
     let mut state = alarmed();
     keys(&mut state, "4");
-    assert!(question(&state).1.starts_with("There is an ALARM"));
+    assert!(question(&state).1.starts_with("There is an active ALARM"));
 }
 
 #[test]
-fn after_a_discharge_the_neighbour_is_chosen_whatever_is_heard_first() {
+fn discharge_selects_the_neighbour_in_either_event_order() {
     for is_answer_first in [true, false] {
         let mut state = three();
         keys(&mut state, "/cem\nd");
@@ -211,7 +211,7 @@ fn after_a_discharge_the_neighbour_is_chosen_whatever_is_heard_first() {
 }
 
 #[test]
-fn the_question_before_a_discharge_names_all_that_is_open() {
+fn discharge_confirmation_lists_outstanding_items() {
     let mut state = alarmed();
     let bed = &mut state.patients[2];
     bed.needs.extend([need(Condition::NoPulse, "no pulse found"), need(Condition::Battery, "battery 9 %")]);

@@ -1,4 +1,4 @@
-//! Conversations: who may open one, when its messages are asked for, and when it is forgotten.
+//! Tests of conversations: access, loading and automatic closing.
 
 use gateway_model::{
     actor::{Actor, Role},
@@ -49,7 +49,7 @@ fn texts(state: &State) -> Vec<&str> {
 }
 
 #[test]
-fn where_there_is_staff_it_is_asked_for_with_the_pin_of_who_reads() {
+fn conversation_requires_a_pin_when_staff_exist() {
     let mut state = staffed();
     assert_eq!(keys(&mut state, "c1"), Act::Nothing);
     let ask = asked(keys(&mut state, "407193\n"));
@@ -57,12 +57,12 @@ fn where_there_is_staff_it_is_asked_for_with_the_pin_of_who_reads() {
     state.answered(&ask, Answer::Unproven("wrong PIN".into()), START);
     assert!(matches!(state.screens.as_slice(), [Screen::Pin { .. }]), "{:?}", state.screens);
     let mut state = staffed();
-    assert_eq!(keys(&mut state, "mTea\ny"), Act::Nothing, "nor does anybody write without a name");
+    assert_eq!(keys(&mut state, "mTea\ny"), Act::Nothing, "sending also requires sign-in");
     assert!(matches!(deed(keys(&mut state, "1407193\n")), Deed::Write { text, .. } if text == "Tea"));
 }
 
 #[test]
-fn it_is_forgotten_when_the_desk_locks_or_nobody_is_there() {
+fn conversation_closes_on_idle_or_sign_out() {
     let mut alone = three();
     open_talk(&mut alone, vec![written(1, None, "It hurts")]);
     for mut state in [read_by_doctor(), alone] {
@@ -80,20 +80,20 @@ fn it_is_forgotten_when_the_desk_locks_or_nobody_is_there() {
 }
 
 #[test]
-fn it_closes_when_the_patient_is_taken_from_who_reads() {
+fn conversation_closes_when_access_is_revoked() {
     let mut state = read_by_doctor();
     let step = AccessStep::Revoked { who: "Doctor A".into() };
     let revoked =
         JournalEvent::Access { patient: "P002".parse().unwrap(), step, by: Actor::program("a verb") };
     state.see(WardEvent::Happened(revoked), START);
-    assert!(state.talk().is_none() && notice(&state).contains("not your patient"));
+    assert!(state.talk().is_none() && notice(&state).contains("no longer have access"));
 }
 
 #[test]
-fn messages_are_asked_for_again_only_for_news_in_the_open_conversation() {
+fn only_changes_to_the_open_conversation_reload_it() {
     let mut state = three();
     happen(&mut state, "P002", ConsultationStep::Written { message: 1 }, false);
-    assert_eq!(state.wanted_in_talk(), None, "nobody has opened it");
+    assert_eq!(state.wanted_in_talk(), None, "no conversation is open");
     let mut state = read_by_doctor();
     happen(&mut state, "P001", ConsultationStep::Written { message: 1 }, false);
     happen(&mut state, "P002", ConsultationStep::Read { first: Some(1), last: 1 }, true);
@@ -107,11 +107,11 @@ fn messages_are_asked_for_again_only_for_news_in_the_open_conversation() {
     give(&mut state, &ask, Vec::new());
     let ask = state.wanted_in_talk().unwrap();
     state.answered(&ask, Answer::Refused("no".into()), START);
-    assert_eq!(state.wanted_in_talk(), None, "a refusal is not asked for again and again");
+    assert_eq!(state.wanted_in_talk(), None, "a rejected reload is not retried");
 }
 
 #[test]
-fn earlier_messages_come_by_pages_and_new_ones_stay_unread_meanwhile() {
+fn scrolling_up_loads_older_pages_and_defers_new_messages() {
     let mut state = three();
     open_talk(&mut state, vec![written(10_000, None, "last")]);
     key(&mut state, KeyCode::PageUp);
@@ -127,7 +127,7 @@ fn earlier_messages_come_by_pages_and_new_ones_stay_unread_meanwhile() {
 }
 
 #[test]
-fn a_late_answer_opens_nothing() {
+fn late_response_is_ignored_after_reopening() {
     let mut state = three();
     let late = asked(keys(&mut state, "c"));
     keys(&mut state, "\u{1b}");
@@ -137,7 +137,7 @@ fn a_late_answer_opens_nothing() {
 }
 
 #[test]
-fn who_has_no_access_is_offered_it_for_an_emergency_with_a_reason() {
+fn denied_user_is_offered_emergency_access() {
     let mut state = staffed();
     let ask = asked(keys(&mut state, "c1407193\n"));
     state.answered(&ask, Answer::Talked(Talked::NoAccess), START);
@@ -156,7 +156,7 @@ fn who_has_no_access_is_offered_it_for_an_emergency_with_a_reason() {
 }
 
 #[test]
-fn text_and_file_go_after_a_yes_and_come_back_if_they_are_refused() {
+fn rejected_message_restores_text_and_attachment() {
     let mut state = read_by_doctor();
     assert_eq!(keys(&mut state, "as planned\tfplan.pdf\n\n"), Act::Nothing);
     let ask = asked(keys(&mut state, "y"));
@@ -170,7 +170,7 @@ fn text_and_file_go_after_a_yes_and_come_back_if_they_are_refused() {
 }
 
 #[test]
-fn a_file_is_saved_an_own_message_withdrawn_and_a_question_settled() {
+fn conversation_menu_saves_withdraws_and_closes_questions() {
     let file = AttachmentView { name: "wound.png".into(), kind: FileKind::Png, size: 9, received: Some(9) };
     let theirs = MessageView { attachment: Some(file), ..written(1, None, "It hurts") };
     let mut state = three();
@@ -185,31 +185,31 @@ fn a_file_is_saved_an_own_message_withdrawn_and_a_question_settled() {
 }
 
 #[test]
-fn an_alarm_is_taken_without_losing_what_is_typed_and_never_by_a_letter_of_it() {
+fn accepting_an_alarm_keeps_the_conversation_draft() {
     let mut state = three();
     state.patients[1].needs = vec![need(Condition::NoHeartbeat, "NO HEARTBEAT")];
     let list = gateway_model::fixtures::calls(&state.patients);
     state.see(WardEvent::Alarms(list), START);
     state.read_line(protocol::time::Monotonic(0));
     assert!(matches!(deed(keys(&mut state, "c")), Deed::Open { .. }));
-    assert_eq!(keys(&mut state, "a"), Act::Nothing, "also before the messages are there");
+    assert_eq!(keys(&mut state, "a"), Act::Nothing, "letters are text even while messages load");
     assert!(matches!(sent(keys(&mut state, "\ta")), Request::TakeAlarm { .. }));
     assert!(matches!(state.screens.as_slice(), [Screen::Talk(talk)] if talk.field.text() == "a"));
 }
 
 #[test]
-fn a_patient_who_writes_much_pushes_no_stopped_heart_out_of_what_happened() {
+fn messages_do_not_evict_asystole_from_the_event_log() {
     let mut state = three();
     let stopped = JournalEvent::Heartbeat { patient: "P001".parse().unwrap(), heart: Heart::Stopped };
     state.see(WardEvent::Happened(stopped), START);
     for message in 1..300 {
         happen(&mut state, "P002", ConsultationStep::Written { message }, false);
     }
-    assert!(happened(&state).last().unwrap().contains("HEARTBEAT GONE"));
+    assert!(happened(&state).last().unwrap().contains("HEARTBEAT LOST"));
 }
 
 #[test]
-fn tab_leads_to_a_question_when_nothing_else_needs_somebody() {
+fn tab_selects_an_unanswered_question_without_alarms() {
     let mut state = three();
     state.patients[2].question_since = Some(rfc3339(START.wall));
     key(&mut state, KeyCode::Tab);

@@ -1,4 +1,4 @@
-//! An opened bed: numbers that are read from the door, signals as they come, the past, and all that is known of the patient.
+//! Draws the bed screen: large vital signs, live waveforms, trends and patient details.
 
 use gateway_model::{
     bed::{Bed, ONLY_TEMPERATURE, Sign, Word, hospital::ABOUT_ANOMALY},
@@ -32,12 +32,12 @@ use super::{
 };
 use crate::{screen, state::State};
 
-/// Lines of what needs somebody and of the large numbers.
+/// Height of the alarm line and the large vital signs together.
 pub(super) const NUMBERS: u16 = 5;
-/// Lines that what happened has at least: its title, and the newest.
+/// Minimum height of the event log: its title and one entry.
 const HAPPENED: u16 = 2;
 
-/// Draws a patient's own screen.
+/// Draws a patient's bed screen.
 pub(super) fn draw(
     frame: &mut Frame<'_>,
     area: Rect,
@@ -46,7 +46,7 @@ pub(super) fn draw(
 ) {
     let Context { state, palette, now } = cx;
     let Some(view) = state.patient(patient) else {
-        let said = "  This patient is not here any more; Esc goes back.";
+        let said = "  This patient has left the ward; Esc goes back.";
         return frame.render_widget(Line::styled(said, strong()), area);
     };
     let bed = state.bed(view, now);
@@ -58,12 +58,12 @@ pub(super) fn draw(
     let has_no_signals = worn().all(|wearable| wearable.brokered);
     let (ecg, pulse) =
         if area.height < 16 || has_no_signals { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
-    // Lines that the past does not need are the signal's.
+    // Give the lines that the trends do not need to the ECG.
     let lines = u16::try_from(past_signs(state, patient, span).len()).unwrap_or(4) * height;
     let ecg = if ecg > 0 { ecg + 4 * height - lines } else { 0 };
     let width = if state.is_wide { area.width / 2 - 1 } else { area.width };
     let mut known = details(state, view, now, usize::from(width));
-    // How to reach somebody matters more than the last of the four lines of the past.
+    // When space is short, contact details take priority over the fourth trend line.
     let needed = cells(known.len()).min(4) + HAPPENED;
     let left = area.height.saturating_sub(NUMBERS + more + ecg + pulse + 1 + lines);
     let is_tight = !state.is_wide && needed > left;
@@ -95,7 +95,8 @@ pub(super) fn draw(
     draw_happened(frame, happened, Some(patient), cx);
 }
 
-/// The rhythm, the notes on monitoring and the values that have no large number, none parted from its name or unit; then the anomaly score.
+/// The lines below the large vital signs: rhythm, monitoring notes, other readings and the anomaly score. Lines never
+/// break within a reading.
 fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
     let mut lines: Vec<Line<'_>> = Vec::new();
     let rhythm = bed.rhythm().map(|rhythm| rhythm.to_string());
@@ -116,7 +117,8 @@ fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
     lines
 }
 
-/// ECG and pulse; an old device has their place, or half of it beside another wearable.
+/// Draws the ECG and pulse waveforms. A legacy device's waveform replaces them, or takes half the width if the patient
+/// also has a wearable.
 fn draw_signals(frame: &mut Frame<'_>, [ecg, pulse]: [Rect; 2], bed: &Bed<'_>, cx: Context<'_>) {
     let Context { state, palette, .. } = cx;
     let mut width = ecg.width;
@@ -139,7 +141,7 @@ fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, cx: Context<'_>)
     let words = all.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
     let words = if columns(&words) <= width { words } else { fitting(&all, width) };
     let words = match bed.origin().filter(|_| words.is_empty() && bed.has_only_temperature()) {
-        // There is no room for the signal, whose title says it.
+        // Name the insecure link here, because the waveform title that normally does so does not fit.
         Some(origin) if usize::from(area.width) < ONLY_TEMPERATURE.len() + 3 => {
             format!("only TEMP; {origin}")
         }
@@ -191,7 +193,7 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
     }
 }
 
-/// All that is known of a patient, in words: first how to reach whoever asks for them.
+/// The patient details panel: NEWS2, phone and date of birth, equipment, and notes.
 fn details(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<Line<'static>> {
     let score = patient.news2.iter().flat_map(|score| said("NEWS2", &scored(score, now), width));
     let Some(person) = state.people.iter().find(|person| person.id == patient.id) else {
@@ -207,12 +209,12 @@ fn details(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<
     score.chain(first).chain(equipment(state, patient, now, width)).chain(notes).collect()
 }
 
-/// `7↑: urgent: call a doctor now; observe again by 15:30`.
+/// Describes a NEWS2 score: its total, the clinical response, when observations are due and the contributing signs.
 fn scored(score: &News2View, now: Now) -> String {
     let again = match &score.next {
-        _ if !score.due.is_empty() => "observe again NOW (o)".into(),
-        Some(next) => format!("observe again by {}", time::moment_of(next, now.wall)),
-        None => "press o to observe".into(),
+        _ if !score.due.is_empty() => "observations due NOW (o)".into(),
+        Some(next) => format!("observations due by {}", time::moment_of(next, now.wall)),
+        None => "press o to record observations".into(),
     };
     let missing: Vec<&str> = score.missing.iter().map(|part| part.said()).collect();
     let missing =
@@ -224,11 +226,11 @@ fn scored(score: &News2View, now: Now) -> String {
     });
     let why = why.collect::<Vec<_>>().join(", ");
     let why = if why.is_empty() { why } else { format!("; points for {why}") };
-    let scale = if score.scale == 2 { "; oxygen by scale 2" } else { "" };
+    let scale = if score.scale == 2 { "; SpO2 scale 2" } else { "" };
     format!("{}: {}; {again}{missing}{why}{scale}", score.short().trim_end(), score.response)
 }
 
-/// How it stands with a patient's devices and computer. Nothing that whoever walks past the ward's screen should not read.
+/// The status of a patient's devices and app. It has no personal details, because passers-by can see the ward overview.
 pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for wearable in state.wearables_of(&patient.id) {
@@ -250,7 +252,7 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
         (false, true) => format!("OFF{since}: gets no messages now"),
         (false, false) => "none: gets no messages".into(),
     };
-    lines.extend(said("computer", &computer, width));
+    lines.extend(said("app", &computer, width));
     lines
 }
 

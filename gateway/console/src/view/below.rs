@@ -1,4 +1,4 @@
-//! Below the beds: the past hour of the chosen one, messages and who has not read them, what happened, and what is wrong with the gateway.
+//! Draws the panels below the beds: gateway warnings, the selected bed's trends, broadcasts and the event log.
 
 use std::time::Duration;
 
@@ -33,12 +33,12 @@ use crate::{
     trends::{middles, points, usual},
 };
 
-/// Lines that what is wrong may take.
+/// Maximum number of lines for gateway warnings.
 const WORRIES: usize = 3;
-/// From so many lines on, something that happened may take two.
+/// Minimum height of the event log at which an entry may wrap to two lines.
 const TALL: u16 = 14;
 
-/// Draws all that there is room for.
+/// Draws as many of the panels as fit.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let width = usize::from(area.width);
     let about =
@@ -55,7 +55,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     };
     draw_chosen(frame, left, cx);
     let said = said(right, cx);
-    // What happened has two lines at least, or none: a title alone says nothing.
+    // Give the event log at least two lines or omit it, since its title alone is useless.
     let needed = if said.is_empty() { 0 } else { cells(said.len()) + 1 };
     let height = if needed + 2 > right.height && right.height < 8 {
         right.height
@@ -69,16 +69,17 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     }
 }
 
-/// A line with a title in it.
+/// A horizontal rule with a title.
 pub(super) fn titled(title: &str, palette: Palette) -> Block<'static> {
     let title =
         Line::from(vec![Span::styled("── ", palette.faint()), Span::styled(format!("{title} "), strong())]);
     Block::new().borders(Borders::TOP).border_style(palette.faint()).title(title)
 }
 
-/// What is wrong with the gateway itself. It takes its lines from what is below the beds: they stay where they are.
+/// The gateway's warnings. They are drawn below the beds, so that a new warning never moves a bed.
 fn worries(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
-    /// For so long after a start the screen says what the last run could not record. `gateway status` always does.
+    /// How long after start-up the console warns about data that the previous run failed to record. `gateway status`
+    /// always shows it.
     const LOSS_SHOWN_MS: u64 = 3_600_000;
     let Context { state, palette, now } = cx;
     let Some(status) = &state.status else { return Vec::new() };
@@ -91,22 +92,23 @@ fn worries(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
         status.all_worries().iter().map(|worry| time::localised(worry, now.wall)).collect();
     let at = if is_severe { said.len() } else { 0 };
     said.splice(at..at, old);
-    said.extend(state.trouble.as_ref().map(|trouble| format!("messages may be old: {trouble}")));
+    said.extend(state.trouble.as_ref().map(|trouble| format!("the message list may be out of date: {trouble}")));
     let worry = |worry| Row::after(vec![Span::styled(" ! ", style)], worry, style).lines(width);
     let mut lines: Vec<Line<'_>> = said.into_iter().flat_map(worry).collect();
     shorten(&mut lines, WORRIES, "all: gateway status", width);
     lines
 }
 
-/// Takes out what would be said with addresses and commands, and says it with the keys of this screen.
+/// Removes the technical legacy device warnings from the status, and returns versions for nurses that name console
+/// keys.
 fn for_nurses(legacy: &mut LegacyStatus) -> Vec<String> {
     let waiting = match std::mem::take(&mut legacy.waiting).as_slice() {
         [] => None,
-        [name] => Some(format!("device {name} sends, and is nobody's: g gives it to a patient")),
-        all => Some(format!("{} devices send, and are nobody's: g gives them to patients", all.len())),
+        [name] => Some(format!("device {name} is sending but unassigned: press g to assign it")),
+        all => Some(format!("{} devices are sending but unassigned: press g to assign them", all.len())),
     };
     let is_refused = !std::mem::take(&mut legacy.refused).is_empty();
-    let refused = is_refused.then(|| "an old device was refused: tell a technician; f says why".into());
+    let refused = is_refused.then(|| "a legacy device was refused: inform a technician; press f for details".into());
     waiting.into_iter().chain(refused).collect()
 }
 
@@ -114,7 +116,7 @@ fn draw_chosen(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let Context { state, palette, now } = cx;
     let Some(patient) = state.chosen() else { return };
     const OPENS: &str = " Enter opens ";
-    // The line around it, and what follows the name.
+    // Reserve space for the border and the ", last hour" suffix.
     let room = usize::from(area.width).saturating_sub(OPENS.len() + 16);
     let title = format!("{}, last hour", called(state.names.get(&patient.id), room));
     let block = titled(&title, palette).title(Line::from(OPENS).right_aligned());
@@ -132,7 +134,7 @@ fn draw_chosen(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     frame.render_widget(Paragraph::new(lines), inner);
 }
 
-/// The signs whose past is drawn. Where only the temperature is watched it is the first, and of the others only what was measured.
+/// The signs whose trends are drawn. A temperature-only bed shows temperature first, then only signs that have data.
 pub(super) fn past_signs(state: &State, patient: &str, span: screen::Span) -> Vec<Sign> {
     if !state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).has_only_temperature()) {
         return Sign::ALL.into();
@@ -143,7 +145,7 @@ pub(super) fn past_signs(state: &State, patient: &str, span: screen::Span) -> Ve
     [Sign::Temperature].into_iter().chain(others).collect()
 }
 
-/// The signs over a time, with what is usual; `height`: lines for each.
+/// Draws each sign's trend and typical range, `height` lines per sign.
 pub(super) fn past(
     patient: &str,
     span: screen::Span,
@@ -161,9 +163,9 @@ pub(super) fn past(
         let points = points(trend, sign.quantity());
         let middles = middles(points);
         let said = |value: f32| sign.said(value.into());
-        // The last point still grows: two screens would have it differently.
+        // Exclude the last point: it is incomplete and would differ between consoles.
         let whole = middles.split_last().map_or(&[][..], |(_, whole)| whole);
-        // Not "usual": that would make a fall look like the patient's normal.
+        // The label avoids "usual", which would make a deterioration look like the patient's baseline.
         let word = if usual(whole).is_some() { "mostly" } else { "so far" };
         let usual = usual(whole).or_else(|| usual(&middles)).map(|(low, high)| (said(low), said(high)));
         let is_insecure =
@@ -188,16 +190,16 @@ pub(super) fn past(
     lines
 }
 
-/// Messages that somebody should still read with who has not, emergencies first; then the last others.
+/// The broadcasts panel: unread broadcasts and their outstanding recipients, emergencies first, then other recent ones.
 fn said(area: Rect, cx: Context<'_>) -> Vec<Line<'static>> {
     let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
-    // What is cut off below would not say that there are more.
+    // Use one line in a short panel, so that the "more" hint is not clipped.
     let most = if area.height > 3 { 2 } else { 1 };
     let mut lines = Vec::new();
     let shown = state.in_order(now).into_iter().filter(|message| !state.put_away.contains(&message.alert));
     let shown: Vec<_> = shown.take(8).collect();
-    // A few are read whole; of many each has a line.
+    // Wrap long titles if there are few broadcasts; otherwise use one line each.
     let has_room = shown.len() * 5 <= usize::from(area.height);
     for message in shown {
         let is_open = state.is_open(message, now.wall);
@@ -222,7 +224,7 @@ fn said(area: Rect, cx: Context<'_>) -> Vec<Line<'static>> {
         ]));
         if is_open {
             let said = not_yet(state, state.unread(message, now.wall), width);
-            let before = vec![Span::styled("         not yet: ", palette.warning())];
+            let before = vec![Span::styled("          unread: ", palette.warning())];
             let mut unread = Row::after(before, said, palette.warning()).lines(width);
             shorten(&mut unread, most, "l: all", width);
             lines.extend(unread);
@@ -231,7 +233,8 @@ fn said(area: Rect, cx: Context<'_>) -> Vec<Line<'static>> {
     lines
 }
 
-/// Who has not read it, where and why, as many as two lines hold and one more: of three hundred nobody is looked at in vain.
+/// Lists the patients who have not read a broadcast, with room and reason. Stops just past two lines, to stay cheap on
+/// a large ward.
 fn not_yet<'a>(
     state: &State,
     unread: impl Iterator<Item = (&'a PatientView, String)>,
@@ -249,12 +252,12 @@ fn not_yet<'a>(
     said
 }
 
-/// The last events, newest first; of one patient, or of all.
+/// Draws the event log, newest first, for one patient or the whole ward.
 pub(super) fn draw_happened(frame: &mut Frame<'_>, area: Rect, patient: Option<&str>, cx: Context<'_>) {
     let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
     let entries = state.log.newest_first().filter(|entry| match entry.patient() {
-        // Who has read what, the messages say; twelve lines of it would hide the rest.
+        // Omit receipts: the broadcasts panel shows them, and they would crowd out other events.
         _ if patient.is_none() => !entry.is_receipt(),
         about => about.map(|id| id.as_str()) == patient,
     });
@@ -264,7 +267,7 @@ pub(super) fn draw_happened(frame: &mut Frame<'_>, area: Rect, patient: Option<&
         let name = |id: &str| state.names.get(id).to_owned();
         let (tone, mut text) = entry.said(state, name);
         if columns(&text) > room {
-            // However long a name is, what happened must be read.
+            // Shorten long names, so that the event itself stays visible.
             text = entry.said(state, |id| short(&name(id), id, (room / 3).max(12))).1;
         }
         let before = Span::raw(format!("  {time}  "));
@@ -279,10 +282,10 @@ pub(super) fn draw_happened(frame: &mut Frame<'_>, area: Rect, patient: Option<&
     if lines.is_empty() {
         lines.push(Line::styled("  nothing yet", palette.faint()));
     }
-    frame.render_widget(Paragraph::new(lines).block(titled("What happened", palette)), area);
+    frame.render_widget(Paragraph::new(lines).block(titled("Event log", palette)), area);
 }
 
-/// A name cut to `width` columns; one that has its id behind it keeps that.
+/// Truncates a name to `width` columns, keeping an appended patient id.
 fn short(name: &str, id: &str, width: usize) -> String {
     match name.split_once(" (") {
         Some((bare, _)) if columns(name) > width => {
@@ -298,9 +301,9 @@ mod tests {
     use crate::fixtures::ward;
 
     #[test]
-    fn of_those_who_have_not_read_it_only_as_many_are_named_as_two_lines_hold() {
+    fn unread_list_stops_after_two_lines() {
         let state = ward();
-        // It would never end otherwise.
+        // The iterator is infinite, so this returns only if the list is cut off.
         let said =
             not_yet(&state, std::iter::repeat_with(|| (&state.patients[0], "computer off".into())), 80);
         assert!((160..200).contains(&said.len()), "{said}");

@@ -1,4 +1,4 @@
-//! Numbers over time: bars in one line, ranges in several, and a signal as it comes. Where nothing was measured, nothing is drawn.
+//! Terminal charts: sparklines, range charts and live waveforms. Gaps in the data are left blank.
 
 use std::ops::Range;
 
@@ -15,13 +15,15 @@ use ratatui::{
 use super::palette::Palette;
 use crate::waves::Wave;
 
-/// Columns of a second of a signal; so a heartbeat is some ten wide.
+/// Columns per second of waveform, which makes a heartbeat about ten columns wide.
 const SECOND: u16 = 12;
 
-/// How far up a flat line lies: below the middle, because beats go up, and not between two rows of dots, where noise would jump.
+/// Relative height of a flat trace. It is below the middle because beats point up, and within one row of dots so that
+/// noise does not flicker.
 const REST: f64 = 0.44;
 
-/// What a sign is usually between; what goes beyond widens it. So that small changes look small.
+/// A sign's default sparkline range, widened for values outside it. A fixed range keeps small changes from looking
+/// large.
 const fn range(sign: Sign) -> (f32, f32) {
     match sign {
         Sign::Heart => (40.0, 140.0),
@@ -31,7 +33,7 @@ const fn range(sign: Sign) -> (f32, f32) {
     }
 }
 
-/// The least that a chart of several lines spans, so that a calm hour looks calm.
+/// Minimum vertical span of a range chart, so that stable values look stable.
 const fn span(sign: Sign) -> f32 {
     match sign {
         Sign::Heart => 40.0,
@@ -41,16 +43,15 @@ const fn span(sign: Sign) -> f32 {
     }
 }
 
-/// Which of `all` points stand in one of `width` columns.
+/// The indices of the points that fall into `column`, when `all` points are spread over `width` columns.
 fn part(column: usize, width: usize, all: usize) -> Range<usize> {
     let start = column * all / width.max(1);
     start..((column + 1) * all / width.max(1)).max(start + 1)
 }
 
-/// From the least to the greatest value of each time, over the whole width and several lines, the uppermost first: what fell for a
-/// moment is seen among days.
+/// Draws each period's minimum to maximum as Braille rows, top row first, so that a brief drop stays visible over days.
 pub(super) fn ranges(points: &[Option<(f32, f32)>], sign: Sign, width: usize, height: usize) -> Vec<String> {
-    /// The dots of a character from its upper end down, on its left and on its right.
+    /// The bits of a Braille character's dots, top to bottom, for its left and right column.
     const DOTS: [[u32; 4]; 2] = [[0x01, 0x02, 0x04, 0x40], [0x08, 0x10, 0x20, 0x80]];
     let known = |part: Range<usize>| {
         let known = points.get(part).unwrap_or_default().iter().copied().flatten();
@@ -64,7 +65,7 @@ pub(super) fn ranges(points: &[Option<(f32, f32)>], sign: Sign, width: usize, he
         let share = (high - value) / (high - low);
         (0..dots).find(|dot| share * (dots as f32 - 1.0) <= *dot as f32 + 0.5).unwrap_or(dots - 1)
     };
-    // Two dots in each column. A line is whole where the next value follows.
+    // Each character is two dots wide. Adjacent values are joined into a continuous line.
     let levels: Vec<Option<(usize, usize)>> = (0..width * 2)
         .map(|dot| {
             known(part(dot, width * 2, points.len())).map(|(least, greatest)| (level(greatest), level(least)))
@@ -92,7 +93,7 @@ pub(super) fn ranges(points: &[Option<(f32, f32)>], sign: Sign, width: usize, he
     (0..height).map(row).collect()
 }
 
-/// Bars over the whole width, in one line.
+/// Draws a one-line sparkline, `width` columns wide.
 pub(super) fn bars(points: &[Option<f32>], sign: Sign, width: usize) -> String {
     const EIGHTHS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let known = || points.iter().copied().flatten();
@@ -104,14 +105,14 @@ pub(super) fn bars(points: &[Option<f32>], sign: Sign, width: usize) -> String {
         let count = u16::try_from(part.len()).ok().filter(|count| *count > 0)?;
         let share = (part.iter().sum::<f32>() / f32::from(count) - low) / (high - low);
         let steps = EIGHTHS.iter().enumerate();
-        // The lowest value is seen, too.
+        // Even the lowest value gets a visible bar.
         let reached = steps.rev().find(|(step, _)| *step == 0 || share * 8.0 >= *step as f32 + 0.5);
         reached.map(|(_, block)| *block)
     };
     (0..width).map(|column| bar(column).unwrap_or(' ')).collect()
 }
 
-/// A signal, the newest on the right.
+/// Draws a waveform, with the newest sample on the right.
 pub(super) fn wave(frame: &mut Frame<'_>, area: Rect, name: &str, wave: &Wave, palette: Palette) {
     let indent = if name.is_empty() { 2 } else { 8 };
     let [label, area] = Layout::horizontal([Constraint::Length(indent), Constraint::Fill(1)]).areas(area);
@@ -136,7 +137,7 @@ pub(super) fn wave(frame: &mut Frame<'_>, area: Rect, name: &str, wave: &Wave, p
         frame.render_widget(canvas, area);
     }
     let (said, style) = if wave.is_missing {
-        ("this device has none", palette.faint())
+        ("not available on this device", palette.faint())
     } else if wave.is_silent {
         ("no signal", palette.warning())
     } else if wave.samples.is_empty() {
@@ -156,16 +157,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bars_are_as_high_as_the_value_and_gaps_stay_empty() {
+    fn sparkline_scales_values_and_leaves_gaps() {
         let points = [Some(40.0), Some(90.0), None, Some(140.0)];
         assert_eq!(bars(&points, Sign::Heart, 4), "▁▄ █");
         assert_eq!(bars(&points, Sign::Heart, 8), "▁▁▄▄  ██", "over the whole width");
-        assert_eq!(bars(&points, Sign::Heart, 2), "▂█", "the mean of what is known");
+        assert_eq!(bars(&points, Sign::Heart, 2), "▂█", "the mean ignores missing values");
         assert_eq!(bars(&[], Sign::Heart, 3), "   ");
     }
 
     #[test]
-    fn a_moment_that_fell_is_seen_among_days_and_a_gap_is_a_gap() {
+    fn range_chart_preserves_brief_drops_and_gaps() {
         let mut points = vec![Some((97.0, 98.0)); 40];
         points[9] = Some((80.0, 98.0));
         points[20..30].fill(None);

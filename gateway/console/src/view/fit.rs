@@ -1,5 +1,4 @@
-//! Makes text fit: cut with a mark, or in rows below one another. What a text may do to a terminal, and where its words part,
-//! `host::text` knows.
+//! Truncates, pads and wraps text for the screen. `host::text` does the sanitising and word breaking.
 
 use host::text::{columns, harmless, wrap};
 use ratatui::{
@@ -10,10 +9,10 @@ use ratatui::{
 use super::palette::{marked, strong};
 use crate::field::Field;
 
-/// Stands where the cursor is while a typed text is wrapped; nobody types it.
+/// A private-use character that marks the cursor position while input is wrapped.
 const CURSOR: char = '\u{e000}';
 
-/// A text cut to `width` columns, with a mark where it was cut: columns of a table are too narrow to end at a word.
+/// Truncates text to `width` columns with an ellipsis. It may cut within a word, because table columns are narrow.
 pub(super) fn cut(text: &str, width: usize) -> String {
     let text = harmless(text);
     if columns(&text) <= width {
@@ -25,7 +24,8 @@ pub(super) fn cut(text: &str, width: usize) -> String {
     fitting(cells, width.saturating_sub(1)).concat() + mark
 }
 
-/// A name, cut. An id in its place keeps the numbers that tell it from others: `hospital_2_patient_12` becomes `h_2_p_12`.
+/// Truncates a name. An id is abbreviated so that it keeps its distinguishing numbers: `hospital_2_patient_12` becomes
+/// `h_2_p_12`.
 pub(super) fn called(name: &str, width: usize) -> String {
     if columns(name) <= width
         || name.contains(' ')
@@ -40,7 +40,7 @@ pub(super) fn called(name: &str, width: usize) -> String {
     ends(&words.collect::<Vec<_>>().join("_"), width)
 }
 
-/// Both ends of a text, with a mark where it was cut: `Intensive 12` and `Intensive 13` part at the end, `3 window` and `4 window` before.
+/// Truncates text in the middle, because room names can differ at either end: `Intensive 12`, `3 window`.
 pub(super) fn ends(text: &str, width: usize) -> String {
     let text = harmless(text);
     if columns(&text) <= width {
@@ -56,7 +56,7 @@ pub(super) fn ends(text: &str, width: usize) -> String {
     begin + mark + &end.concat()
 }
 
-/// As many of the first as fit. Of a long text the rest is not looked at.
+/// Takes the leading graphemes that fit in `room` columns, without scanning the rest.
 fn fitting<'a>(cells: impl Iterator<Item = &'a str>, mut room: usize) -> Vec<&'a str> {
     let fits = |symbol: &&str| {
         let needed = columns(symbol);
@@ -67,19 +67,19 @@ fn fitting<'a>(cells: impl Iterator<Item = &'a str>, mut room: usize) -> Vec<&'a
     cells.take_while(fits).collect()
 }
 
-/// A count of lines or columns, as the layout takes it.
+/// Converts a count of lines or columns to `u16`, saturating.
 pub(super) fn cells(count: usize) -> u16 {
     u16::try_from(count).unwrap_or(u16::MAX)
 }
 
-/// A text cut or filled up to exactly `width` columns.
+/// Truncates or pads text to exactly `width` columns.
 pub(super) fn pad(text: &str, width: usize) -> String {
     let text = cut(text, width);
     let room = width.saturating_sub(columns(&text));
     text + &" ".repeat(room)
 }
 
-/// A text with what stands before it. Where it takes several lines, they all begin below its first word.
+/// Text with a prefix, wrapped with a hanging indent.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Row {
     before: Vec<Span<'static>>,
@@ -111,7 +111,7 @@ impl Row {
         Self { before, text: text.into(), style }
     }
 
-    /// What is being typed, with the cursor if it is typed here.
+    /// A row for an input field, with a cursor if it is active.
     pub(super) fn typed(label: String, field: &Field, is_active: bool) -> Self {
         let (before, after) = field.around_cursor();
         let cursor = if is_active { CURSOR.to_string() } else { String::new() };
@@ -127,7 +127,7 @@ impl Row {
     }
 
     pub(super) fn lines(&self, width: usize) -> Vec<Line<'static>> {
-        // Beside a long beginning there would be one word on each line.
+        // Start below a long prefix, or only one word would fit on each line.
         let is_below = self.indent() > width / 2 && self.width() > width;
         let indent = if is_below { 2 } else { self.indent() };
         let mut rows =
@@ -152,7 +152,7 @@ impl Row {
     }
 }
 
-/// Leaves the first `most` lines; the last of them says that there are more, and where.
+/// Truncates to `most` lines, ending the last with an ellipsis and the hint `whereto`.
 pub(super) fn shorten(lines: &mut Vec<Line<'static>>, most: usize, whereto: &str, width: usize) {
     if lines.len() > most {
         lines.truncate(most);
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_cut_says_so_and_keeps_accents_with_their_letters() {
+    fn truncation_adds_an_ellipsis_and_keeps_graphemes_whole() {
         assert_eq!(
             [cut("abc", 3), cut("abcd", 3), cut("漢字漢", 5), cut("abc", 0)],
             ["abc", "ab…", "漢字…", ""]
@@ -183,15 +183,15 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_goes_on_below_itself() {
+    fn long_rows_wrap_with_a_hanging_indent() {
         let said = |row: &Row, width| row.lines(width).iter().map(Line::to_string).collect::<Vec<_>>();
         let row = Row::after(vec!["ab  ".into()], "one two", Style::new());
         assert_eq!(said(&row, 20), ["ab  one two"]);
         assert_eq!(said(&row, 8), ["ab  one", "    two"]);
-        assert_eq!(said(&row, 7), ["ab  ", "  one", "  two"], "there is no room beside it");
+        assert_eq!(said(&row, 7), ["ab  ", "  one", "  two"], "the text does not fit beside the prefix");
         assert_eq!(said(&Row::default(), 7), [""]);
         let typed = Row::typed("to: ".into(), &Field::with(9, "Fire"), true).lines(9);
-        assert_eq!(typed[0].to_string(), "to: Fire ", "the cursor has a place");
+        assert_eq!(typed[0].to_string(), "to: Fire ", "the cursor takes one column");
         let mut lines = row.lines(8);
         shorten(&mut lines, 1, "l: all", 12);
         assert_eq!(lines[0].to_string(), "ab … l: all");

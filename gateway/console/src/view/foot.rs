@@ -1,4 +1,4 @@
-//! The foot of the screen: what was said to the person at the keys, an open code in the corner, and the keys.
+//! Draws the footer: notices, the active pairing code and key hints.
 
 use protocol::time::Now;
 use ratatui::{
@@ -19,7 +19,7 @@ use crate::{
     state::State,
 };
 
-/// Draws it; `has_keys`: whether the line at the top says with which keys an alarm is answered.
+/// Draws the footer. `has_keys` is true if the alarm banner already shows the alarm keys.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Context<'_>) {
     let Context { state, palette, now } = cx;
     let [above, last] = Layout::vertical([Constraint::Fill(1), Constraint::Length(1)]).areas(area);
@@ -29,10 +29,10 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Contex
     let mut spans = vec![Span::raw(" ")];
     let is_free = matches!(state.screens.last(), None | Some(Screen::Bed { .. } | Screen::Talk(_)));
     let answers = if is_free && !has_keys { line::keys(state, now) } else { Vec::new() };
-    let give_back = state.held().filter(|_| is_free && !state.is_typing()).map(|_| ("b", "give back"));
+    let give_back = state.held().filter(|_| is_free && !state.is_typing()).map(|_| ("b", "hand back"));
     for (key, meaning) in answers.into_iter().chain(give_back).chain(keys(state, now)) {
         let part = [Span::styled(key, strong()), Span::raw(format!(" {meaning}  "))];
-        // A key that is cut is worse than none; help has them all.
+        // Omit a key hint that does not fit completely; the help screen lists them all.
         if spans.iter().chain(&part).map(Span::width).sum::<usize>() <= usize::from(last.width) + 2 {
             spans.extend(part);
         }
@@ -41,7 +41,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Contex
     if above.height > 0 && state.calls.have_names() {
         let on_duty = &state.calls.list.on_duty;
         let (said, style) = match on_duty.as_slice() {
-            [] => (" NOBODY is on duty: gateway duty NAME on".into(), palette.warning()),
+            [] => (" NO STAFF on duty: gateway duty NAME on".into(), palette.warning()),
             on_duty => (format!(" On duty: {}", on_duty.join(", ")), palette.faint()),
         };
         frame.render_widget(Line::styled(cut(&said, usize::from(above.width)), style), above);
@@ -52,7 +52,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Contex
         frame.render_widget(Clear, place);
         frame.render_widget(Line::styled(corner, marked()), place);
     }
-    // A long one grows upwards, over what is less urgent for a moment. What has no answer yet stays at the bottom.
+    // A long notice grows upwards, briefly covering less urgent content. Pending requests stay at the bottom.
     let fitting = |said: &str, style, most| {
         let width = usize::from(room);
         let mut lines = Row::after(vec![Span::raw(" ")], said, style).lines(width);
@@ -75,7 +75,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Contex
     }
 }
 
-/// The keys that mean something now, the most important first.
+/// The key hints for the current screen, most important first.
 fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
     let back = ("Esc", "back");
     let can_end = |message: Option<&str>| {
@@ -129,42 +129,42 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         }
         Some(Screen::Messages { chosen }) => {
             let is_away = chosen.as_ref().is_some_and(|chosen| state.put_away.contains(chosen));
-            let mut keys = vec![("Up Down", "choose"), ("Enter", "who has read it")];
-            keys.extend(can_end(chosen.as_deref()).then_some(("c", "call off")));
-            keys.extend([("h", if is_away { "back to the ward" } else { "put away" }), back]);
+            let mut keys = vec![("Up Down", "select"), ("Enter", "who has read it")];
+            keys.extend(can_end(chosen.as_deref()).then_some(("c", "cancel")));
+            keys.extend([("h", if is_away { "unhide" } else { "hide" }), back]);
             keys
         }
         Some(Screen::Receipts { message, .. }) => {
-            let call_off = can_end(Some(message)).then_some(("c", "call off"));
+            let call_off = can_end(Some(message)).then_some(("c", "cancel"));
             [("Up Down", "scroll")].into_iter().chain(call_off).chain([back]).collect()
         }
         Some(Screen::Ask { question: Question::Forget, .. }) => {
             vec![("y Esc", "yes"), ("any other key", "no")]
         }
-        Some(Screen::Ask { .. }) => vec![("y", "yes"), ("Up Down", "read on"), ("any other key", "no")],
+        Some(Screen::Ask { .. }) => vec![("y", "yes"), ("Up Down", "scroll"), ("any other key", "no")],
         Some(Screen::OldDevices { devices, chosen }) => {
             let is_worn = devices.get(*chosen).is_some_and(|device| device.patient.is_some());
-            vec![("Up Down", "choose"), ("Enter", if is_worn { "take it back" } else { "give it" }), back]
+            vec![("Up Down", "select"), ("Enter", if is_worn { "unassign" } else { "assign" }), back]
         }
         Some(Screen::Menu(_)) => vec![back],
         Some(Screen::Pick(Picker { purpose: Purpose::Write, .. })) => {
-            vec![("Up Down", "choose"), ("Space", "mark"), ("Enter", "go on"), back]
+            vec![("Up Down", "select"), ("Space", "mark"), ("Enter", "continue"), back]
         }
-        Some(Screen::Pick(_)) => vec![("Up Down", "choose"), ("Enter", "this one"), back],
-        Some(Screen::Form(_)) => vec![("Enter", "next line, at the end: done"), back],
-        Some(Screen::Write { .. }) => vec![("Enter", "go on"), ("Tab", "to somebody else"), back],
+        Some(Screen::Pick(_)) => vec![("Up Down", "select"), ("Enter", "confirm"), back],
+        Some(Screen::Form(_)) => vec![("Enter", "next field, then save"), back],
+        Some(Screen::Write { .. }) => vec![("Enter", "continue"), ("Tab", "recipients"), back],
         Some(Screen::Talk(_)) => {
             vec![("Enter", "send"), ("Tab", "files and more"), ("Esc", "close"), ("Up Down", "scroll")]
         }
         Some(Screen::Until { .. } | Screen::Code { .. } | Screen::Prompt { .. } | Screen::Pin { .. }) => {
-            vec![("Enter", "go on"), back]
+            vec![("Enter", "continue"), back]
         }
-        Some(Screen::Who { .. }) => vec![("Enter", "the marked one"), ("Up Down", "choose"), back],
-        Some(Screen::Offered { .. }) => vec![("Esc", "hide, it still works"), ("x", "take the code back")],
+        Some(Screen::Who { .. }) => vec![("Enter", "confirm"), ("Up Down", "select"), back],
+        Some(Screen::Offered { .. }) => vec![("Esc", "hide (stays valid)"), ("x", "cancel the code")],
     }
 }
 
-/// Who is signed in here, and an open code: a text on one line, cut.
+/// The footer's corner label: the signed-in user and the active pairing code, truncated to `width`.
 fn corner(state: &State, now: Now, width: usize) -> Option<String> {
     let is_shown = matches!(state.screens.last(), Some(Screen::Offered { .. }));
     let code = state.offered.last().filter(|_| !is_shown).map(|offered| {
@@ -177,7 +177,7 @@ fn corner(state: &State, now: Now, width: usize) -> Option<String> {
     Some(cut(&said, width)).filter(|said| !said.is_empty())
 }
 
-/// How long a code still works: `8:59`.
+/// The time until a pairing code expires, such as `8:59`.
 pub(super) fn left(offered: &Offered, now: Now) -> String {
     let left = offered.expires.since(now.mono).as_secs();
     format!("{}:{:02}", left / 60, left % 60)

@@ -1,18 +1,17 @@
-//! Characters so large that they can be read from across the room, out of half blocks: digits for numbers, letters for
-//! codes.
+//! Large characters drawn with half blocks, so that vital signs and pairing codes are legible across a room.
 
-/// Rows of pixels, the highest bit of `width` on the left.
+/// A character bitmap. In each row, bit `width - 1` is the leftmost pixel.
 struct Glyph {
     width: u8,
     rows: &'static [u8],
 }
 
-/// A number three lines high.
+/// Renders a number three lines high.
 pub(super) fn number(text: &str) -> Vec<String> {
     lines(text, digit, 3)
 }
 
-/// A code four lines high; 65 columns for `ABC-DEF-GH2`.
+/// Renders a pairing code four lines high; `ABC-DEF-GH2` takes 65 columns.
 pub(super) fn code(text: &str) -> Vec<String> {
     lines(text, letter, 4)
 }
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn every_character_of_a_code_has_a_shape_of_its_own() {
+    fn pairing_code_glyphs_are_distinct() {
         let shapes: std::collections::BTreeSet<_> =
             ALPHABET.iter().map(|c| code(&char::from(*c).to_string())).collect();
         assert_eq!(shapes.len(), ALPHABET.len());

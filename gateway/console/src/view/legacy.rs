@@ -1,4 +1,4 @@
-//! Old devices: what one sends, on an opened bed, and the list in which they are given and taken back.
+//! Draws a legacy device's data on the bed screen, and the list for assigning legacy devices.
 
 use gateway_model::{bed::Bed, view::WearableView};
 use protocol::vitals::KnownQuantity;
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{screen::LegacyDevice, state::State};
 
-/// The pulse signal as it comes, and below it the values that have no large number.
+/// Draws a legacy device's live pulse waveform, with its secondary readings below.
 pub(super) fn sent(
     frame: &mut Frame<'_>,
     area: Rect,
@@ -50,7 +50,7 @@ pub(super) fn sent(
     frame.render_widget(Paragraph::new(values), below);
 }
 
-/// Whose each is.
+/// Draws the list of legacy devices and their assigned patients.
 pub(super) fn list(
     frame: &mut Frame<'_>,
     room: Room,
@@ -61,9 +61,9 @@ pub(super) fn list(
     let most = room.lines().saturating_sub(3).clamp(1, 16);
     let widest = devices.iter().map(|device| device.name.len()).max().unwrap_or_default();
     let rows = devices.iter().enumerate().skip(chosen / most * most).take(most).map(|(at, device)| {
-        let whose = device.patient.as_ref().map_or("sends, and is nobody's", |id| state.names.get(id));
+        let whose = device.patient.as_ref().map_or("sending, unassigned", |id| state.names.get(id));
         Row::choice(format!("{}  {}", pad(&device.name, widest), pad(whose, 28)), at == chosen)
     });
-    let title = format!("Old devices: {} of {}", chosen + 1, devices.len());
+    let title = format!("Legacy devices: {} of {}", chosen + 1, devices.len());
     dialog(frame, room, &title, &rows.collect::<Vec<_>>(), 0)
 }

@@ -1,4 +1,4 @@
-//! The line at the top that is always there: the alarm that somebody has to take, and with which keys.
+//! Draws the alarm banner, which always shows the most urgent alarm and the keys that respond to it.
 
 use alarms::{Priority, Standing};
 use gateway_model::{bed::Word, text, text::priority_mark, view::AlarmView};
@@ -18,30 +18,30 @@ use super::{
 };
 use crate::{screen::Screen, state::State};
 
-/// The keys that are about the alarm in the line, if nobody has taken it.
+/// The key hints for the banner's alarm; empty once it is accepted.
 pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
     if state.in_line().is_none_or(|alarm| alarm.owner.is_some()) {
         return Vec::new();
     }
     let sound = if state.calls.silence(now.mono).is_some() { "sound" } else { "silence" };
     if matches!(state.screens.last(), Some(Screen::Talk(_))) {
-        // Letters are text there.
-        return vec![("Tab a", "take it"), ("Tab s", sound)];
+        // In a conversation, letters enter text, so alarm keys need Tab first.
+        return vec![("Tab a", "accept"), ("Tab s", sound)];
     }
-    vec![("a", "take it"), ("r", "pass on"), ("s", sound)]
+    vec![("a", "accept"), ("r", "escalate"), ("s", sound)]
 }
 
-/// Columns that where and who should have.
+/// Preferred width of the room and patient name in the banner.
 const WHO: usize = 18;
-/// Columns of an alarm's text that a count never takes, however short its name.
+/// Minimum width reserved for the alarm text before the count of other alarms is added.
 const TEXT: usize = 25;
 
-/// Draws it; whether it had room for the keys.
+/// Draws the banner, and returns whether the key hints fitted.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
     let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
     if let Some(silence) = state.silence(now.mono) {
-        let said = format!(" THE GATEWAY HAS NOT ANSWERED FOR {}: what you see is old", Readable(silence));
+        let said = format!(" GATEWAY NOT RESPONDING FOR {}: displayed data is out of date", Readable(silence));
         frame.render_widget(Line::raw(cut(&said, width)).style(palette.severe_banner()), area);
         return false;
     }
@@ -72,7 +72,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
     has_keys
 }
 
-/// What comes before the opened bed's own alarm.
+/// A label for another bed's more urgent alarm, shown while the banner has the opened bed's alarm.
 fn elsewhere(state: &State, shown: Option<&AlarmView>) -> String {
     let worse =
         state.calls.untaken().next().filter(|alarm| shown.is_none_or(|shown| shown.patient != alarm.patient));
@@ -82,7 +82,8 @@ fn elsewhere(state: &State, shown: Option<&AlarmView>) -> String {
     })
 }
 
-/// Where to run and why, with whom it is, and how many more there are; the less room, the fewer words. Names are cut first.
+/// The banner text: location, alarm, assignee and the count of other alarms. Shortens names first, then drops details,
+/// to fit `width`.
 fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let is_taken = alarm.owner.is_some();
     let word = Word::of_call(alarm, state.age(now));
@@ -93,7 +94,7 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
         (0, _) => [String::new(), String::new()],
         (count, 0) => [format!(", and {count} more"), format!("; +{count}")],
         (count, _) => [
-            format!(", and {count} more: NOBODY ANSWERS {unanswered}"),
+            format!(", and {count} more: {unanswered} UNANSWERED"),
             format!("; +{unanswered} UNANSWERED"),
         ],
     };
@@ -119,11 +120,11 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     ];
     let left = |what: &String| width.saturating_sub(columns(&before) + columns(what));
     let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[7]);
-    // A long text must not push out whose alarm it is.
+    // Always leave space to identify the patient, however long the alarm text is.
     let left = left(what).max(WHO.min(width / 4));
     let who = match room {
         _ if columns(&who) <= left => who,
-        // Two letters of a name tell nobody anything.
+        // Show only the room if too little of the name would fit.
         Some(room) if columns(&room) + 5 > left => ends(&room, left),
         Some(room) => format!("{room}, {}", called(&name, left - columns(&room) - 2)),
         None => called(&name, left),
@@ -132,7 +133,7 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     if columns(&whole) <= width || short.is_empty() {
         return cut(&whole, width);
     }
-    // A count is shown whole, or in a shorter form: the end of a long text gives way to it.
+    // Never truncate the count of other alarms: shorten the alarm text, or use the count's shorter form.
     let start = format!("{before}{who}: ");
     let time = columns(&word.text).saturating_sub(columns(&alarm.text));
     let reserved = TEXT.max(time + columns(&alarm.condition.said()) + 1);

@@ -1,4 +1,4 @@
-//! Lists over the ward: messages and who has read one, patients' computers, what was refused, and all keys.
+//! Draws the list windows: broadcasts, receipts, patient apps, refused connections, alarm statistics and help.
 
 use gateway_model::{
     text, time,
@@ -19,43 +19,43 @@ use super::{
 };
 use crate::{names, shifts, state::State};
 
-/// Every key, on one page: two columns that stand side by side where there is room.
+/// The help screen's entries, as two columns that are drawn side by side if they fit.
 const KEYS: [&[(&str, &str)]; 2] = [
     &[
         ("", "Everywhere"),
         ("m", "message to patients"),
         ("e", "EMERGENCY to all"),
         ("n", "new patient or device"),
-        ("g", "give an old device"),
+        ("g", "assign a legacy device"),
         ("/", "find a patient"),
-        ("l", "messages: who has read"),
-        ("f", "what was refused"),
+        ("l", "messages and receipts"),
+        ("f", "refused connections"),
         ("w", "alarms of the last 7 days"),
-        ("h", "put a message away"),
-        ("x", "take a code back"),
+        ("h", "hide a message"),
+        ("x", "cancel a pairing code"),
         ("u", "sign in or out"),
         ("q", "close this view"),
         ("Esc", "go back"),
         ("", "On the ward"),
-        ("Up Down", "choose a bed"),
-        ("Tab", "the next that needs you"),
+        ("Up Down", "select a bed"),
+        ("Tab", "next bed that needs you"),
         ("Enter", "open the bed"),
     ],
     &[
-        ("", "The alarm in the line at the top"),
-        ("a, r", "take it, pass it on"),
-        ("s", "silence, or sound again"),
-        ("", "In a bed"),
+        ("", "The alarm in the banner"),
+        ("a, r", "accept, escalate"),
+        ("s", "silence or unsilence"),
+        ("", "On a bed screen"),
         ("c", "conversation (ward, too)"),
-        ("b", "give a taken alarm back"),
+        ("b", "hand back accepted alarm"),
         ("Up Down", "the next bed"),
         ("Left Right", "hour, 8 hours, 3 days"),
-        ("o, z", "observe; withdraw that"),
-        ("t", "standby: nobody watches"),
+        ("o, z", "record, withdraw obs"),
+        ("t", "standby: suspend alarms"),
         ("i", "name, room, phone, notes"),
         ("d", "discharge"),
         ("", "Other keys"),
-        ("1", "patients' computers"),
+        ("1", "patient apps"),
         ("3", "disconnect all"),
         ("4", "stop the gateway"),
         ("", "Limits, handover: browser, or type"),
@@ -63,12 +63,12 @@ const KEYS: [&[(&str, &str)]; 2] = [
     ],
 ];
 
-/// Columns of names in a list.
+/// Width of the name column in lists.
 const NAME: usize = 28;
 
-/// Every key.
+/// Draws the list of keyboard shortcuts.
 pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
-    /// Columns of the first half.
+    /// Width of the help screen's left column.
     const HALF: usize = 38;
     let row = |(key, said): &(&str, &str)| match *key {
         "" => Row::new(*said, strong()),
@@ -87,15 +87,15 @@ pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
         });
         both.collect()
     };
-    // Who asks for the keys wants all of them, and no bed.
+    // Help may cover the beds, so that all keys fit on one page.
     list(frame, Room { free: room.whole, ..room }, "Keys", &rows, first)
 }
 
-/// Patients' computers.
+/// Draws the connection status of all patient apps.
 pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
     if state.patients.is_empty() {
-        let said = Row::plain("There is no patient here: press n to admit one.");
-        return list(frame, room, "Patients' computers", &[said], 0);
+        let said = Row::plain("There are no patients: press n to admit one.");
+        return list(frame, room, "Patient apps", &[said], 0);
     }
     let id = state.patients.iter().map(|patient| patient.id.len()).max().unwrap_or_default();
     let row = |patient: &PatientView| {
@@ -110,14 +110,14 @@ pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first:
         Row::after(vec![Span::styled(name, strong()), Span::raw(id)], said, Style::new())
     };
     let on = state.patients.iter().filter(|patient| patient.connected).count();
-    let title = format!("Patients' computers: {on} of {} on", state.patients.len());
+    let title = format!("Patient apps: {on} of {} online", state.patients.len());
     list(frame, room, &title, &state.patients.iter().map(row).collect::<Vec<_>>(), first)
 }
 
-/// What was refused.
+/// Draws the list of refused connections.
 pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
     let row = |refusal: &RefusalView| {
-        let client = if refusal.client.is_empty() { "somebody" } else { state.names.get(&refusal.client) };
+        let client = if refusal.client.is_empty() { "unknown" } else { state.names.get(&refusal.client) };
         let before = vec![
             Span::raw(format!("{}  ", time::moment_of(&refusal.time, now.wall))),
             Span::styled(format!("{}  ", cut(client, NAME)), strong()),
@@ -128,21 +128,21 @@ pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: 
     };
     let mut rows: Vec<Row> = state.refusals.iter().map(row).collect();
     if rows.is_empty() {
-        rows.push(Row::plain("Nothing was refused since the gateway started."));
+        rows.push(Row::plain("No connection was refused since the gateway started."));
     }
-    list(frame, room, "Refused, the newest first", &rows, first)
+    list(frame, room, "Refused connections, newest first", &rows, first)
 }
 
-/// How often alarms called somebody in the last days.
+/// Draws the recent alarm statistics.
 pub(super) fn shifts(frame: &mut Frame<'_>, room: Room, state: &State, first: usize) -> usize {
     let rows: Vec<Row> = match &state.shifts {
         Some(view) => shifts::shifts(view).into_iter().map(Row::plain).collect(),
-        None => vec![Row::plain("The gateway counts; a moment.")],
+        None => vec![Row::plain("Loading alarm statistics ...")],
     };
-    list(frame, room, "Alarms that called somebody, by shift", &rows, first)
+    list(frame, room, "Alarms sent to staff, by shift", &rows, first)
 }
 
-/// All messages.
+/// Draws the list of broadcasts.
 pub(super) fn messages(frame: &mut Frame<'_>, room: Room, chosen: Option<&str>, cx: Context<'_>) -> usize {
     let Context { state, palette, now } = cx;
     if state.messages.is_empty() {
@@ -172,7 +172,8 @@ pub(super) fn messages(frame: &mut Frame<'_>, room: Room, chosen: Option<&str>, 
     list(frame, room, &format!("Messages: {at}{}", order.len()), &rows, 0)
 }
 
-/// Who has not read a message, with what somebody needs to tell them; then who has, and the message.
+/// Draws a broadcast's receipts: patients who have not read it, with room and phone, then those who have, then its
+/// text.
 pub(super) fn receipts(
     frame: &mut Frame<'_>,
     room: Room,
@@ -188,11 +189,11 @@ pub(super) fn receipts(
     let widest = |texts: &mut dyn Iterator<Item = &str>, most: usize| {
         texts.map(host::text::columns).max().unwrap_or_default().min(most)
     };
-    // Why, and the telephone, have their place beside them.
+    // Limit the room and name columns, to leave space for the reason and phone number.
     let width = usize::from(room.whole.width);
     let place = widest(&mut places.iter().map(String::as_str), width / 7);
     let name = widest(&mut unread.iter().map(|(patient, _)| state.names.get(&patient.id)), width / 4);
-    rows.extend((!unread.is_empty()).then(|| Row::plain("Not yet:")));
+    rows.extend((!unread.is_empty()).then(|| Row::plain("Not read by:")));
     rows.extend(unread.iter().zip(&places).map(|((patient, why), at)| {
         let person = state.people.iter().find(|person| person.id == patient.id);
         let phone = person.and_then(|person| person.phone.as_ref());
@@ -211,7 +212,7 @@ pub(super) fn receipts(
     let [sent, until] = [&report.created, &report.expires].map(|time| time::moment_of(time, now.wall));
     rows.extend([
         Row::default(),
-        Row::plain(format!("Sent {sent}; who comes back later gets it until {until}.")),
+        Row::plain(format!("Sent {sent}; delivered to apps that reconnect by {until}.")),
         Row::plain(text::quoted(&report.text)),
     ]);
     let title = cut(&state.title(report), usize::from(room.whole.width.saturating_sub(4)));

@@ -1,5 +1,5 @@
-//! How the console looks: a pure drawing of a `State` into a frame. The head with what is worst, the beds (`ward`) and what is `below`
-//! them, or an opened `bed`; what lies `over` these; the `foot` with the keys.
+//! Renders a `State` into a frame, without side effects: the header, the alarm banner, the ward overview or an opened
+//! bed, any dialog, and the footer.
 
 mod bed;
 mod below;
@@ -42,16 +42,16 @@ use self::{
 };
 use crate::{names, screen::Screen, state::State};
 
-/// What only drawing knows.
+/// Layout results that are known only after drawing.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drawn {
-    /// How far what lies over the ward can be scrolled.
+    /// The top screen's maximum scroll offset.
     pub(crate) last: usize,
-    /// Which beds there was room for.
+    /// The range of beds that fitted on the screen.
     pub(crate) beds: Range<usize>,
 }
 
-/// What every part of a frame is drawn from.
+/// The inputs shared by all drawing functions.
 #[derive(Clone, Copy)]
 struct Context<'a> {
     state: &'a State,
@@ -59,7 +59,7 @@ struct Context<'a> {
     now: Now,
 }
 
-/// Draws everything.
+/// Draws the whole console.
 pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: Now) -> Drawn {
     let area = frame.area();
     if state.gone.is_some() {
@@ -73,7 +73,7 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
     draw_head(frame, head, cx);
     let has_keys = line::draw(frame, alarm, cx);
     let mut drawn = Drawn { last: 0, beds: state.seen.clone() };
-    // Windows lie below the beds, or below the numbers of the opened one, if there is room.
+    // Windows open below the beds, or below the opened bed's vital signs, if they fit there.
     let [_, free] = if let Some(open) = state.open_bed() {
         bed::draw(frame, middle, open, cx);
         Layout::vertical([Length(bed::NUMBERS), Fill(1)]).areas(middle)
@@ -87,7 +87,7 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
     };
     if let Some(screen) = state.screens.last() {
         let room = Room { whole: middle, free };
-        // What is asked about a conversation lies over it.
+        // Keep the conversation visible behind its dialogs.
         if let Some(open) = state.talk().filter(|_| !matches!(screen, Screen::Talk(_))) {
             talk::draw(frame, room, open, cx);
         }
@@ -97,8 +97,8 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
     drawn
 }
 
-/// For the beds, and for what is below them. How many lines the beds have goes by their number and the screen alone: nothing that
-/// happens moves them.
+/// Splits the area between the beds and the panels below. The split depends only on the bed count and screen size, so
+/// events never move a bed.
 fn ward_areas(area: Rect, state: &State) -> [Rect; 2] {
     let beds = cells(state.patients.len()).max(2).saturating_add(1);
     let beds = if state.is_small { area.height } else { beds.min(area.height - area.height * 3 / 10) };
@@ -107,20 +107,20 @@ fn ward_areas(area: Rect, state: &State) -> [Rect; 2] {
 
 fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
     let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
-    // Whoever has just sent one must not believe that it went out.
+    // List unsent messages, so that the user does not assume they were delivered.
     let unsent = state.unsent().map(|text| format!("Perhaps NOT SENT: {}", text::quoted(text)));
     let unsent = state.wishes.said(now.mono).into_iter().chain(unsent).take(3);
     let unsent =
         unsent.map(|said| Line::styled(cut(&said, usize::from(area.width).saturating_sub(2)), strong()));
     let mut lines = vec![
-        Line::styled("The gateway is not there any more.", strong()),
+        Line::styled("Lost the connection to the gateway.", strong()),
         Line::default(),
-        Line::from("NOBODY is watched over from here. It was stopped, or it crashed."),
+        Line::from("This console is NOT MONITORING patients. The gateway stopped or crashed."),
         Line::from(crate::IF_LOST),
         Line::from(format!("Start it again with: {command}")),
-        Line::from("The ward is shown again as soon as it runs."),
+        Line::from("The console reconnects as soon as the gateway is running."),
         Line::default(),
-        Line::from("q, Esc or Enter leaves."),
+        Line::from("Press q, Esc or Enter to quit."),
     ];
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out()).map(Line::from);
     lines.splice(5..5, second.into_iter().chain(unsent));
@@ -131,7 +131,7 @@ fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
     frame.render_widget(page, middle);
 }
 
-/// Whose ward or bed it is, how many need somebody, and the clock.
+/// Draws the header: the clinic or patient name, the alarm counts and the clock.
 fn draw_head(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let Context { state, palette, now } = cx;
     let is_low = |patient: &&PatientView| state.bed(patient, now).rank() == Rank::Low;
@@ -158,7 +158,7 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     }
     let count = state.patients.iter().filter(is_low).count();
     if count > 0 {
-        let said = if state.is_small { format!("{count} !") } else { format!("{count} to look at") };
+        let said = if state.is_small { format!("{count} !") } else { format!("{count} low priority") };
         parts.push(Span::styled(said, palette.priority(Priority::Low)));
     }
     let is_simulated = match open {
@@ -178,7 +178,7 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     if let Some(said) = reach.into_iter().find(|said| room(&parts) >= said.len() + gap.len() + title.len()) {
         parts.insert(0, Span::raw(said));
     }
-    // Where it is narrow, how many there are can be counted.
+    // On a narrow screen, drop the patient count rather than truncate the title.
     let least = if open.is_some() { 12 } else { (host::text::columns(&title) + gap.len()).max(12) };
     if !more.is_empty() && room(&parts) >= more.len() + least {
         parts.insert(0, Span::raw(more));

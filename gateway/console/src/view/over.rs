@@ -1,4 +1,4 @@
-//! What lies over the ward or an opened bed: questions, typing, choosing, the code of an offer; and lists.
+//! Draws the windows over the ward or bed screen: dialogs, forms, pickers, pairing codes and lists.
 
 use ratatui::{Frame, text::Span};
 
@@ -20,7 +20,7 @@ use crate::{
     state::State,
 };
 
-/// Draws it; returns how far it can be scrolled.
+/// Draws the top screen, and returns its maximum scroll offset.
 pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Context<'_>) -> usize {
     let Context { state, palette, now } = cx;
     let typing = |frame: &mut Frame<'_>, title: &str, field: &Field, hint: &str| {
@@ -37,7 +37,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
         Screen::Messages { chosen } => lists::messages(frame, room, chosen.as_deref(), cx),
         Screen::Receipts { message, first } => match state.message(message) {
             Some(report) => lists::receipts(frame, room, report, *first, cx),
-            None => dialog(frame, room, "Message", &[Row::plain("It is no longer listed.")], 0),
+            None => dialog(frame, room, "Message", &[Row::plain("This message is no longer listed.")], 0),
         },
         Screen::Ask { question, first } => {
             let (title, lines) = wording(question, state, now);
@@ -45,11 +45,11 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
         }
         Screen::Write { draft, field } => {
             let (what, hint) = if draft.is_emergency {
-                ("EMERGENCY", "It rings and takes the whole screen until it is read.")
+                ("EMERGENCY", "It sounds and fills each patient's screen until it is read.")
             } else if draft.only_reader().is_some() {
-                ("Message", "It goes into their conversation, which is confidential.")
+                ("Message", "It goes into the patient's confidential conversation.")
             } else {
-                ("Message", "It waits on their screens until they look. All staff can read it.")
+                ("Message", "It stays on patients' screens until read. All staff can read it.")
             };
             typing(frame, &format!("{what} to {}", whom(draft, state)), field, hint)
         }
@@ -61,14 +61,14 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
         Screen::Menu(menu) => {
             let title = match menu {
                 Menu::Whom => "To whom?".into(),
-                Menu::Talk => "What else?".into(),
-                Menu::New => "What is new?".into(),
-                Menu::Connect { patient } => format!("What does {} get?", state.names.get(patient)),
+                Menu::Talk => "Actions".into(),
+                Menu::New => "What do you want to add?".into(),
+                Menu::Connect { patient } => format!("Pair an app or device for {}", state.names.get(patient)),
             };
             let choice = |(key, said): (char, String)| Row::labelled(format!("{key}  "), said);
             let mut rows: Vec<Row> = choices(menu, state).into_iter().map(choice).collect();
             if matches!(menu, Menu::Connect { .. }) {
-                let hint = "Both? One after the other: n, then c leads here again.";
+                let hint = "To pair both, finish one, then press n and c to return here.";
                 rows.push(Row::new(hint, palette.faint()));
             }
             dialog(frame, room, &title, &rows, 0)
@@ -77,12 +77,12 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
         Screen::Pick(picker) => draw_picker(frame, room, picker, cx),
         Screen::Form(form) => draw_form(frame, room, form, state),
         Screen::Until { patient, field } => {
-            let hint = "A time such as 14:30, or how long: 2 h, 30 min. Until then only help calls and observations alarm.";
+            let hint = "A time such as 14:30, or a duration: 2 h, 30 min. Until then, only calls for help and observations raise alarms.";
             typing(frame, &format!("Standby for {}: until when?", state.names.get(patient)), field, hint)
         }
         Screen::Code { patient, field } => {
             let title = format!("Which code does {}'s device show?", state.names.get(patient));
-            let hint = "Nine letters and digits; dashes come by themselves. If it shows none, just press Enter: this screen then shows a code to type into the device.";
+            let hint = "Type the nine letters and digits; dashes are added for you. If the device shows no code, press Enter to get one to type into it.";
             typing(frame, &title, field, hint)
         }
         Screen::Who { ask, names, chosen } => {
@@ -95,12 +95,12 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
         Screen::Pin { name, field, .. } => {
             let (before, after) = field.around_cursor();
             let hidden = Field::with(usize::MAX, &"*".repeat(before.chars().chain(after.chars()).count()));
-            typing(frame, &format!("PIN of {name}"), &hidden, "Nobody else can read it here.")
+            typing(frame, &format!("PIN of {name}"), &hidden, "The PIN is hidden as you type.")
         }
         Screen::Offered { code } => match state.offered.iter().find(|offered| offered.offer.code == *code) {
             Some(offered) => offer(frame, room, offered, cx),
             None => {
-                let said = "It was used, typed wrong too often, or taken back. Press n for a new one.";
+                let said = "The code was used, mistyped too often, or cancelled. Press n for a new one.";
                 dialog(frame, room, "This code no longer works", &[Row::plain(said)], 0)
             }
         },
@@ -115,9 +115,9 @@ fn draw_picker(frame: &mut Frame<'_>, room: Room, picker: &Picker, cx: Context<'
     let is_several = picker.purpose == Purpose::Write;
     let title = match &picker.purpose {
         Purpose::Find => "Find a patient".into(),
-        Purpose::Connect => "Who gets a computer or device?".into(),
+        Purpose::Connect => "Pair an app or device for which patient?".into(),
         Purpose::Give { device } => format!("Who wears {device}?"),
-        Purpose::Write => format!("To whom? Space marks: {}", picker.marked.len()),
+        Purpose::Write => format!("Recipients (Space to mark): {}", picker.marked.len()),
     };
     let mut rows = vec![Row::typed("name, room or id: ".into(), &picker.field, true), Row::default()];
     rows.extend(found.iter().enumerate().skip(first).take(most).map(|(at, patient)| {
@@ -133,7 +133,7 @@ fn draw_picker(frame: &mut Frame<'_>, room: Room, picker: &Picker, cx: Context<'
         Row::choice(said, Some(at) == chosen)
     }));
     if found.is_empty() {
-        rows.push(Row::new("nobody", cx.palette.faint()));
+        rows.push(Row::new("no match", cx.palette.faint()));
     } else if found.len() > most {
         let said = format!("{} of {}", chosen.unwrap_or_default() + 1, found.len());
         rows.push(Row::new(said, cx.palette.faint()));
@@ -145,7 +145,7 @@ fn draw_form(frame: &mut Frame<'_>, room: Room, form: &Form, state: &State) -> u
     let title = match &form.about {
         About::Newcomer => "A new patient".into(),
         About::Patient(patient) => state.names.get(patient).to_owned(),
-        About::Observed(patient) => format!("What did you observe of {}?", state.names.get(patient)),
+        About::Observed(patient) => format!("Record observations for {}", state.names.get(patient)),
     };
     let lines = form.lines.iter().enumerate();
     let rows = lines.map(|(at, line)| Row::typed(format!("{:<26}", line.label), &line.field, at == form.at));
@@ -171,7 +171,7 @@ fn offer(frame: &mut Frame<'_>, room: Room, offered: &Offered, cx: Context<'_>) 
     rows.push(Row::default());
     if let Some(status) = cx.state.status.as_ref().filter(|_| *is_shown_here) {
         let whereto =
-            if is_computer { "Type on the patient's computer:" } else { "Type where the device runs:" };
+            if is_computer { "Type on the patient's computer:" } else { "Type on the device's computer:" };
         rows.push(Row::plain(whereto));
         rows.push(Row::after(vec![Span::raw("  ")], short_line(status, offer), strong()));
         let reached = if is_computer { &status.patients_address } else { &status.wearables_address };
@@ -180,7 +180,7 @@ fn offer(frame: &mut Frame<'_>, room: Room, offered: &Offered, cx: Context<'_>) 
         rows.push(Row::default());
     }
     let tries = if offer.tries_left == 1 { "1 try".into() } else { format!("{} tries", offer.tries_left) };
-    rows.push(Row::plain(format!("It works for {} min and {tries}.", left(offered, cx.now))));
-    let what = if is_computer { "computer" } else { "device" };
+    rows.push(Row::plain(format!("Valid for {} min and {tries}.", left(offered, cx.now))));
+    let what = if is_computer { "patient app" } else { "device" };
     dialog(frame, room, &format!("A {what} for {name}"), &rows, 0)
 }

@@ -1,11 +1,11 @@
-//! Colours. They only repeat what marks and words say; with `NO_COLOR` there are none.
+//! The console's colours. They only reinforce marks and text, and `NO_COLOR` disables them.
 
 use alarms::Priority;
 use gateway_model::text::Tone;
 use host::terminal::has_colours;
 use ratatui::style::{Color, Modifier, Style};
 
-/// With colours, or without (<https://no-color.org>).
+/// Whether to use colours (see <https://no-color.org>).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Palette {
     Colours,
@@ -40,7 +40,7 @@ impl Palette {
         }
     }
 
-    /// Red: an alarm, or a gateway that does not keep what comes. For nothing else.
+    /// Red text, reserved for alarms and for failures to store data.
     pub(super) fn severe(self) -> Style {
         self.coloured(Color::Red).add_modifier(Modifier::BOLD)
     }
@@ -50,7 +50,7 @@ impl Palette {
         self.filled(Color::White, Color::Red)
     }
 
-    /// Words about something of this priority.
+    /// The text style for an alarm priority.
     pub(super) fn priority(self, priority: Priority) -> Style {
         match priority {
             Priority::High => self.severe(),
@@ -59,7 +59,7 @@ impl Palette {
         }
     }
 
-    /// The ground of an alarm that nobody has taken; of low priority it has none.
+    /// The highlight for an unaccepted alarm. Low priority has no background colour.
     pub(super) fn ground(self, priority: Priority) -> Style {
         match priority {
             Priority::High => self.severe_banner(),
@@ -68,7 +68,7 @@ impl Palette {
         }
     }
 
-    /// Something to look at.
+    /// Yellow text, for warnings.
     pub(super) fn warning(self) -> Style {
         self.coloured(Color::Yellow)
     }
@@ -78,12 +78,12 @@ impl Palette {
     }
 }
 
-/// Letters on a ground of their own, without a colour: nothing is to be done.
+/// Reverse video without colour, for selections and neutral labels.
 pub(super) fn marked() -> Style {
     Style::new().add_modifier(Modifier::REVERSED)
 }
 
-/// Bold.
+/// Bold text.
 pub(super) fn strong() -> Style {
     Style::new().add_modifier(Modifier::BOLD)
 }

@@ -1,4 +1,4 @@
-//! An open conversation: its messages, the newest at the bottom, and below them the line to type in.
+//! Draws an open conversation: the messages, newest at the bottom, above the input field.
 
 use alarms::Priority;
 use gateway_model::{
@@ -21,13 +21,13 @@ use super::{
 };
 use crate::{input::placed, said, talk::Talk};
 
-/// Lines that it should have: where fewer are free, it lies over the beds.
+/// Minimum height of a conversation; with less free space, it covers the beds.
 const LEAST: u16 = 18;
-/// Lines of what is being typed.
+/// Maximum height of the input field.
 const TYPED: usize = 3;
 const INDENT: &str = "   ";
 
-/// Draws it; returns how far it can be scrolled up.
+/// Draws the conversation, and returns its maximum scroll offset.
 pub(super) fn draw(frame: &mut Frame<'_>, room: Room, talk: &Talk, cx: Context<'_>) -> usize {
     let Context { state, palette, .. } = cx;
     let place = if room.free.height >= LEAST { room.free } else { room.whole };
@@ -44,7 +44,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, talk: &Talk, cx: Context<'
     let [messages, typing] = Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(inner);
     frame.render_widget(Paragraph::new(below), typing);
     let height = usize::from(messages.height);
-    // From the end, and only as many as can be seen.
+    // Lay out messages from the newest backwards, stopping once the visible area is filled.
     let mut lines: Vec<Line<'_>> = Vec::new();
     let mut earlier = talk.messages().iter().rev();
     while lines.len() <= talk.up.saturating_add(height)
@@ -56,7 +56,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, talk: &Talk, cx: Context<'
     let up = talk.up.min(last);
     let mut seen: Vec<Line<'_>> = lines.into_iter().skip(up).take(height).collect();
     if seen.is_empty() {
-        let said = if talk.shown.is_some() { "No messages yet." } else { "Asking the gateway ..." };
+        let said = if talk.shown.is_some() { "No messages yet." } else { "Loading messages ..." };
         seen.push(Line::styled(said, palette.faint()));
     }
     seen.resize(height, Line::default());
@@ -86,15 +86,15 @@ fn of_message(message: &MessageView, name: &str, width: usize, cx: Context<'_>) 
     lines
 }
 
-/// A rule with what one should know before writing, the file, and what is typed.
+/// The lines below the messages: a rule with a delivery warning or scroll hint, the attachment and the input field.
 fn below(talk: &Talk, width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
     let Context { state, palette, .. } = cx;
     let (said, style) = match state.computer(&talk.patient) {
-        _ if talk.up > 0 && talk.is_stale => ("End: there is news below".into(), palette.warning()),
+        _ if talk.up > 0 && talk.is_stale => ("End: show new activity".into(), palette.warning()),
         _ if talk.up > 0 => ("End: back to the last message".into(), Style::new()),
         Computer::Connected => (String::new(), palette.faint()),
         Computer::CannotAnswer => {
-            ("Older program: text as a notice, no files, cannot answer".into(), palette.warning())
+            ("Outdated app: text as a notice, no files, cannot answer".into(), palette.warning())
         }
         computer => (text::begin(said::computer(computer)), palette.warning()),
     };

@@ -1,4 +1,4 @@
-//! Screens as text: what must be readable on them, whatever their size.
+//! Rendering tests: the text that must be visible at each screen size.
 
 mod alarms;
 mod first_day;
@@ -64,7 +64,7 @@ fn assert_shows(screen: &str, parts: &[&str]) {
     }
 }
 
-/// The line of the bed in which this stands: below the head and the line for alarms.
+/// The index of the first line below the header and alarm banner that contains `part`.
 fn row(screen: &str, part: &str) -> usize {
     let below = screen.lines().skip(2).position(|line| line.contains(part) && !line.contains("ALARM"));
     2 + below.unwrap_or_else(|| panic!("{part} in\n{screen}"))
@@ -93,12 +93,12 @@ fn beds(count: usize) -> State {
 }
 
 #[test]
-fn twelve_beds_fit_with_everything_that_matters() {
+fn twelve_beds_fit_in_80_by_24() {
     let mut beds = beds(12);
     let screen = drawn(&mut beds, (80, 24), START);
     assert_shows(
         &screen,
-        &["12 patients", " 1 ALARM ", "1 to look at", "!!! room 3, Name 3: NO HEARTBEAT for 7 min"],
+        &["12 patients", " 1 ALARM ", "1 low priority", "!!! room 3, Name 3: NO HEARTBEAT for 7 min"],
     );
     assert_shows(
         &screen,
@@ -112,7 +112,7 @@ fn twelve_beds_fit_with_everything_that_matters() {
 }
 
 #[test]
-fn the_early_warning_score_stands_beside_the_numbers_where_somebody_observes() {
+fn news2_column_appears_only_with_a_score() {
     let without = drawn(&mut beds(3), (80, 24), START);
     assert!(!without.contains("NEWS"), "{without}");
     let score = |total: Option<u8>| News2View {
@@ -143,34 +143,34 @@ fn the_early_warning_score_stands_beside_the_numbers_where_somebody_observes() {
             "{screen}"
         );
         key(&mut beds, crossterm::event::KeyCode::Enter);
-        assert_shows(&drawn(&mut beds, (120, 40), START), &["NEWS2", "call the team for critical care NOW"]);
+        assert_shows(&drawn(&mut beds, (120, 40), START), &["NEWS2", "call critical care NOW"]);
     }
 }
 
 #[test]
-fn the_head_says_how_many_an_emergency_would_reach_as_short_as_the_screen_needs_it() {
+fn header_shortens_broadcast_reach_to_fit() {
     let mut beds = beds(12);
     let reach = ReachView { patients: 12, proved: 12, proved_ago_ms: Some(4_000), unproved: 0 };
     beds.status.as_mut().unwrap().reach = Some(reach);
     let mut head = |size, now| drawn(&mut beds, size, now).lines().next().unwrap().to_owned();
-    assert_shows(&head((120, 40), START), &["12 of 12 can be reached, proved 4 s ago"]);
-    assert_shows(&head((80, 24), START), &["12 of 12 can be reached  ", " 1 ALARM "]);
-    assert_shows(&head((120, 40), after(16)), &["12 connected, not proved"]);
+    assert_shows(&head((120, 40), START), &["12 of 12 reachable, verified 4 s ago"]);
+    assert_shows(&head((72, 24), START), &["12 of 12 reachable  ", " 1 ALARM "]);
+    assert_shows(&head((120, 40), after(16)), &["12 connected, unverified"]);
 }
 
 #[test]
-fn a_small_screen_shows_the_worst_first_and_a_wide_one_the_last_hour() {
+fn small_screens_sort_by_urgency_and_wide_ones_show_trends() {
     let mut beds = beds(12);
     let small = drawn(&mut beds, (40, 12), START);
     assert!(row(&small, "!!! Name 3") < row(&small, "!   Name 5"), "{small}");
     assert!(row(&small, "!   Name 5") < row(&small, "    Name 1"), "{small}");
     let wide = drawn(&mut beds, (120, 40), START);
-    assert_shows(&wide, &["HR, LAST HOUR", "BATTERY", "87 %", "computer", "What happened"]);
+    assert_shows(&wide, &["HR, LAST HOUR", "BATTERY", "87 %", " app  ", "Event log"]);
     assert!(wide.lines().nth(row(&wide, "    Name 1")).unwrap().contains('▄'), "{wide}");
 }
 
 #[test]
-fn nothing_that_happens_moves_a_bed() {
+fn events_do_not_move_bed_rows() {
     for size in [(80, 24), (120, 40)] {
         let mut beds = beds(12);
         let before = drawn(&mut beds, size, START);
@@ -191,18 +191,18 @@ fn nothing_that_happens_moves_a_bed() {
 }
 
 #[test]
-fn a_large_ward_has_pages_and_names_alarms_out_of_sight() {
+fn large_ward_is_paged_and_names_off_screen_alarms() {
     let mut many = beds(300);
     assert_shows(&drawn(&mut many, (80, 24), START), &[" 1 to 12 of 300", "Name 12"]);
     key(&mut many, crossterm::event::KeyCode::End);
     let last = drawn(&mut many, (80, 24), START);
-    assert_shows(&last, &["Name 289", "Name 300", "289 to 300 of 300", "ALARM out of sight (Tab): Name 3 "]);
+    assert_shows(&last, &["Name 289", "Name 300", "289 to 300 of 300", "ALARM off screen (Tab): Name 3 "]);
     key(&mut many, crossterm::event::KeyCode::Tab);
     assert_shows(&drawn(&mut many, (80, 24), START), &[">!!! Name 3"]);
 }
 
 #[test]
-fn names_are_never_taken_for_each_other() {
+fn truncated_names_stay_distinguishable() {
     let long = "Maximiliana Theodora von und zu Hohenstein";
     let patients = vec![
         named("P001", &format!("{long}-Anna"), ""),
@@ -220,7 +220,7 @@ fn names_are_never_taken_for_each_other() {
 }
 
 #[test]
-fn stale_numbers_are_not_shown_and_red_is_only_for_alarms() {
+fn stale_readings_are_hidden_without_turning_red() {
     let mut ward = ward();
     for size in SIZES {
         let screen = drawn(&mut ward, size, after(20));
@@ -233,17 +233,17 @@ fn stale_numbers_are_not_shown_and_red_is_only_for_alarms() {
 }
 
 #[test]
-fn a_pulse_in_the_place_of_a_heart_rate_is_explained() {
+fn legend_explains_pulse_in_place_of_heart_rate() {
     let mut ward = ward();
     assert!(!drawn(&mut ward, (80, 24), START).contains("* pulse"));
     let mut newer = sample(2, START);
     newer.quantities[0] = gateway_model::fixtures::quantity("pulse rate", "96", "/min");
     hear(&mut ward, "P001", newer, START);
-    assert_shows(&drawn(&mut ward, (80, 24), START), &[" 96*", "WHAT NEEDS YOU  ", "  * pulse"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &[" 96*", "ALARMS / NOTES  ", "  * pulse"]);
 }
 
 #[test]
-fn simulated_stands_once_on_the_ward_and_in_each_bed() {
+fn simulated_label_appears_once_per_screen() {
     let mut simulated = ward();
     hear(&mut simulated, "P001", SampleView { simulated: true, ..sample(2, START) }, START);
     for steps in ["", "\n"] {
@@ -259,7 +259,7 @@ fn simulated_stands_once_on_the_ward_and_in_each_bed() {
 }
 
 #[test]
-fn an_opened_bed_shows_numbers_signals_and_what_is_known() {
+fn bed_screen_shows_vitals_waveforms_and_details() {
     let mut ward = ward();
     keys(&mut ward, "\n");
     ward.trends.take("P001".into(), screen::Span::Hour, Some(trend()), START);
@@ -269,20 +269,20 @@ fn an_opened_bed_shows_numbers_signals_and_what_is_known() {
             &screen,
             &["P001", "▀▀█ ▀▀█", "HR /min", "ECG   waiting", "mostly 95 to 104", "last hour"],
         );
-        assert_shows(&screen, &["W001 on since", "battery 87 %", "computer", "What happened", "Esc back"]);
+        assert_shows(&screen, &["W001 on since", "battery 87 %", " app  ", "Event log", "Esc back"]);
     }
     let is_drawn = |screen: &str| screen.contains(|c| ('\u{2801}'..='\u{28ff}').contains(&c));
     ward.see_signal(ecg(&WORN.to_string()), START);
     let screen = drawn(&mut ward, (80, 24), START);
     assert!(is_drawn(&screen), "{screen}");
-    // The gateway says nothing any more, either.
+    // The waveform must expire even when no further events arrive.
     ward.tick(after(6));
     let screen = drawn(&mut ward, (80, 24), after(6));
     assert!(!is_drawn(&screen) && screen.contains("no signal"), "{screen}");
 }
 
 #[test]
-fn a_heart_that_stopped_is_a_flat_line_whatever_its_noise() {
+fn asystole_is_drawn_flat_despite_noise() {
     let rows = |unit: &str, samples: Vec<i32>| {
         let WardEvent::Waveform { device, signal, boot, rate_hz, .. } = ecg(&WORN.to_string()) else {
             panic!()
@@ -312,11 +312,11 @@ fn a_heart_that_stopped_is_a_flat_line_whatever_its_noise() {
         screen.lines().filter(is_drawn).count()
     };
     assert_eq!(rows("uV", (0..900).map(|n| n * 7 % 9).collect()), 1);
-    assert!(rows("uV", (0..900).map(|n| if n % 80 == 0 { 1_200 } else { n % 9 }).collect()) > 3, "it beats");
+    assert!(rows("uV", (0..900).map(|n| if n % 80 == 0 { 1_200 } else { n % 9 }).collect()) > 3, "a beating heart spans several rows");
 }
 
 #[test]
-fn a_missing_number_says_why_in_an_opened_bed() {
+fn bed_screen_explains_a_missing_reading() {
     let mut missing = ward();
     let mut newer = sample(2, START);
     newer.quantities[1] = no_reading("SpO2", Reason::FINGER_OFF);
@@ -326,27 +326,27 @@ fn a_missing_number_says_why_in_an_opened_bed() {
 }
 
 #[test]
-fn a_gateway_in_trouble_says_so_in_its_own_place() {
+fn gateway_problems_are_displayed() {
     let mut ward = ward();
-    assert_shows(&drawn(&mut ward, (80, 24), after(9)), &["THE GATEWAY HAS NOT ANSWERED FOR 9.0 s"]);
+    assert_shows(&drawn(&mut ward, (80, 24), after(9)), &["GATEWAY NOT RESPONDING FOR 9.0 s"]);
     ward.status.as_mut().unwrap().backup = Some(BackupView::default());
     assert_shows(&drawn(&mut ward, (80, 24), START), &["NO BACKUP"]);
     assert!(!has_red(&mut ward, START), "no alarm");
     ward.status.as_mut().unwrap().gateway_clock_ahead_ms = Some(-10_800_000);
     assert_shows(&drawn(&mut ward, (120, 40), START), &["clock is probably 3 h behind"]);
     ward.status.as_mut().unwrap().replaced_since = Some("2026-12-21T12:10:00.000Z".into());
-    assert_shows(&drawn(&mut ward, (120, 40), START), &["OLD COPY"]);
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["SUPERSEDED"]);
     ward.gone = Some(START.mono);
     assert_shows(
         &drawn(&mut ward, (80, 24), START),
-        &["not there any more", "gateway --id D001 --data-dir /tmp/"],
+        &["Lost the connection", "gateway --id D001 --data-dir /tmp/"],
     );
     ward.status.as_mut().unwrap().data_dir = "/var/lib/vitalward/gateway-D001".into();
     assert_shows(&drawn(&mut ward, (80, 24), START), &["sudo systemctl start vitalward-gateway@D001"]);
 }
 
 #[test]
-fn the_code_is_large_with_the_line_to_type_and_the_time_left() {
+fn pairing_dialog_shows_code_command_and_expiry() {
     let mut pairing = ward();
     pairing.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
     assert_shows(
@@ -357,7 +357,7 @@ fn the_code_is_large_with_the_line_to_type_and_the_time_left() {
 }
 
 #[test]
-fn all_keys_are_on_one_page() {
+fn help_fits_on_one_page() {
     let mut ward = ward();
     keys(&mut ward, "?");
     assert_shows(
@@ -373,7 +373,7 @@ fn all_keys_are_on_one_page() {
 }
 
 #[test]
-fn colours_are_left_out_on_request() {
+fn plain_palette_uses_no_colour() {
     let mut beds = beds(12);
     let mut is_coloured = |palette| {
         let buffer = buffer(&mut beds, (100, 30), palette, START);
@@ -384,7 +384,7 @@ fn colours_are_left_out_on_request() {
 }
 
 #[test]
-fn no_size_and_no_text_breaks_it() {
+fn rendering_survives_any_size_and_control_characters() {
     let mut beds = beds(30);
     let mut alert = report(7, &["P001", "P002", "P003", "P004", "P005"]);
     alert.text = format!("{}\u{1b}[31m \u{7} {}", "Äöü 漢字 ".repeat(60), "x".repeat(300));
@@ -423,7 +423,7 @@ fn no_size_and_no_text_breaks_it() {
 }
 
 #[test]
-fn a_simulated_bed_among_real_ones_still_says_that_the_heart_stopped() {
+fn simulated_label_does_not_hide_an_alarm() {
     let bed = |id: &str, simulated| PatientView {
         needs: vec![
             need(Condition::NoHeartbeat, "NO HEARTBEAT"),
@@ -442,14 +442,14 @@ fn a_simulated_bed_among_real_ones_still_says_that_the_heart_stopped() {
 }
 
 #[test]
-fn a_question_is_read_whole_also_on_a_small_screen() {
+fn confirmation_is_complete_on_a_small_screen() {
     let mut beds = beds(3);
     keys(&mut beds, "\nt30 min\n");
     assert_shows(&drawn(&mut beds, (40, 12), START), &["No alarms for Name 1 until", "min)? y/N"]);
 }
 
 #[test]
-fn what_needs_somebody_is_read_whole_beside_long_names_and_rooms() {
+fn long_names_and_rooms_do_not_truncate_alarms() {
     let long = |id: &str, needs| PatientView {
         needs,
         ..measured(named(id, &format!("Maximiliana {id}"), &format!("Intensive care {id}")), sample(1, START))
@@ -472,7 +472,7 @@ fn what_needs_somebody_is_read_whole_beside_long_names_and_rooms() {
 }
 
 #[test]
-fn a_missing_number_says_why_on_the_ward_where_nothing_is_more_urgent() {
+fn ward_row_explains_a_missing_reading() {
     let mut missing = ward();
     let mut newer = sample(2, START);
     newer.quantities[1] = no_reading("SpO2", Reason::LOW_PERFUSION);
@@ -481,7 +481,7 @@ fn a_missing_number_says_why_on_the_ward_where_nothing_is_more_urgent() {
     assert!(!has_red(&mut missing, START));
 }
 
-/// Three beds, and the first of them with all that is known of a patient.
+/// Three beds, the first with a phone number, date of birth and notes.
 fn known() -> State {
     let mut beds = beds(3);
     let person = PersonView {
@@ -496,17 +496,17 @@ fn known() -> State {
 }
 
 #[test]
-fn an_opened_bed_shows_telephone_birth_date_and_notes() {
+fn bed_screen_shows_phone_birth_date_and_notes() {
     let mut beds = known();
     keys(&mut beds, "\n");
     for size in [(80, 24), (120, 40)] {
-        let parts = ["555 1234, born 1950-02-01", "Allergic to penicillin", "computer", "What happened"];
+        let parts = ["555 1234, born 1950-02-01", "Allergic to penicillin", " app  ", "Event log"];
         assert_shows(&drawn(&mut beds, size, START), &parts);
     }
 }
 
 #[test]
-fn what_happened_is_read_however_long_the_name_is() {
+fn long_names_do_not_hide_event_text() {
     let name = "Maximiliana Theodora von und zu Hohenstein-Sonderburg-Augustenburg the Younger";
     let mut ward = state(picture(vec![named("P001", name, "1")], Vec::new()));
     let heart = gateway_model::journal::Heart::Stopped;
@@ -514,14 +514,14 @@ fn what_happened_is_read_however_long_the_name_is() {
     ward.see(WardEvent::Happened(stopped), START);
     for steps in ["", "\n"] {
         keys(&mut ward, steps);
-        assert_shows(&drawn(&mut ward, (80, 24), START), &["Maximiliana", "HEARTBEAT GONE"]);
+        assert_shows(&drawn(&mut ward, (80, 24), START), &["Maximiliana", "HEARTBEAT LOST"]);
     }
     keys(&mut ward, "d");
     assert_shows(&drawn(&mut ward, (80, 24), START), &["Younger? y/N"]);
 }
 
 #[test]
-fn windows_leave_beds_and_alarms_in_sight_where_there_is_room() {
+fn windows_leave_beds_visible_on_a_large_screen() {
     let mut beds = beds(12);
     beds.messages = (0..60).map(|n| AlertReport { alert: format!("m{n}"), ..report(3, &["P002"]) }).collect();
     for steps in ["l", "l\n", "?", "/", "e", "eFire\n", "n"] {
@@ -535,7 +535,7 @@ fn windows_leave_beds_and_alarms_in_sight_where_there_is_room() {
 }
 
 #[test]
-fn a_temperature_says_that_it_is_the_skins_and_an_age_that_it_is_minutes() {
+fn skin_temperature_and_reading_age_are_labelled() {
     let mut ward = ward();
     let mut skin = sample(2, START);
     skin.quantities[3].name = "skin temperature".into();
@@ -549,7 +549,7 @@ fn a_temperature_says_that_it_is_the_skins_and_an_age_that_it_is_minutes() {
 }
 
 #[test]
-fn the_bed_of_somebody_who_has_left_offers_no_key_for_them() {
+fn discharged_patients_bed_shows_no_action_keys() {
     let mut beds = beds(2);
     keys(&mut beds, "\n");
     beds.see(picture(vec![patient("P002")], Vec::new()), START);

@@ -1,4 +1,4 @@
-//! The beds, one line each: how bad at the left edge, what is to be done at the right one.
+//! Draws the ward overview: one row per bed, with the priority mark on the left and the alarm text on the right.
 
 use std::{collections::HashMap, ops::Range, time::Duration};
 
@@ -29,30 +29,31 @@ use crate::{
     trends::{middles, points},
 };
 
-/// Columns of the heart rate of the last hour.
+/// Width of the heart rate sparkline.
 const TREND: usize = 20;
-/// Columns of a number, with its mark.
+/// Width of a vital sign column, including its mark.
 const SIGN: usize = 5;
-/// Columns of an owner's name where the whole name does not fit.
+/// Width to which an alarm owner's name is truncated when space is short.
 const OWNER: usize = 7;
-/// Columns of an age: `12min`.
+/// Width of the column for a reading's age, such as `12min`.
 const AGE: usize = 6;
-/// These explain marks, where there is room and where there is little.
+/// Legends for the marks on readings, each in a long and a short form.
 const PULSE: [&str; 2] = ["  * pulse", " *pulse"];
 const INSECURE: [&str; 2] = ["  ~ insecure link", " ~insecure"];
 const SKIN: [&str; 2] = ["  ^ skin", " ^skin"];
 const SPOT: [&str; 2] = ["  @ spot reading", " @spot"];
-/// Stands above the words.
-const NEEDS: &str = "WHAT NEEDS YOU";
-/// Columns that words have before names and rooms do: `NO HEARTBEAT; battery 9 %`; up to the second number if some bed needs them for
-/// what is most urgent there.
+/// The heading of the alarm text column.
+const NEEDS: &str = "ALARMS / NOTES";
+/// Minimum and maximum width reserved for alarm text before names and rooms are sized. It grows to fit each bed's most
+/// urgent alarm.
 const WORDS: (usize, usize) = (26, 34);
-/// Columns of a blood pressure, with its mark.
+/// Width of the blood pressure column, including its mark.
 const PRESSURE: usize = 8;
-/// Columns that words and names keep beside blood pressure and anomaly score: `TEMP 39.5 > 38.5;+1`, `patient_12`.
+/// Minimum widths of alarm text and names when the blood pressure or anomaly column is shown: enough for
+/// `TEMP 39.5 > 38.5;+1` and `patient_12`.
 const BESIDE: (usize, usize) = (20, 10);
 
-/// Which columns there are, and how wide.
+/// The ward table's visible columns and their widths.
 #[derive(Default)]
 struct Columns {
     name: usize,
@@ -60,21 +61,21 @@ struct Columns {
     signs: &'static [Sign],
     has_age: bool,
     has_trend: bool,
-    /// Whether somebody observes what the early warning score needs.
+    /// Whether the NEWS2 column is shown, which requires a patient with a score.
     has_score: bool,
     has_pressure: bool,
     has_anomaly: bool,
-    /// Whether simulated numbers stand beside real ones.
+    /// Whether the ward has both simulated and real readings.
     is_mixed: bool,
-    /// Whether values come over an insecure link.
+    /// Whether any readings arrive over an insecure link.
     has_insecure: bool,
-    /// Whether temperatures of the skin are measured, and whether those of the body are.
+    /// Whether any bed reports skin temperature; `has_body` is the same for body temperature.
     has_skin: bool,
     has_body: bool,
 }
 
 impl Columns {
-    /// `name`: how wide the widest is.
+    /// Chooses the columns that fit `width`. `name` is the width of the longest patient name.
     fn new(width: u16, state: &State, name: usize) -> Self {
         let is_narrow = width < 60;
         let beds = || state.patients.iter().map(|patient| Bed::new(patient, Duration::ZERO));
@@ -98,7 +99,7 @@ impl Columns {
         found.has_anomaly =
             !is_narrow && found.used() + SIGN <= free && beds().any(|bed| bed.is_of_hospital());
         let least = if found.has_pressure || found.has_anomaly { BESIDE } else { (WORDS.0, 9) };
-        // How long something has been so must move no column.
+        // Measure alarm text without its duration, so that the columns do not shift as time passes.
         let first = state.patients.iter().filter_map(|patient| patient.needs.first());
         let words = first.map(|need| columns(&need.text)).max().unwrap_or_default().clamp(least.0, WORDS.1);
         let words = if found.has_insecure { words.max(NEEDS.len() + INSECURE[0].len()) } else { words };
@@ -111,7 +112,7 @@ impl Columns {
         found
     }
 
-    /// Columns before the words.
+    /// Total width of the columns before the alarm text.
     const fn used(&self) -> usize {
         let room = if self.room > 0 { self.room + 1 } else { 0 };
         let age = if self.has_age { AGE } else { 0 };
@@ -123,7 +124,7 @@ impl Columns {
     }
 }
 
-/// What stands for each bed: its name, cut where it is long; where two would look the same, with the id.
+/// Each bed's label: the truncated patient name, plus the id if two labels would be identical.
 fn labels(beds: &[&PatientView], width: usize) -> Vec<String> {
     let shown: Vec<String> =
         beds.iter().map(|patient| called(&gateway_model::text::bare(patient), width)).collect();
@@ -142,7 +143,7 @@ fn labels(beds: &[&PatientView], width: usize) -> Vec<String> {
     shown.iter().zip(beds).map(label).collect()
 }
 
-/// Draws the beds; which of them there was room for.
+/// Draws the ward table, and returns the range of beds that fitted.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> Range<usize> {
     let Context { state, palette, now } = cx;
     let order = state.order();
@@ -150,18 +151,19 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> Range<
         draw_empty(frame, area, state);
         return 0..0;
     }
-    // Namesakes have their ids behind them, and need the room.
+    // Measure the display names, which include the id for duplicate names.
     let name = order.iter().map(|patient| columns(state.names.get(&patient.id))).max().unwrap_or_default();
     let columns = Columns::new(area.width, state, name.min((usize::from(area.width) / 5).max(12)));
     let names = labels(&order, columns.name);
     let titles = u16::from(!state.is_small);
     let room = usize::from(area.height.saturating_sub(titles));
-    // Where not all fit, one line says which are shown, and they are turned over like pages: a bed has its place on its page.
+    // If the beds do not all fit, reserve a line for the page indicator. Paging, unlike scrolling, keeps each bed in a
+    // fixed row.
     let rows = if order.len() > room { room.saturating_sub(1) } else { room }.max(1);
     let chosen = state.chosen().map(|patient| patient.id.as_str());
     let at = order.iter().position(|patient| Some(patient.id.as_str()) == chosen);
     let at = at.filter(|_| state.is_led || !state.is_small).unwrap_or_default();
-    // The last page is full, too.
+    // Start the last page early enough to fill it.
     let first = (at / rows * rows).min(order.len().saturating_sub(rows));
     let seen = first..(first + rows).min(order.len());
     let mut lines = Vec::new();
@@ -185,9 +187,9 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> Range<
 
 fn draw_empty(frame: &mut Frame<'_>, area: Rect, state: &State) {
     let lines = if state.status.is_none() {
-        vec![Line::from("Asking the gateway ...")]
+        vec![Line::from("Waiting for the gateway ...")]
     } else {
-        vec![Line::styled("There is no patient here.", strong()), Line::from("Press n to admit one.")]
+        vec![Line::styled("There are no patients.", strong()), Line::from("Press n to admit one.")]
     };
     frame.render_widget(Paragraph::new(lines).alignment(Alignment::Center).wrap(Wrap { trim: true }), area);
 }
@@ -238,7 +240,7 @@ fn line(
     let priority = bed.priority();
     let asks = bed.patient.question_since.as_ref().map(|_| Priority::Low);
     let style = priority.or(asks).map_or_else(Style::new, |priority| palette.priority(priority));
-    // What somebody has taken calls nobody else.
+    // Only unaccepted medium and high alarms get a background colour.
     let ground = match bed.rank() {
         Rank::High => palette.ground(Priority::High),
         Rank::Medium => palette.ground(Priority::Medium),
@@ -303,13 +305,13 @@ fn line(
     let mut notes: Vec<Word> = bed.notes().iter().map(|note| Word::new(note, None)).collect();
     let mut rhythm = bed.rhythm_note().map(|note| Word::new(&note, None));
     if priority.or(asks).is_none() && bed.patient.without == Some(Without::SpotOnly) {
-        // The readings say more than "spot readings only".
+        // Put the spot readings first, as they are more useful than the label "spot readings only".
         words.splice(..0, notes.drain(..));
     } else if words.is_empty() {
         style = if notes.is_empty() && rhythm.is_none() { palette.faint() } else { style };
         let at = notes.len();
         words = notes.drain(..).chain(bed.gaps()).collect();
-        // "only TEMP" says more; any other gap says less.
+        // The rhythm note goes after "only TEMP", but before other notes about missing readings.
         let at = if bed.has_only_temperature() { words.len() } else { at };
         words.splice(at..at, rhythm.take());
         let nameless = if is_chosen { "no name yet: press i" } else { "no name yet" };
@@ -317,7 +319,7 @@ fn line(
     }
     notes.extend(rhythm);
     let room = usize::from(width).saturating_sub(used);
-    // What stands behind the words never hides what needs somebody.
+    // Add the trailing labels (SIMULATED, insecure link) only if they do not displace alarm text.
     let first = words.first().map_or(0, |word| host::text::columns(&word.text));
     let first = first.max(host::text::columns(&tersely(words.iter().filter(|word| word.calls.is_some()))));
     let simulated = (columns.is_mixed && bed.is_simulated()).then_some("SIMULATED");
@@ -330,7 +332,7 @@ fn line(
     let words = Span::styled(fitting(&words, room - behind.len()), style);
     let left = room.saturating_sub(behind.len() + words.width() + 2);
     spans.push(words);
-    // A spot reading is never cut off from its age.
+    // Show notes only if the first fits whole, so that a spot reading never appears without its age.
     if notes.first().is_some_and(|note| note.text.len() + ";+9".len() <= left) {
         spans.push(Span::raw(format!("; {}", fitting(&notes, left))));
     }
@@ -348,8 +350,9 @@ fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
     words.map(|word| word.terse.as_str()).collect::<Vec<_>>().join("; ")
 }
 
-/// As much as fits, the most urgent first: for how long it has been so goes before a word does, and the last words before the first. What
-/// calls somebody loses its values, then its owner, before any of it goes, and then leaves its mark: `2 more!!!`, or `+2!!!`.
+/// Fits a bed's alarms into `width` columns, most urgent first. Durations are dropped first, then trailing entries.
+/// Urgent alarms lose their values and owner before any is hidden, and hidden ones leave a count and priority mark:
+/// `2 more!!!` or `+2!!!`.
 pub(super) fn fitting(words: &[Word], width: usize) -> String {
     let hidden =
         |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", priority_mark);
@@ -379,7 +382,7 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
     ways.into_iter().find(|said| columns(said) <= width).unwrap_or_else(first)
 }
 
-/// Which beds are shown, and who of the others has an alarm.
+/// The page indicator: the range of visible beds, and the alarms of beds on other pages.
 fn elsewhere(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: Context<'_>) -> Line<'static> {
     let Context { state, palette, now } = cx;
     let hidden = order.iter().enumerate().filter(|(at, _)| !seen.contains(at)).map(|(_, patient)| patient);
@@ -389,18 +392,18 @@ fn elsewhere(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: Contex
     let mut spans = vec![Span::raw(format!(" {} to {} of {}  ", seen.start + 1, seen.end, order.len()))];
     if !alarms.is_empty() {
         let room = usize::from(width).saturating_sub(45);
-        let said = format!(" ALARM out of sight (Tab): {} ", cut(&alarms.join(", "), room));
+        let said = format!(" ALARM off screen (Tab): {} ", cut(&alarms.join(", "), room));
         let worst = if of(Rank::High).next().is_some() { Priority::High } else { Priority::Medium };
         spans.push(Span::styled(said, palette.ground(worst)));
     }
     match of(Rank::Low).count() {
         0 => {}
-        count => spans.push(Span::styled(format!("  {count} to look at"), palette.priority(Priority::Low))),
+        count => spans.push(Span::styled(format!("  {count} low priority"), palette.priority(Priority::Low))),
     }
     Line::from(spans)
 }
 
-/// `14 s`, `12min`: the column has no room for that blank.
+/// Formats an age in at most five columns, such as `14 s` or `12min`.
 fn short(age: Duration) -> String {
     match age.as_secs() {
         seconds @ 0..100 => format!("{seconds} s"),

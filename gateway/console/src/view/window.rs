@@ -1,5 +1,4 @@
-//! Windows over the ward: as large as their words, and where they hide no bed if there is room for them. What does not fit is counted
-//! and can be scrolled to.
+//! Draws windows sized to their content, placed so that they cover no bed where possible. Longer content scrolls.
 
 use host::text::columns;
 use ratatui::{
@@ -15,20 +14,20 @@ use super::{
     palette::strong,
 };
 
-/// Lines that a list should have: where fewer are free, it lies over beds.
+/// Minimum height of a list window; with less free space, it covers beds.
 const LIST: u16 = 10;
 
-/// Where windows may lie.
+/// The screen areas available for windows.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Room {
-    /// All between head and foot.
+    /// The whole area between the header and the footer.
     pub(super) whole: Rect,
-    /// What of it hides no bed.
+    /// The area in which a window covers no bed.
     pub(super) free: Rect,
 }
 
 impl Room {
-    /// How many lines a list may have.
+    /// The maximum number of visible lines in a list window.
     pub(super) fn lines(self) -> usize {
         let height = if self.free.height >= LIST { self.free.height } else { self.whole.height };
         usize::from(height.saturating_sub(2))
@@ -36,7 +35,7 @@ impl Room {
 
     fn for_list(self, lines: usize) -> Rect {
         let height = cells(lines.min(self.lines()) + 2).min(self.whole.height);
-        // Upwards from the foot: the first beds stay in sight.
+        // Anchor the list at the footer, so that the first beds stay visible.
         Rect { y: self.whole.bottom() - height, height, ..self.whole }
     }
 
@@ -49,26 +48,26 @@ impl Room {
     }
 }
 
-/// Lines over the whole width. How far they can be scrolled.
+/// Draws a full-width list window, and returns its maximum scroll offset.
 pub(super) fn list(frame: &mut Frame<'_>, room: Room, title: &str, rows: &[Row], first: usize) -> usize {
     let width = usize::from(room.whole.width.saturating_sub(4));
     let lines: Vec<Line<'_>> = rows.iter().flat_map(|row| row.lines(width)).collect();
     window(frame, room.for_list(lines.len()), title, lines, first, Padding::horizontal(1))
 }
 
-/// A box as large as its words. How far it can be scrolled.
+/// Draws a dialog sized to its content, and returns its maximum scroll offset.
 pub(super) fn dialog(frame: &mut Frame<'_>, room: Room, title: &str, said: &[Row], first: usize) -> usize {
     let longest = said.iter().map(Row::width).max().unwrap_or_default().max(columns(title));
     let width = cells(longest + 4).clamp(44, 84).min(room.whole.width);
     let inner = usize::from(width.saturating_sub(4));
-    // A title that is cut would hide what is asked.
+    // Move a long title into the body, because truncating it would hide the question.
     let (title, above) = if columns(title) > inner {
         ("", vec![Row::new(title, strong()), Row::default()])
     } else {
         (title, Vec::new())
     };
     let lines: Vec<Line<'_>> = above.iter().chain(said).flat_map(|row| row.lines(inner)).collect();
-    // Words need the room more than air does.
+    // Add vertical padding only if the content still fits.
     let air = u16::from(cells(lines.len() + 4) <= room.whole.height);
     let place = room.for_dialog(width, cells(lines.len() + 2).saturating_add(2 * air));
     window(frame, place, title, lines, first, Padding::symmetric(1, air))
@@ -85,7 +84,7 @@ fn window(
     let mut block = Block::bordered().padding(padding);
     let (total, room) = (lines.len(), usize::from(block.inner(place).height));
     let last = total.saturating_sub(room);
-    // What is being typed or chosen stays in sight.
+    // Scroll to keep the cursor or selection visible.
     let is_marked = |span: &Span<'_>| span.style.add_modifier.contains(Modifier::REVERSED);
     let active = lines.iter().position(|line| line.spans.iter().any(is_marked));
     let first = active.map_or(first, |at| (at + 1).saturating_sub(room)).min(last);

@@ -1,4 +1,4 @@
-//! Alarms on the screen.
+//! Rendering tests for alarms.
 
 use gateway_model::event::QuantityView;
 use protocol::vitals::KnownQuantity;
@@ -6,7 +6,7 @@ use protocol::vitals::KnownQuantity;
 use super::*;
 use crate::view::ward;
 
-/// Twelve beds: a heart that has stopped, a fast one, and a finger sensor that is off; Ben is asked.
+/// Twelve beds with three alarms (asystole, high heart rate and SpO2 sensor off), all assigned to Ben.
 fn called() -> State {
     use ::alarms::{Sign, Standing};
     let mut beds = beds(12);
@@ -35,7 +35,7 @@ fn called() -> State {
 }
 
 #[test]
-fn of_three_alarms_at_once_everything_that_matters_is_read_at_any_size() {
+fn three_alarms_are_legible_at_any_size() {
     let mut ward = called();
     let beds =
         ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "finger sensor off"];
@@ -43,16 +43,16 @@ fn of_three_alarms_at_once_everything_that_matters_is_read_at_any_size() {
         let screen = drawn(&mut ward, size, START);
         assert_shows(
             &screen,
-            &[" !!! room 3, Name 3: NO HEARTBEAT", ", asking Ben", "2 ALARMS", "1 to look at"],
+            &[" !!! room 3, Name 3: NO HEARTBEAT", ", asking Ben", "2 ALARMS", "1 low priority"],
         );
-        assert_shows(&screen, &["a take it  r pass on  s silence", "On duty: Ben"]);
+        assert_shows(&screen, &["a accept  r escalate  s silence", "On duty: Ben"]);
         let beds = if size.1 > 16 { &beds[..] } else { &beds[..4] };
         assert_shows(&screen, beds);
     }
     assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT for 7 min, asking Ben, and 1 more"]);
     assert_shows(&drawn(&mut ward, (40, 12), START), &["!!! room 3, Name 3: NO HEARTBEAT"]);
     keys(&mut ward, "a");
-    let asked = ["Who takes it: room 3, Name 3, NO HEARTBEAT?", "1   Ben", "doctor, on duty", "2   Ann"];
+    let asked = ["Who is accepting: room 3, Name 3, NO HEARTBEAT?", "1   Ben", "doctor, on duty", "2   Ann"];
     assert_shows(&drawn(&mut ward, (80, 24), START), &asked);
     keys(&mut ward, "24071");
     let screen = drawn(&mut ward, (80, 24), START);
@@ -60,7 +60,7 @@ fn of_three_alarms_at_once_everything_that_matters_is_read_at_any_size() {
 }
 
 #[test]
-fn an_alarm_that_somebody_has_taken_stays_without_its_ground_and_says_who() {
+fn accepted_alarm_shows_its_owner_without_highlight() {
     let mut ward = called();
     let grounds = |ward: &mut State| {
         let buffer = buffer(ward, (120, 40), Palette::Colours, START);
@@ -82,7 +82,7 @@ fn an_alarm_that_somebody_has_taken_stays_without_its_ground_and_says_who() {
 }
 
 #[test]
-fn in_a_bed_with_a_lesser_alarm_a_worse_one_elsewhere_is_still_seen() {
+fn bed_screen_shows_a_more_urgent_alarm_elsewhere() {
     let mut ward = called();
     keys(&mut ward, "/name 7\n");
     let screen = drawn(&mut ward, (80, 24), START);
@@ -94,7 +94,7 @@ fn in_a_bed_with_a_lesser_alarm_a_worse_one_elsewhere_is_still_seen() {
 }
 
 #[test]
-fn w_shows_how_often_alarms_called_somebody_and_how_soon_somebody_came() {
+fn w_shows_alarm_statistics() {
     let mut ward = ward();
     assert_eq!(keys(&mut ward, "w"), Act::Ask(Ask::call(op::Shifts {})));
     let calls = CallsView { alarms: 12, urgent: 3, unanswered: 1, taken_after_ms: Some(34_000) };
@@ -117,7 +117,7 @@ fn w_shows_how_often_alarms_called_somebody_and_how_soon_somebody_came() {
 }
 
 #[test]
-fn an_alarm_that_calls_somebody_is_never_hidden_behind_a_bare_count() {
+fn hidden_alarm_count_keeps_its_priority_mark() {
     use ::alarms::Sign;
     let grave = |sign, text| AlarmView { priority: Priority::High, ..need(Condition::TooLow(sign), text) };
     let mut ward = beds(2);
@@ -136,7 +136,7 @@ fn an_alarm_that_calls_somebody_is_never_hidden_behind_a_bare_count() {
 }
 
 #[test]
-fn a_call_for_help_that_somebody_has_says_how_it_ends_and_how_it_is_given_back() {
+fn accepted_help_call_shows_timeout_and_hand_back_key() {
     let (state, owner) = (::alarms::State::Ack, Some("Ann".into()));
     let help =
         AlarmView { state, owner, priority: Priority::High, ..need(Condition::Help, "CALLS FOR HELP") };
@@ -144,13 +144,13 @@ fn a_call_for_help_that_somebody_has_says_how_it_ends_and_how_it_is_given_back()
         vec![PatientView { needs: vec![help], ..patient("P001") }],
         Vec::new(),
     ));
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["ends by itself within 15 min", "b give back"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["ends by itself within 15 min", "b hand back"]);
     keys(&mut ward, "\n");
     assert_shows(&drawn(&mut ward, (80, 24), START), &["(Ann has it), ends by itself within 15 min"]);
 }
 
 #[test]
-fn a_low_alarm_never_takes_the_banner_from_an_accepted_high_one() {
+fn low_alarm_never_displaces_an_accepted_high_one() {
     let mut ward = called();
     ward.calls.list.alarms[0].owner = Some("Ann".into());
     assert_shows(&drawn(&mut ward, (80, 24), START), &["2 ALARMS", "Name 7: HR 132", "1 more"]);
@@ -162,7 +162,7 @@ fn a_low_alarm_never_takes_the_banner_from_an_accepted_high_one() {
 }
 
 #[test]
-fn a_discharged_patients_alarm_shows_name_and_time_and_can_be_accepted() {
+fn discharged_patients_alarm_can_be_accepted() {
     let mut alarm =
         need(Condition::NoHeartbeat, "NO HEARTBEAT, discharged by the night nurse: check the patient");
     (alarm.patient, alarm.name) = (Some("P009".into()), Some("Patient Z".into()));
@@ -232,7 +232,7 @@ fn fibrillation_replaces_the_heart_rate_until_it_is_stale() {
 }
 
 #[test]
-fn a_bed_says_why_its_rhythm_is_not_monitored() {
+fn bed_explains_missing_rhythm_analysis() {
     for (quantity, text) in [
         (KnownQuantity::HEART_RATE.measured(72, 0), "no rhythm analysis"),
         (KnownQuantity::RHYTHM.reading(Err(Reason::NO_SIGNAL)), "ECG OFF"),
@@ -244,7 +244,7 @@ fn a_bed_says_why_its_rhythm_is_not_monitored() {
 }
 
 #[test]
-fn the_banner_says_asystole_unless_it_has_turned_into_fibrillation() {
+fn banner_drops_the_asystole_term_during_fibrillation() {
     let mut ward = called();
     assert_shows(&drawn(&mut ward, (120, 40), START), &["NO HEARTBEAT for 7 min (asystole)"]);
     let alarms = &mut ward.calls.list.alarms;
@@ -261,7 +261,7 @@ fn banner_counts_the_unanswered_alarms_behind_the_first() {
     let mut ward = called();
     ward.calls.list.alarms[1].call = Some(::alarms::Standing::Unanswered {});
     assert_shows(&drawn(&mut ward, (80, 24), START), &["Name 3: NO HEARTBEAT", "; +1 UNANSWERED"]);
-    assert_shows(&drawn(&mut ward, (120, 40), START), &["and 1 more: NOBODY ANSWERS 1"]);
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["and 1 more: 1 UNANSWERED"]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What somebody meets who tries keys without having read anything.
+//! Tests of the guidance shown to a first-time user.
 
 use super::*;
 
@@ -7,34 +7,34 @@ fn empty() -> State {
 }
 
 #[test]
-fn an_unknown_key_says_that_it_does_nothing_here() {
+fn unknown_key_shows_a_hint() {
     let mut ward = ward();
     keys(&mut ward, "z");
     assert_shows(&drawn(&mut ward, (80, 24), START), &["z does nothing here; ? shows all keys."]);
 }
 
 #[test]
-fn key_1_lists_the_ids_or_says_that_there_is_no_patient() {
+fn key_1_lists_patient_apps() {
     let mut beds = beds(2);
     keys(&mut beds, "1");
     assert_shows(&drawn(&mut beds, (80, 24), START), &["2 of 2 on", "P001  on", "P002  on"]);
     let mut empty = empty();
     keys(&mut empty, "1");
-    assert_shows(&drawn(&mut empty, (80, 24), START), &["│ There is no patient here: press n"]);
+    assert_shows(&drawn(&mut empty, (80, 24), START), &["│ There are no patients: press n"]);
 }
 
 #[test]
-fn a_message_without_a_patient_says_so() {
+fn messaging_an_empty_ward_shows_a_hint() {
     for key in ["m", "e", "2", "c"] {
         let mut empty = empty();
         keys(&mut empty, key);
         assert!(empty.screens.is_empty(), "{key}");
-        assert_shows(&drawn(&mut empty, (80, 24), START), &["There is no patient here: press n"]);
+        assert_shows(&drawn(&mut empty, (80, 24), START), &["There are no patients: press n"]);
     }
 }
 
 #[test]
-fn what_a_newcomer_is_told_stays_when_something_else_is_said() {
+fn notices_do_not_replace_the_introduction() {
     let mut beds = beds(3);
     beds.about = vec!["In a browser: the link".into()];
     beds.say(Tone::Good, "Something else.", START);
@@ -44,7 +44,7 @@ fn what_a_newcomer_is_told_stays_when_something_else_is_said() {
 }
 
 #[test]
-fn the_clinics_name_is_not_cut_for_the_number_of_patients() {
+fn patient_count_never_truncates_the_clinic_name() {
     let mut beds = beds(3);
     beds.status.as_mut().unwrap().clinic.name = Some("Clinic of the North".into());
     for width in 70..120 {
@@ -53,7 +53,7 @@ fn the_clinics_name_is_not_cut_for_the_number_of_patients() {
 }
 
 #[test]
-fn the_ward_is_told_while_patients_have_no_number_to_telephone() {
+fn missing_clinic_phone_number_shows_a_warning() {
     let mut beds = beds(3);
     assert!(!drawn(&mut beds, (80, 24), START).contains("no number"));
     beds.status.as_mut().unwrap().clinic.phone = None;

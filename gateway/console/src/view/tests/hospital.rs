@@ -1,4 +1,4 @@
-//! A hospital's devices on the ward's screen.
+//! Rendering tests for MQTT monitors.
 
 use ::hospital::Refusal;
 use gateway_model::{
@@ -15,7 +15,7 @@ fn hospital(ids: &[&str], method: Method) -> State {
 }
 
 #[test]
-fn pressure_and_a_high_score_stand_on_the_ward_without_a_colour_until_they_are_old() {
+fn ward_shows_current_pressure_and_uncoloured_anomaly_score() {
     let mut state = hospital(&["patient_1"], Method::DIRECT);
     for size in [(80, 24), (120, 40)] {
         assert_shows(&drawn(&mut state, size, START), &[" BP ", "ANOM", "121/78", "0.97"]);
@@ -33,7 +33,7 @@ fn pressure_and_a_high_score_stand_on_the_ward_without_a_colour_until_they_are_o
 }
 
 #[test]
-fn the_score_gives_way_to_the_words_of_an_alarm() {
+fn alarm_text_displaces_the_anomaly_column() {
     let mut state = hospital(&["patient_1"], Method::DIRECT);
     state.patients[0].needs = vec![need(Condition::NoHeartbeat, "NO HEARTBEAT")];
     let screen = drawn(&mut state, (70, 24), START);
@@ -42,7 +42,7 @@ fn the_score_gives_way_to_the_words_of_an_alarm() {
 }
 
 #[test]
-fn an_opened_bed_has_every_value_says_what_the_score_is_not_and_asks_for_no_signal() {
+fn mqtt_bed_shows_all_values_and_no_waveforms() {
     for method in [Method::DIRECT, Method::INSECURE_LINK] {
         let mut state = hospital(&["patient_1"], method);
         keys(&mut state, "\n");
@@ -50,7 +50,7 @@ fn an_opened_bed_has_every_value_says_what_the_score_is_not_and_asks_for_no_sign
         let screen = drawn(&mut state, (80, 24), START).split_whitespace().collect::<Vec<_>>().join(" ");
         assert_shows(&screen, &["121/78 mmHg", "EtCO2 38 mmHg", "7.2 10^9/L", "glucose 95 mg/dL"]);
         assert_shows(&screen, &["anomaly 0.97", "never replaces NEWS2 or an alarm"]);
-        assert!(!screen.contains("ECG") && !screen.contains("Only the temperature"), "{screen}");
+        assert!(!screen.contains("ECG") && !screen.contains("Only temperature"), "{screen}");
         assert_eq!(screen.contains("insecure"), method.is_insecure(), "{screen}");
         let old = drawn(&mut state, (80, 24), after(13));
         assert!(!old.contains("mmHg") && !old.contains("0.97"), "{old}");
@@ -58,7 +58,7 @@ fn an_opened_bed_has_every_value_says_what_the_score_is_not_and_asks_for_no_sign
 }
 
 #[test]
-fn a_wearable_beside_it_has_its_signals_and_a_missing_score_is_said() {
+fn wearable_beside_an_mqtt_monitor_keeps_its_waveforms() {
     let bed = hospital_bed("P001", Method::DIRECT, None);
     let mut state = state(picture(vec![bed], vec![hospital_device("P001"), wearable("P001")]));
     keys(&mut state, "\n");
@@ -67,7 +67,7 @@ fn a_wearable_beside_it_has_its_signals_and_a_missing_score_is_said() {
 }
 
 #[test]
-fn beds_without_a_name_are_told_apart_in_their_order_and_are_named_on_the_ward() {
+fn unnamed_beds_are_distinguishable_and_can_be_named() {
     let ids = ["patient_12", "patient_2", "hospital_2_patient_11", "hospital_1_patient_11"];
     let mut state = hospital(&ids, Method::DIRECT);
     let screen = drawn(&mut state, (80, 24), START);
@@ -80,7 +80,7 @@ fn beds_without_a_name_are_told_apart_in_their_order_and_are_named_on_the_ward()
 }
 
 #[test]
-fn events_tell_a_device_from_the_patient_who_has_its_id() {
+fn events_distinguish_a_device_from_a_patient_with_its_id() {
     let (id, by) = ("h_p", gateway_model::actor::Actor::program("a test"));
     let step = KeyStep::Assigned { patient: id.parse().unwrap() };
     let given = JournalEvent::Key { step, device: id.parse().unwrap(), by };
@@ -92,9 +92,9 @@ fn events_tell_a_device_from_the_patient_who_has_its_id() {
     }));
     let names = names::Names::of(&[named(id, "Name A", "")]);
     for (happening, said) in [
-        (given, "Name A was given \"h_p\", by a test"),
-        (dropped, "2 messages of \"h_p\" were dropped, each because it is not encrypted"),
-        (came.unwrap(), "Name A's device sends through the broker"),
+        (given, "Name A was assigned \"h_p\" by a test"),
+        (dropped, "2 messages from \"h_p\" were dropped, each because the message is not encrypted"),
+        (came.unwrap(), "Name A's device is sending through the broker"),
     ] {
         assert_eq!(
             names.in_sentence(&happening.sentence(ToString::to_string).1, |id| names.get(id).into()),

@@ -1,4 +1,4 @@
-//! Old devices on the ward's screen.
+//! Rendering tests for legacy devices.
 
 use ::alarms::Sign;
 use gateway_model::{
@@ -9,7 +9,7 @@ use gateway_model::{
 
 use super::*;
 
-/// One patient wears an old device, one nothing, and `box2` is nobody's.
+/// A ward where one patient has a legacy device, another has none, and the device `box2` is unassigned.
 fn old_ward(needs: Vec<AlarmView>) -> State {
     let beds = vec![PatientView { needs, ..old_bed() }, named("P002", "Name B", "2")];
     let mut state = state(picture(beds, vec![old_device()]));
@@ -28,7 +28,7 @@ fn pulse() -> WardEvent {
 }
 
 #[test]
-fn a_bed_with_an_old_device_says_what_is_measured_and_how_it_came() {
+fn legacy_bed_shows_its_readings_and_insecure_link() {
     let mut state = old_ward(Vec::new());
     assert_shows(
         &drawn(&mut state, (80, 24), START),
@@ -39,16 +39,16 @@ fn a_bed_with_an_old_device_says_what_is_measured_and_how_it_came() {
     state.see_signal(pulse(), START);
     let screen = drawn(&mut state, (80, 24), START);
     let values = "signal 2.01 V, x -0.25 y +0.10 z +0.98 g, MCU 27.0 °C, IMU 26.5 °C";
-    assert_shows(&screen, &["Only the temperature is watched", "not measured", values]);
+    assert_shows(&screen, &["Only temperature is monitored", "not measured", values]);
     let peaks = screen.lines().nth(row(&screen, "pulse signal, insecure link") + 1).unwrap();
     assert_eq!(peaks.split_whitespace().count(), 3, "{screen}");
     assert!(!screen.contains("ECG") && !has_red(&mut state, START), "{screen}");
     assert_shows(&drawn(&mut state, (40, 12), START), &["insecure link"]);
-    assert!(!drawn(&mut state, (80, 24), after(13)).contains("MCU"), "what is old is not shown");
+    assert!(!drawn(&mut state, (80, 24), after(13)).contains("MCU"), "stale readings are hidden");
 }
 
 #[test]
-fn an_alarm_says_that_its_value_came_over_an_insecure_link() {
+fn alarm_names_the_insecure_link() {
     let fever = need(Condition::TooHigh(Sign::Temperature), "TEMP 39.5 > 38.5");
     let mut state = old_ward(vec![AlarmView { origin: old_device().origin, ..fever }]);
     assert_shows(
@@ -59,7 +59,7 @@ fn an_alarm_says_that_its_value_came_over_an_insecure_link() {
 }
 
 #[test]
-fn who_wears_both_kinds_has_the_signals_of_both() {
+fn bed_shows_wearable_and_legacy_waveforms_together() {
     let mut bed = old_bed();
     bed.readings.extend(measured(patient("P001"), sample(1, START)).readings.into_iter().take(3));
     let mut state = state(picture(vec![bed], vec![old_device(), wearable("P001")]));
@@ -69,17 +69,17 @@ fn who_wears_both_kinds_has_the_signals_of_both() {
     assert!(!state.waves.old.samples.is_empty() && !state.waves.ecg.samples.is_empty());
     let screen = drawn(&mut state, (80, 24), START);
     assert_shows(&screen, &["ECG", "pulse signal, insecure link"]);
-    assert!(!screen.contains("Only the temperature"), "{screen}");
+    assert!(!screen.contains("Only temperature"), "{screen}");
 }
 
 #[test]
-fn an_old_device_is_given_only_to_somebody_who_was_chosen_and_is_taken_back() {
+fn legacy_device_assignment_needs_an_explicit_patient() {
     let mut state = old_ward(Vec::new());
-    assert_shows(&drawn(&mut state, (80, 24), START), &["box2 sends, and is nobody's", "g gives"]);
+    assert_shows(&drawn(&mut state, (80, 24), START), &["box2 is sending but unassigned", "press g"]);
     assert_eq!(keys(&mut state, "g\n\n\n"), Act::Nothing);
     assert_shows(&drawn(&mut state, (80, 24), START), &["Who wears box2?"]);
     keys(&mut state, "p002\n");
-    assert_shows(&drawn(&mut state, (80, 24), START), &["Give box2 to Name B (room 2)? y/N"]);
+    assert_shows(&drawn(&mut state, (80, 24), START), &["Assign box2 to Name B (room 2)? y/N"]);
     assert_eq!(
         keys(&mut state, "y"),
         Act::Ask(Ask::call(op::LegacyAssign { name: "box2".into(), patient: "P002".into() }))

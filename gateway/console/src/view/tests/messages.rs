@@ -1,26 +1,26 @@
-//! Messages and emergencies on the screen.
+//! Rendering tests for broadcasts.
 
 use super::*;
 
 #[test]
-fn messages_name_who_has_not_read_them() {
+fn broadcasts_list_unread_recipients() {
     let mut beds = beds(3);
     beds.messages = vec![report(3, &["P002"])];
     for size in [(80, 24), (120, 40)] {
         assert_shows(
             &drawn(&mut beds, size, START),
-            &["Leave the building", "1 of 3 has read it", "not yet: Name 2"],
+            &["Leave the building", "1 of 3 has read it", "unread: Name 2"],
         );
     }
     keys(&mut beds, "l\n");
     assert_shows(
         &drawn(&mut beds, (80, 24), START),
-        &["Not yet:", "Name 2", "not connected since", "c call off"],
+        &["Not read by:", "Name 2", "not connected since", "c cancel"],
     );
 }
 
 #[test]
-fn a_message_without_an_answer_says_that_it_is_not_sent_until_there_is_one() {
+fn broadcast_shows_as_unsent_until_the_gateway_confirms() {
     let mut beds = beds(12);
     let Act::Ask(ask) = keys(&mut beds, "eFire on floor 2\ny") else { panic!() };
     keys(&mut beds, "?");
@@ -31,19 +31,19 @@ fn a_message_without_an_answer_says_that_it_is_not_sent_until_there_is_one() {
     }
     beds.answered(&ask, Answer::Sent(Box::new(report(3, &["P002"]))), after(12));
     assert!(!drawn(&mut beds, (80, 24), after(12)).contains("NOT SENT"));
-    // The gateway ends before it has answered the next one.
+    // The gateway stops before it confirms the next broadcast.
     let Act::Ask(ask) = keys(&mut beds, "eFlood\ny") else { panic!() };
     beds.hear(Answer::Gone, after(13));
     assert_shows(
         &drawn(&mut beds, (80, 24), after(13)),
-        &["not there any more", "NOT SENT YET", "\"Flood\""],
+        &["Lost the connection", "NOT SENT YET", "\"Flood\""],
     );
     beds.answered(&ask, Answer::Refused("gone".into()), after(13));
     assert_shows(&drawn(&mut beds, (80, 24), after(13)), &["Perhaps NOT SENT: \"Flood\""]);
 }
 
 #[test]
-fn an_unread_emergency_is_seen_however_many_messages_came_later() {
+fn unread_emergency_stays_visible_after_newer_messages() {
     let mut beds = beds(12);
     let message = |n: usize| AlertReport {
         alert: format!("m{n}"),
@@ -53,27 +53,27 @@ fn an_unread_emergency_is_seen_however_many_messages_came_later() {
     };
     beds.messages = (0..=20).map(message).collect();
     for size in [(80, 24), (120, 40), (200, 60)] {
-        assert_shows(&drawn(&mut beds, size, START), &["FIRE on floor 2", "not yet: Name 2"]);
+        assert_shows(&drawn(&mut beds, size, START), &["FIRE on floor 2", "unread: Name 2"]);
     }
     let everybody: Vec<String> = beds.patients.iter().map(|bed| bed.id.clone()).collect();
     beds.messages = vec![report(12, &everybody.iter().map(String::as_str).collect::<Vec<_>>())];
     beds.status.as_mut().unwrap().backup = Some(BackupView::default());
-    assert_shows(&drawn(&mut beds, (80, 24), START), &["NO BACKUP", "not yet: Name 1 (", "… l: all"]);
+    assert_shows(&drawn(&mut beds, (80, 24), START), &["NO BACKUP", "unread: Name 1 (", "… l: all"]);
 }
 
 #[test]
-fn who_has_not_read_a_long_emergency_stands_above_it_with_room_and_telephone() {
+fn receipts_list_unread_recipients_above_a_long_text() {
     let mut beds = known();
     let text = "Leave by the west stairs. ".repeat(100);
     beds.messages = vec![AlertReport { text, no_computer: vec!["P001".into()], ..report(2, &["P002"]) }];
     keys(&mut beds, "l\n");
     let screen = drawn(&mut beds, (80, 24), START);
-    assert_shows(&screen, &["read by 1 of 3; tell 1 yourself", "no computer; phone 555 1234", "EMERGENCY"]);
+    assert_shows(&screen, &["read by 1 of 3; 1 without app", "no patient app; phone 555 1234", "EMERGENCY"]);
     assert!(row(&screen, "room 1  Name 1") < row(&screen, "room 2  Name 2"), "{screen}");
 }
 
 #[test]
-fn a_long_text_that_is_asked_about_says_that_there_is_more() {
+fn long_confirmation_shows_its_scroll_position() {
     let mut beds = beds(3);
     keys(&mut beds, &format!("e{}FINIS\n", "Leave by the west stairs. ".repeat(70)));
     let screen = drawn(&mut beds, (80, 24), START);
@@ -83,21 +83,21 @@ fn a_long_text_that_is_asked_about_says_that_there_is_more() {
 }
 
 #[test]
-fn only_what_can_be_called_off_offers_it() {
+fn cancel_key_is_hidden_for_cancelled_broadcasts() {
     let mut beds = beds(3);
     let off = AlertReport { alert: "off".into(), cancels: Some("alert-1".into()), ..report(3, &["P002"]) };
     beds.messages = vec![off, AlertReport { cancelled_by: Some("off".into()), ..report(3, &["P002"]) }];
     keys(&mut beds, "l");
     let screen = drawn(&mut beds, (80, 24), START);
-    assert_shows(&screen, &["call-off of \"Leave", "no longer valid: EMERGENCY \"Leave"]);
-    assert!(!screen.contains("c call off"), "{screen}");
+    assert_shows(&screen, &["cancellation of \"Leave", "no longer valid: EMERGENCY \"Leave"]);
+    assert!(!screen.contains("c cancel"), "{screen}");
 }
 
 #[test]
-fn who_has_read_an_emergency_is_named() {
+fn receipts_name_the_patients_who_have_read() {
     let mut beds = beds(2);
     beds.messages = vec![AlertReport { read: vec!["P001".into()], ..report(2, &["P002"]) }];
     keys(&mut beds, "l\n");
     let said = format!("Read by: {}", beds.names.get("P001"));
-    assert_shows(&drawn(&mut beds, (80, 24), START), &["Not yet:", &said]);
+    assert_shows(&drawn(&mut beds, (80, 24), START), &["Not read by:", &said]);
 }

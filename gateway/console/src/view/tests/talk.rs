@@ -1,4 +1,4 @@
-//! Questions and conversations on the screen.
+//! Rendering tests for patients' questions and conversations.
 
 use crossterm::event::KeyCode;
 use gateway_model::fixtures::written;
@@ -7,23 +7,23 @@ use super::*;
 use crate::fixtures::open_talk;
 
 #[test]
-fn a_bed_says_at_once_that_a_question_waits_and_as_an_alarm_only_once() {
+fn unanswered_question_is_shown_once_on_its_bed() {
     let mut state = ward();
     state.patients[0].question_since = Some(rfc3339(START.wall));
-    assert_shows(&drawn(&mut state, (80, 24), after(3)), &["question waits 3", "c read the question"]);
+    assert_shows(&drawn(&mut state, (80, 24), after(3)), &["awaiting reply 3", "c read the question"]);
     state.patients[0].needs = vec![need(Condition::Question, "question not answered")];
-    assert!(!drawn(&mut state, (120, 40), after(3)).contains("question waits"));
+    assert!(!drawn(&mut state, (120, 40), after(3)).contains("awaiting reply"));
 }
 
 #[test]
-fn a_conversation_shows_its_end_and_the_line_below_the_alarm() {
+fn conversation_scrolls_below_the_alarm_banner() {
     for size in SIZES {
         let mut state = beds(5);
         let all = (1..=20).map(|number| written(number, None, &format!("text {number}\u{1b}[2J.")));
         open_talk(&mut state, all.collect());
         keys(&mut state, "Come in");
         let screen = drawn(&mut state, size, START);
-        assert_shows(&screen, &["Conversation with Name 1", "| text 20 [2J.", "> Come in", "Tab a take it"]);
+        assert_shows(&screen, &["Conversation with Name 1", "| text 20 [2J.", "> Come in", "Tab a accept"]);
         assert!(screen.lines().nth(1).unwrap().contains("NO HEARTBEAT"), "{screen}");
         for _ in 0..10 {
             key(&mut state, KeyCode::PageUp);
@@ -33,7 +33,7 @@ fn a_conversation_shows_its_end_and_the_line_below_the_alarm() {
 }
 
 #[test]
-fn no_screen_is_too_small_for_a_conversation() {
+fn conversation_renders_on_tiny_screens() {
     let mut state = ward();
     open_talk(&mut state, vec![written(1, None, &"long ".repeat(700))]);
     keys(&mut state, &"typed ".repeat(100));
