@@ -1,4 +1,5 @@
-// Who was given which patient, and the way in when it cannot wait. The gateway decides; this only offers what it will do.
+// The Access page: patients' care teams and emergency access. The gateway enforces permissions; this page only hides
+// unavailable actions.
 
 import { may, me } from "./alarms.js";
 import { ask } from "./api.js";
@@ -10,23 +11,26 @@ import { moment, t } from "./words.js";
 
 /** @import { Access, Grant } from "./types.js" */
 
-/** An emergency access ends without a word. */
-const AGAIN = 30_000;
+/** Polling interval in milliseconds, because no event reports that emergency access has expired. */
+const POLL_MS = 30_000;
 
 /** @param {Access} one */
 const myGrant = ({ grants }) => grants.find(({ name }) => name.toLowerCase() === me.name.toLowerCase());
 
-/** Whether who is signed in has this patient. @param {Access} one */
+/** Whether the signed-in user has access to this patient. @param {Access} one */
 export const isMine = (one) => me.role === "owner" || one.whole_ward || myGrant(one) !== undefined;
 
 /** @param {Access} one */
-const mayGive = (one) => may("give") && (me.role !== "doctor" || one.whole_ward || myGrant(one)?.emergency_until === null);
+const mayGrant = (one) => may("give") && (me.role !== "doctor" || one.whole_ward || myGrant(one)?.emergency_until === null);
 
 /** @param {Access} one */
-const whose = ({ patient, name }) => (name ? `${name} (${patient})` : patient);
+const patientLabel = ({ patient, name }) => (name ? `${name} (${patient})` : patient);
 
-/** Tells the list whenever it may be another one; gives what ends that. @param {(all: Access[]) => void} tell */
-export function watchAccess(tell) {
+/**
+ * Calls back with the access list whenever it may have changed. Returns an unsubscribe function.
+ * @param {(all: Access[]) => void} callback
+ */
+export function watchAccess(callback) {
   let asked = 0;
   /** @type {Access[]} */
   let all = [];
@@ -35,25 +39,25 @@ export function watchAccess(tell) {
   const renew = async () => {
     const number = ++asked;
     const now = await ask("access").catch(() => all);
-    if (number === asked) tell(all = now);
+    if (number === asked) callback(all = now);
   };
-  // Who loses a patient is not told of it: only the bed goes.
+  // A user who loses access receives no event; the bed just disappears, so reload when the beds change.
   const unwatch = live.watch(() => {
     const now = [...live.patients.keys()].join(" ");
     if (now !== beds) renew();
     beds = now;
   });
-  const unhear = live.hear(({ event }) => (event === "access" || event === "missed") && renew());
-  const again = setInterval(renew, AGAIN);
+  const unsubscribe = live.subscribe(({ event }) => (event === "access" || event === "missed") && renew());
+  const again = setInterval(renew, POLL_MS);
   return () => {
     asked += 1;
     unwatch();
-    unhear();
+    unsubscribe();
     clearInterval(again);
   };
 }
 
-/** Who has a patient, in a line. @param {Access} one */
+/** Lists the staff who have access to a patient, in one line. @param {Access} one */
 export function holders({ whole_ward, grants }) {
   return whole_ward ? t("access.ward") : grants.map(holder).join(", ") || t("access.nobody");
 }
@@ -61,17 +65,17 @@ export function holders({ whole_ward, grants }) {
 /** @param {Grant} grant */
 const holder = ({ name, emergency_until: until }) => (until ? t("access.for_now", { name, time: moment(until) }) : name);
 
-/** For a nurse or a doctor who lacks a patient. @param {Access} one */
+/** The emergency access button, shown to a nurse or doctor who lacks access to the patient. @param {Access} one */
 function emergencyButton(one) {
   const reason = { name: "reason", label: t("access.reason"), hint: t("access.reason.hint"), required: true };
-  const take = () => request(`${t("access.emergency")}: ${whose(one)}`, [reason], t("access.emergency.take"), async (values) => {
+  const take = () => request(`${t("access.emergency")}: ${patientLabel(one)}`, [reason], t("access.emergency.take"), async (values) => {
     await ask("emergency_access", { patient: one.patient, reason: values["reason"] });
     notice(t("access.emergency.taken"));
   }, t("access.emergency.hint"));
   return may("consult") && !isMine(one) && h("button", { onclick: take }, t("access.emergency"));
 }
 
-/** What somebody reads in the place of what is not theirs. @param {Access} one */
+/** The "no access" notice shown in place of a patient's bed or conversation. @param {Access} one */
 export function refusal(one, said = t("access.refused", { patient: one.patient })) {
   return [h("p", { class: "warning" }, said), h("p", {}, `${t("access.who")}: ${holders(one)}`), h("p", {}, t("access.ask")),
     h("div", { class: "buttons" }, emergencyButton(one), h("a", { class: "button", href: "/access" }, t("access.list")))];
@@ -86,7 +90,7 @@ async function grant(one) {
     ...screens.map((/** @type {any} */ { number, label }) => [`token ${number}`, `${t("token")} ${number} ${label ?? ""}`])];
   const options = all.filter(([key]) => !one.grants.some(({ name, emergency_until: until }) => name === key && !until));
   const warning = one.whole_ward ? [t("access.first"), me.role === "doctor" && t("access.first.you")].filter(Boolean).join(" ") : undefined;
-  await request(`${t("access.grant")}: ${whose(one)}`, [{ name: "name", label: t("to"), type: "select", options, required: true }], t("access.grant"), async ({ name }) => {
+  await request(`${t("access.grant")}: ${patientLabel(one)}`, [{ name: "name", label: t("to"), type: "select", options, required: true }], t("access.grant"), async ({ name }) => {
     await ask("grant_access", { name, patient: one.patient });
   }, warning);
 }
@@ -94,23 +98,23 @@ async function grant(one) {
 /** @param {Access} one @param {string} name */
 function revoke(one, name) {
   const isLast = !one.grants.some((other) => other.name !== name && !other.emergency_until);
-  return request(t("access.revoke.sure", { name, who: whose(one) }), [], t("revoke"), async () => {
+  return request(t("access.revoke.sure", { name, who: patientLabel(one) }), [], t("revoke"), async () => {
     await ask("revoke_access", { name, patient: one.patient });
   }, isLast ? t("access.last") : undefined);
 }
 
 /** @param {Access} one */
-const open = (one) => request(`${t("access.open")}: ${whose(one)}`, [], t("access.open"), async () => {
+const open = (one) => request(`${t("access.open")}: ${patientLabel(one)}`, [], t("access.open"), async () => {
   await ask("open_access", { patient: one.patient });
 }, t("access.open.hint"));
 
 /** @param {Access} one */
 function row(one) {
   const lines = one.grants.map((given) => h("li", {}, h("span", {}, holder(given), h("small", {}, t("access.by", { by: given.by, time: moment(given.since) }))),
-    mayGive(one) && h("button", { "aria-label": `${t("revoke")}: ${given.name}`, onclick: () => revoke(one, given.name) }, t("revoke"))));
-  return [h("a", { href: `/bed/${encodeURIComponent(one.patient)}` }, whose(one)),
+    mayGrant(one) && h("button", { "aria-label": `${t("revoke")}: ${given.name}`, onclick: () => revoke(one, given.name) }, t("revoke"))));
+  return [h("a", { href: `/bed/${encodeURIComponent(one.patient)}` }, patientLabel(one)),
     lines.length > 0 ? h("ul", { class: "grants" }, lines) : h("span", { class: one.whole_ward ? "" : "caution" }, holders(one)),
-    h("div", { class: "buttons" }, emergencyButton(one), mayGive(one) && [h("button", { onclick: () => attempt(() => grant(one)) }, t("access.grant")),
+    h("div", { class: "buttons" }, emergencyButton(one), mayGrant(one) && [h("button", { onclick: () => attempt(() => grant(one)) }, t("access.grant")),
       !one.whole_ward && h("button", { onclick: () => open(one) }, t("access.open"))])];
 }
 

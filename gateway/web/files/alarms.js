@@ -1,23 +1,23 @@
-// The line that says who has to come: what is most urgent, with whom it is, and what can be done about it.
+// The alarm banner and alarm lists, with the actions to accept, escalate and silence.
 
 import { ask, Refused } from "./api.js";
-import { isOngoing, said, withWhom } from "./bed.js";
+import { isOngoing, said, escalationText } from "./bed.js";
 import { attempt, cancel, notice, request, show } from "./dialog.js";
-import { h, say } from "./dom.js";
+import { h, setText } from "./dom.js";
 import * as live from "./live.js";
 import { duration, t } from "./words.js";
 
 /** @import { Alarm } from "./types.js" */
 
-/** A press that comes so soon after another alarm has come there was meant for what stood there before. */
-const UNREAD = 1_500;
+/** Milliseconds for which a button is disabled after its alarm changes, so that a click cannot hit the wrong alarm. */
+const CLICK_GUARD_MS = 1_500;
 
-/** Who is signed in here. @type {{name: string, role: string, may: string[]}} */
+/** The signed-in user. @type {{name: string, role: string, may: string[]}} */
 export const me = { name: "", role: "", may: [] };
-/** Whether they may do something, as the gateway's table of rights calls it. @param {string} right */
+/** Whether the signed-in user has the named permission. @param {string} right */
 export const may = (right) => me.may.includes(right);
 
-/** Where somebody lies, and who. @param {Alarm} alarm */
+/** The room and patient name for an alarm. @param {Alarm} alarm */
 export function place({ room, name, patient }) {
   return [room && t("room", { room }), patient && live.patients.has(patient) ? live.nameOf(patient) : name ?? patient ?? t("the_gateway")].filter(Boolean).join(", ");
 }
@@ -38,7 +38,11 @@ function unmonitor(alarm) {
     () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint") + (sign === "heart_rate" ? ` ${t("unmonitor.rhythm")}` : ""));
 }
 
-/** A button for an alarm that may change under the finger: it waits until the new one was read. @param {string} label @param {(alarm: Alarm) => unknown} act */
+/**
+ * An alarm action button that is briefly disabled whenever its alarm changes.
+ * @param {string} label
+ * @param {(alarm: Alarm) => unknown} act
+ */
 function answerButton(label, act) {
   /** @type {Alarm | undefined} */
   let alarm;
@@ -49,12 +53,15 @@ function answerButton(label, act) {
     if (next?.alarm !== alarm?.alarm) since = live.now();
     alarm = next;
     button.hidden = !next || !may("alarms");
-    button.disabled = live.now() - since < UNREAD;
+    button.disabled = live.now() - since < CLICK_GUARD_MS;
   };
   return { button, hold };
 }
 
-/** What needs somebody of a bed, each with a button to take it or, once taken, to pass it on. Elements stay while their alarms do. @param {HTMLElement} list */
+/**
+ * Returns a renderer for a list of alarms with Accept and Escalate buttons. It reuses each alarm's elements.
+ * @param {HTMLElement} list
+ */
 export function needsList(list) {
   /** @type {Map<string, {element: HTMLElement, text: HTMLElement, hold: (alarm: Alarm | undefined) => void}>} */
   const lines = new Map();
@@ -78,7 +85,7 @@ export function needsList(list) {
         line = { element: h("li", {}, text, " ", take.button, pass.button, stop.button), text, hold };
         lines.set(key, line);
       }
-      say(line.text, [words, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
+      setText(line.text, [words, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
       line.element.className = priority ?? "";
       line.hold(alarm);
     }
@@ -90,7 +97,7 @@ export function needsList(list) {
 
 /** @returns {HTMLElement} */
 export function alarmLine() {
-  // How long it has lasted stands apart: a screen reader would begin again with every second.
+  // Keep the duration outside the live region, or screen readers would repeat the alarm every second.
   const [text, more] = [h("p", { role: "alert" }), h("p")];
   const [take, pass] = [answerButton(t("alarm.take"), (alarm) => answer(alarm, "take_alarm")), answerButton(t("alarm.pass"), (alarm) => answer(alarm, "pass_alarm"))];
   take.button.className = "main";
@@ -99,25 +106,26 @@ export function alarmLine() {
   live.watch(() => {
     const { alarms, silent_ms: silent } = live.calls;
     const open = alarms.filter(isUrgent);
-    // As in the console: unanswered calls, then accepted high alarms, then the rest.
+    // Same order as the console: unaccepted urgent alarms, then accepted high-priority alarms, then the rest.
     const candidates = open.length > 0 ? open : alarms;
     const next = candidates.find((alarm) => !alarm.owner) ?? candidates[0];
     line.hidden = !next && !silent;
     line.dataset["priority"] = next && isUrgent(next) ? (next.owner ? "accepted" : next.priority) : "";
-    say(text, next ? `${place(next)}: ${said(next)}` : "");
-    const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
+    setText(text, next ? `${place(next)}: ${said(next)}` : "");
+    const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.alarmsUpdatedAt) }) : "";
     const unanswered = open.filter((alarm) => alarm !== next && alarm.call?.with === "unanswered").length;
     const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), unanswered && `${t("call.unanswered")} (${unanswered})`];
-    say(more, next ? [term(next), age, withWhom(next), telephone(next), ...others].filter(Boolean).join(" · ") : "");
+    setText(more, next ? [term(next), age, escalationText(next), telephone(next), ...others].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
-    say(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.called)) / 60_000) * 60_000) }) : t("alarm.silence"));
+    setText(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.alarmsUpdatedAt)) / 60_000) * 60_000) }) : t("alarm.silence"));
   });
   return line;
 }
 
 /**
- * Somebody takes an alarm or passes it on: who is signed in at once, else who is asked by name, and anybody else with a PIN.
+ * Accepts or escalates an alarm. A signed-in nurse or doctor acts directly. Otherwise the user picks their name, and
+ * enters a PIN unless the alarm was sent to them.
  * @param {Alarm} alarm
  * @param {"take_alarm" | "pass_alarm"} verb
  */
@@ -132,7 +140,7 @@ export async function answer(alarm, verb) {
       await send(alarm, verb, { name: me.name });
       return;
     } catch (error) {
-      // They signed in long ago: whoever stands here now says so.
+      // If the sign-in is too old, the gateway requires a PIN, so continue to the staff picker.
       if (!(error instanceof Refused) || error.code !== "pin_needed") {
         notice(error instanceof Error ? error.message : String(error), true);
         return;
@@ -151,7 +159,7 @@ export async function answer(alarm, verb) {
       onclick: async () => {
         close();
         await attempt(() => (isAsked(name) ? send(alarm, verb, { name }).catch((error) => {
-          // Only the gateway knows who is on duty for this patient, or would be asked.
+          // The gateway may still require a PIN: only it knows who is on duty for this patient or would be notified.
           if (!(error instanceof Refused) || error.code !== "pin_needed") throw error;
           return answerWithPin(alarm, verb, name);
         }) : answerWithPin(alarm, verb, name)));
@@ -167,7 +175,11 @@ async function send(alarm, verb, who = {}, login = undefined) {
   if (verb === "take_alarm" && alarm.condition === "help" && alarm.state === "on") notice([t("alarm.help.taken", { who: place(alarm) }), telephone(alarm), t("alarm.help.ends")].filter(Boolean).join(" · "));
 }
 
-/** What is read before a patient is watched over no more, first of all that there is an alarm. @param {string} id @param {string} hint */
+/**
+ * The text of a dialog that ends monitoring: active alarms first, then outstanding items, then the hint.
+ * @param {string} id
+ * @param {string} hint
+ */
 export function withAlarm(id, hint, /** @type {string[]} */ open = []) {
   const alarms = live.calls.alarms.filter(({ patient, priority }) => patient === id && priority !== "low");
   const text = alarms.map((alarm) => said(alarm)).join("; ");
@@ -181,7 +193,7 @@ const answerWithPin = (alarm, verb, name) =>
     await send(alarm, verb, {}, { name, pin });
   });
 
-/** How many alarms are urgent, and how many beds to look at. */
+/** Counts the urgent alarms, and the beds with an unaccepted low-priority alarm. */
 export function counts() {
   const open = live.calls.alarms.filter(isUrgent);
   const beds = [...live.patients.values()].filter(({ needs }) => needs.some(({ owner, priority }) => !owner && priority === "low"));

@@ -1,13 +1,13 @@
-// What the page asks the gateway for: the same requests as `gateway ... --json`, each at /api/ and its name.
+// The API client. Each operation is at /api/NAME, and is the same one that `gateway ... --json` uses.
 
 import { isKnown, localised, t } from "./words.js";
 
-/** Longest wait for an answer: a drill may take a minute. */
-const LONGEST = 90_000;
+/** Request timeout in milliseconds; a test broadcast may take a minute. */
+const TIMEOUT_MS = 90_000;
 
-/** The gateway did not do it. */
+/** A failed API request. */
 export class Refused extends Error {
-  /** @param {string} code @param {string} said @param {string} [summary] without advice for the command line */
+  /** @param {string} code @param {string} said @param {string} [summary] the message without CLI advice */
   constructor(code, said, summary = said) {
     super(isKnown(`refused.${code}`) ? t(`refused.${code}`) : localised(summary.slice(0, 300)));
     this.code = code;
@@ -16,18 +16,22 @@ export class Refused extends Error {
   }
 }
 
-/** Who does something, for this once. @typedef {{name: string, pin: string}} Login */
+/** Credentials for a single request. @typedef {{name: string, pin: string}} Login */
 
-/** Asks who is there after a screen was left alone, and does it in their name. @type {(act: (login?: Login) => Promise<any>) => Promise<any>} */
-let whoIsThere = async () => undefined;
-/** @param {typeof whoIsThere} asks */
-export function askWhoIsThere(asks) {
-  whoIsThere = asks;
+/**
+ * Prompts for a name and PIN after inactivity, then runs the action as that user.
+ * @type {(act: (login?: Login) => Promise<any>) => Promise<any>}
+ */
+let reauthenticate = async () => undefined;
+/** @param {typeof reauthenticate} asks */
+export function setReauthentication(asks) {
+  reauthenticate = asks;
 }
 
 /**
+ * Sends an HTTP request and returns its JSON response.
  * @param {string} path
- * @param {unknown} [body] absent: nothing is sent
+ * @param {unknown} [body] omit for a GET request
  * @returns {Promise<any>}
  */
 export async function call(path, body) {
@@ -35,7 +39,7 @@ export async function call(path, body) {
     method: "POST",
     headers: { "content-type": body instanceof Blob ? body.type : "application/json" },
     body: body instanceof Blob ? body : JSON.stringify(body),
-    signal: AbortSignal.timeout(LONGEST),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   };
   let response;
   try {
@@ -55,26 +59,26 @@ export async function call(path, body) {
 }
 
 /**
- * Asks for something by its verb. Whoever is asked who they are first shows it, and then it is done.
+ * Runs an API operation, prompting for a name and PIN if the gateway requires them.
  * @param {string} verb
  * @param {Record<string, unknown>} [fields]
- * @param {Login} [login] in whose name, for this once
+ * @param {Login} [login] credentials for this request only
  * @returns {Promise<any>}
  */
 export function ask(verb, fields = {}, login = undefined) {
-  return attended((shown = login) => call(`/api/${verb}`, shown ? { ...fields, login: shown } : fields));
+  return withReauthentication((shown = login) => call(`/api/${verb}`, shown ? { ...fields, login: shown } : fields));
 }
 
 /**
- * Does something; at a screen that was left alone once more, when somebody has shown who they are.
- * @param {(login?: Login) => Promise<any>} act gets a login if that is not who is signed in
+ * Runs an action. If the session has been idle too long, re-authenticates the user and retries.
+ * @param {(login?: Login) => Promise<any>} act receives credentials if a different user authenticated
  * @returns {Promise<any>}
  */
-export async function attended(act) {
+export async function withReauthentication(act) {
   try {
     return await act();
   } catch (error) {
     if (!(error instanceof Refused) || error.code !== "show_again") throw error;
-    return whoIsThere(act);
+    return reauthenticate(act);
   }
 }

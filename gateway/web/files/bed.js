@@ -1,4 +1,4 @@
-// What a bed's numbers are now, for whoever draws them.
+// Formats a bed's current readings, alarms and score for display.
 
 import { now, wearables } from "./live.js";
 import { duration, isKnown, moment, t } from "./words.js";
@@ -6,7 +6,7 @@ import { duration, isKnown, moment, t } from "./words.js";
 /** @import { Alarm, Patient, Priority, Reading, Schemas } from "./types.js" */
 
 /**
- * The vital signs in the order of the screens.
+ * The vital signs in display order.
  * @type {{sign: string, limit: Schemas["Sign"], label: string, unit: string}[]}
  */
 export const SIGNS = [
@@ -21,7 +21,7 @@ function age(bed, reading) {
   return reading.age_ms + now() - bed.told;
 }
 
-/** Readings that may be shown as what is so now. @param {Patient} bed */
+/** The readings that are recent enough to display as current. @param {Patient} bed */
 export function current(bed) {
   return bed.readings.filter((reading) =>
     reading.current && reading.limit_ms !== null && age(bed, reading) <= reading.limit_ms);
@@ -30,20 +30,21 @@ export function current(bed) {
 /** The conditions that rhythm analysis raises, apart from asystole. */
 const ARRHYTHMIAS = ["ventricular_fibrillation", "ventricular_tachycardia", "extreme_bradycardia", "extreme_tachycardia", "pause", "pulse_lost", "atrial_fibrillation"];
 
-/** ` 180 /min`, or nothing. @param {number | null | undefined} rate */
+/** Formats a rate as ` 180 /min`; empty if there is none. @param {number | null | undefined} rate */
 export const perMinute = (rate) => (typeof rate === "number" ? ` ${rate.toFixed(0)} /min` : "");
 
 /** The translated name of a rhythm. @param {string} name */
 export const findingName = (name) => word(`finding.${name}`, name);
 
-/** A bed's rhythm. It becomes stale with its reading, also while the gateway is silent. @param {Patient} bed */
+/** A bed's heart rhythm. It becomes stale with its reading, even while the gateway is unreachable. @param {Patient} bed */
 export function rhythmOf(bed) {
   const holds = !bed.rhythm || bed.rhythm.status === "no_analysis" || current(bed).some(({ quantity }) => quantity.name === "rhythm");
   return holds ? bed.rhythm : { status: "stale", finding: null, rate: null };
 }
 
 /**
- * A vital sign: its value and over which insecure link it came, or why there is none. The gateway chooses the reading.
+ * A vital sign's display value, with a note on an insecure link or on why it is missing. The gateway chooses the
+ * reading.
  * @param {Patient} bed
  * @param {(typeof SIGNS)[number]} sign
  */
@@ -58,7 +59,11 @@ export function number(bed, { limit }) {
 /** Whether an alarm's condition is present now. @param {Alarm} alarm */
 export const isOngoing = ({ state, settling }) => state !== "latched" && !settling;
 
-/** How urgent the alarm is that a vital sign is in now, taken or not; `beyond` while it is none yet. @param {Patient | undefined} bed @param {(typeof SIGNS)[number]} sign */
+/**
+ * The priority of a vital sign's ongoing alarm, or `beyond` if the sign is outside its limits without an alarm yet.
+ * @param {Patient | undefined} bed
+ * @param {(typeof SIGNS)[number]} sign
+ */
 export function alarmOf(bed, { limit }) {
   const name = limit === "sp_o2" ? "spo2" : limit;
   const arrests = limit === "heart_rate" ? ["no_heartbeat", "ventricular_fibrillation"] : [];
@@ -66,32 +71,36 @@ export function alarmOf(bed, { limit }) {
     ?? (bed?.beyond?.includes(limit) ? "beyond" : "");
 }
 
-/** An origin in words. @param {string | null | undefined} origin */
+/** Translates a reading's origin, such as "insecure link". @param {string | null | undefined} origin */
 const link = (origin) => (origin ? word(`origin.${origin}`, origin) : "");
 
-/** ` (insecure link)`, or nothing. @param {string | null | undefined} origin */
-export const whence = (origin) => (origin ? ` (${link(origin)})` : "");
+/** Formats an origin as a suffix, such as ` (insecure link)`; empty if there is none. @param {string | null | undefined} origin */
+export const originSuffix = (origin) => (origin ? ` (${link(origin)})` : "");
 
-/** The insecure link over which some of a bed's values came; "replayed" goes first. @param {Patient} bed */
+/** The insecure link label for a bed's readings, if any; "replayed" takes precedence. @param {Patient} bed */
 export const originOf = (bed) => link(current(bed).flatMap(({ origin }) => origin ?? []).sort().at(-1));
 
-/** Whether a hospital's device sends for it: each of its samples has a score, or says that it has none. @param {Patient} bed */
-export const isOfHospital = ({ readings }) => readings.some(({ quantity }) => quantity.name === "anomaly score");
+/** Whether the bed has an MQTT monitor, whose samples always include an anomaly score field. @param {Patient} bed */
+export const hasMqttMonitor = ({ readings }) => readings.some(({ quantity }) => quantity.name === "anomaly score");
 
-/** Whether all that came is of old devices, which measure no other vital sign. @param {Patient} bed */
-export const hasOnlyTemperature = (bed) => bed.readings.length > 0 && bed.readings.every(({ origin }) => origin) && !isOfHospital(bed);
+/** Whether all of a bed's readings come from legacy devices, whose only vital sign is temperature. @param {Patient} bed */
+export const hasOnlyTemperature = (bed) => bed.readings.length > 0 && bed.readings.every(({ origin }) => origin) && !hasMqttMonitor(bed);
 
-/** The wearable that has a bed's ECG and pulse. @param {Patient | undefined} bed */
+/** The id of the wearable that provides a bed's ECG and pulse waveforms. @param {Patient | undefined} bed */
 export const heartDevice = (bed) => bed?.readings.find(({ quantity, origin, device }) =>
   !origin && ["heart rate", "pulse rate"].includes(quantity.name) && !wearables.some(({ id, brokered }) => brokered && id === device))?.device;
 
-/** Whether a patient has only a hospital's devices, which send no signals. @param {string} id */
+/** Whether a patient has only MQTT monitors, which send no waveforms. @param {string} id */
 export function hasNoSignals(id) {
   const worn = wearables.filter(({ patient }) => patient === id);
   return worn.length > 0 && worn.every(({ brokered }) => brokered);
 }
 
-/** How old the oldest number is that is shown, or the last that there was. @param {Patient} bed @returns {number | null} */
+/**
+ * The age in milliseconds of the oldest displayed reading or, if none is current, of the last one received.
+ * @param {Patient} bed
+ * @returns {number | null}
+ */
 export function oldest(bed) {
   const ages = current(bed).map((reading) => age(bed, reading));
   if (ages.length > 0) return Math.max(...ages);
@@ -103,48 +112,52 @@ function word(key, otherwise) {
   return isKnown(key) ? t(key) : otherwise;
 }
 
-/** Why there is no value. @param {string | null | undefined} given */
+/** Translates the reason why a reading has no value. @param {string | null | undefined} given */
 export function reason(given) {
   return given ? word(`reason.${given}`, given) : "";
 }
 
-/** UCUM units as people write them. */
+/** Display forms of UCUM units. */
 const UNITS = new Map([["Cel", "°C"], ["[g]", "g"], ["mm[Hg]", "mmHg"], ["10*3/uL", "× 10⁹/L"]]);
 
-/** A value as people read it. @param {Reading} reading */
-export function worth({ quantity: { text, label, unit, reason: why }, origin }) {
+/** Formats a reading's value and unit. @param {Reading} reading */
+export function formatReading({ quantity: { text, label, unit, reason: why }, origin }) {
   if (!text) return reason(why);
   if (label) return findingName(label);
-  // Old devices send thousandths of a degree, which no thermometer of theirs knows.
+  // Round to a tenth: legacy devices send thousandths of a degree, far beyond their accuracy.
   if (origin && unit === "Cel") return `${Number(text).toFixed(1)} °C`;
-  // Such as {0:still,1:moving}.
+  // An enumerated unit names its values, as in {0:still,1:moving}.
   const named = unit.match(/^\{(.+:.+)\}$/)?.[1]?.split(",").find((one) => one.startsWith(`${text}:`));
   if (named) return word(`quantity.${named.split(":")[1]}`, named.split(":")[1] ?? text);
   return `${text} ${/^(1|\{.*\})$/.test(unit) ? "" : UNITS.get(unit) ?? unit}`.trim();
 }
 
-/** What is measured. @param {string} name */
+/** Translates the name of a measured quantity. @param {string} name */
 export const sign = (name) => word(`quantity.${name}`, name);
 
-/** What a score calls for, by the priority of its alarm. */
+/** The NEWS2 risk levels that correspond to low, medium and high alarm priority. */
 const RISKS = ["low_medium", "medium", "high"];
 
-/** What a score calls for changes at once, its alarm's colour only when that lasts: the words say why the two differ. @param {Omit<Alarm, "risk"> & {risk?: Alarm["risk"] | ""}} alarm */
+/**
+ * The text of a NEWS2 alarm. The advice changes at once but the priority only after a delay, so "rising" or "was"
+ * explains a mismatch.
+ * @param {Omit<Alarm, "risk"> & {risk?: Alarm["risk"] | ""}} alarm
+ */
 function scored({ value: points = 0, risk = "", priority, worst = 0, better }) {
   if (better) return t("score.was", { points, worst, advice: t("score.better") });
   const above = RISKS.indexOf(risk) - ["low", "medium", "high"].indexOf(priority);
   return t(above > 0 ? "score.rising" : above < 0 ? "score.was" : "score.is", { points, worst, advice: t(`risk.${risk}`) });
 }
 
-/** What an alarm tells of, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
-function plainly({ condition, text, what = text, sign: label = "", value, worst, count, figures }) {
+/** An alarm's translated condition and values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
+function conditionText({ condition, text, what = text, sign: label = "", value, worst, count, figures }) {
   if (condition === "news2") return `NEWS2 ${worst ?? value}`;
   if (condition === "no_data" && count) return t("alarm.unstable");
   const key = `alarm.${label ? condition.split("_").at(-1) : condition}`;
   return isKnown(key) ? t(key, { sign: label, number: value ?? "", rate: perMinute(value) }) : figures ?? what;
 }
 
-/** ` at 14:03 for 25 s, reported late`, ` (3 times)`, or nothing. @param {Alarm} alarm */
+/** A suffix with an alarm's history, such as ` at 14:03 for 25 s, reported late` or ` (3 times)`. @param {Alarm} alarm */
 function course({ since, lasted_ms, count, latch, latched_by }) {
   return [latch && latch !== "undated" && ` ${t("course.at", { time: moment(since) })}`, lasted_ms && ` ${t("course.lasted", { time: duration(lasted_ms) })}`,
     count && ` (${t("course.count", { count })})`, latch && `, ${word(`latch.${latch}`, latch)}`, latched_by && ` ${t("course.by", { name: latched_by })}`].filter(Boolean).join("");
@@ -153,28 +166,32 @@ function course({ since, lasted_ms, count, latch, latched_by }) {
 /** @param {Alarm} alarm */
 const hasWorst = ({ condition }) => /_(low|high)$/.test(condition) || ARRHYTHMIAS.includes(condition);
 
-/** The same with what is to be done, or how sure it is. @param {Alarm} alarm */
+/** An alarm's full text: condition, history, advice and origin. @param {Alarm} alarm */
 export function said(alarm) {
-  const text = (alarm.condition === "news2" && alarm.state !== "latched" ? scored(alarm) : plainly(alarm)) + course(alarm);
+  const text = (alarm.condition === "news2" && alarm.state !== "latched" ? scored(alarm) : conditionText(alarm)) + course(alarm);
   const key = alarm.advice && `alarm.${alarm.advice}`;
-  return (alarm.reminder ? `${t("alarm.reminder")}: ` : "") + (key ? t(key, { text }) : text) + whence(alarm.origin);
+  return (alarm.reminder ? `${t("alarm.reminder")}: ` : "") + (key ? t(key, { text }) : text) + originSuffix(alarm.origin);
 }
 
-/** One that is past, with the worst that it was. @param {Alarm} alarm */
-export function toldOf(alarm) {
+/** The text of a past alarm, including its worst value. @param {Alarm} alarm */
+export function pastAlarmText(alarm) {
   const worst = hasWorst(alarm) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
-  return plainly(alarm) + course(alarm) + whence(alarm.origin) + worst;
+  return conditionText(alarm) + course(alarm) + originSuffix(alarm.origin) + worst;
 }
 
-/** Who has an alarm, or is asked. @param {Alarm} alarm */
-export function withWhom({ call }) {
+/** Describes who has accepted an alarm or is being notified of it. @param {Alarm} alarm */
+export function escalationText({ call }) {
   return call ? t(`call.${call.with}`, { name: call.by ?? call.who ?? "" }) : "";
 }
 
-/** What is to be read of a bed, the most urgent first. @param {Patient} bed @returns {{text: string, priority: Priority | null, isTaken: boolean, alarm?: Alarm}[]} */
+/**
+ * A bed's alarms and status notes, most urgent first.
+ * @param {Patient} bed
+ * @returns {{text: string, priority: Priority | null, isTaken: boolean, alarm?: Alarm}[]}
+ */
 export function needs(bed) {
   const found = bed.needs.map((alarm) => ({
-    text: said(alarm) + (alarm.owner ? ` (${withWhom(alarm)})` : ""),
+    text: said(alarm) + (alarm.owner ? ` (${escalationText(alarm)})` : ""),
     priority: /** @type {Priority | null} */ (alarm.priority),
     isTaken: alarm.owner !== null,
     alarm,
@@ -190,7 +207,11 @@ export function needs(bed) {
   return [];
 }
 
-/** The worst that nobody has taken, else `taken` if somebody has something. @param {Patient} bed @returns {Priority | "taken" | null} */
+/**
+ * A bed's highest unaccepted alarm priority, or `taken` if it has an accepted alarm and no unaccepted urgent one.
+ * @param {Patient} bed
+ * @returns {Priority | "taken" | null}
+ */
 export function rank(bed) {
   const all = needs(bed);
   const open = /** @type {Priority[]} */ (["high", "medium", "low"]).find((priority) =>
@@ -198,12 +219,12 @@ export function rank(bed) {
   return open && open !== "low" ? open : all.some((need) => need.isTaken) ? "taken" : open ?? null;
 }
 
-/** `7↑`, or `7?` as long as something is missing. @param {Patient} bed */
+/** A bed's NEWS2 score with its trend, such as `7↑`, or `7?` if it is incomplete. @param {Patient} bed */
 export function score({ news2 }) {
   if (!news2) return "";
   const mark = news2.total === null ? "?" : { rising: "↑", same: "→", falling: "↓" }[news2.trend ?? "same"] ?? "";
   return `${news2.shown}${news2.trend || news2.total === null ? mark : ""}`;
 }
 
-/** The same where there is room to say what `?` means. @param {import("./types.js").News2} news2 */
+/** A NEWS2 score as text, stating explicitly if it is incomplete. @param {import("./types.js").News2} news2 */
 export const scoreInWords = ({ total, shown }) => (total === null && shown === 0 ? `NEWS2: ${t("risk.incomplete")}` : total === null ? t("score.partial", { points: shown }) : `NEWS2: ${total}`);

@@ -1,15 +1,15 @@
-// A bed: large numbers, signals as they come, how it went, and all that is known of the patient.
+// The bed page: large vital signs, live waveforms, trends and patient details.
 
 import { ask, Refused } from "./api.js";
-import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
+import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, pastAlarmText, originSuffix, escalationText, formatReading } from "./bed.js";
 import { chart, table } from "./chart.js";
 import { may, needsList, withAlarm } from "./alarms.js";
 import { conversation } from "./conversation.js";
 import { attempt, notice, request } from "./dialog.js";
-import { fill, h, refill, say } from "./dom.js";
+import { fill, h, refill, setText } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal } from "./legacy.js";
-import { changeLimits, offerScale2Limits, rehearseLimits } from "./limits.js";
+import { changeLimits, offerScale2Limits, previewLimits } from "./limits.js";
 import * as live from "./live.js";
 import { inWords, showMonitoring } from "./monitoring.js";
 import { discharge, editPerson, pairing } from "./people.js";
@@ -18,7 +18,7 @@ import { duration, moment, t } from "./words.js";
 
 /** @import { Alarm, News2, Observed } from "./types.js" */
 
-/** What devices do not measure all the time, as it is typed. */
+/** The fields of the observations form. */
 const OBSERVED = /** @type {import("./dialog.js").Field[]} */ ([
   { name: "pressure", label: "observe.pressure", hint: "observe.pressure.hint" },
   { name: "consciousness", label: "observe.awake", type: "select", options: ["", "A", "C", "V", "P", "U"].map((key) => [key, key && `awake.${key}`]) },
@@ -29,24 +29,24 @@ const OBSERVED = /** @type {import("./dialog.js").Field[]} */ ([
   { name: "pulse", label: "observe.pulse" },
 ]);
 
-/** What somebody observed, in a line. @param {Record<string, any>} observation */
+/** Formats a set of observations in one line. @param {Record<string, any>} observation */
 function observed(observation) {
   const { systolic, diastolic, consciousness, oxygen, ...numbers } = observation;
   return [systolic && t("observed.pressure", { value: `${systolic}${diastolic ? `/${diastolic}` : ""}` }), consciousness && t(`awake.${consciousness}`),
     oxygen !== undefined && t(oxygen ? "given.oxygen" : "given.air"), ...Object.entries(numbers).map(([sign, value]) => t(`observed.${sign}`, { value }))].filter(Boolean).join(", ");
 }
 
-/** A value of the score in the words of whoever reads it. @param {string} part @param {string | null | undefined} value */
+/** Translates the value of one NEWS2 parameter. @param {string} part @param {string | null | undefined} value */
 function ofScore(part, value) {
   if (!value) return "--";
   return part === "consciousness" ? t(`awake.${value[0]}`) : part === "oxygen" ? t(`given.${value}`) : value;
 }
 
-/** Observations that are shown. */
+/** Maximum number of past observations listed. */
 const SHOWN = 10;
 
-/** A number as people type it. @param {string | undefined} text @param {string} what */
-function typed(text, what) {
+/** Parses a number with a decimal point or comma. @param {string | undefined} text @param {string} what */
+function parseNumber(text, what) {
   if (!text?.trim()) return undefined;
   if (!/^-?\d+([.,]\d+)?$/.test(text.trim())) throw new Error(t("no_number", { text: text.slice(0, 20), what }));
   return Number(text.trim().replace(",", "."));
@@ -77,26 +77,29 @@ export function bedPage(main, id) {
 
   /** @param {import("./types.js").Patient} bed */
   const showValues = (bed) => {
-    const rows = current(bed).map((reading) => [signName(reading.quantity.name), worth(reading),
-      (live.wearables.find((worn) => worn.id === reading.device)?.name ?? reading.device) + whence(reading.origin)]);
+    const rows = current(bed).map((reading) => [signName(reading.quantity.name), formatReading(reading),
+      (live.wearables.find((worn) => worn.id === reading.device)?.name ?? reading.device) + originSuffix(reading.origin)]);
     if (values) refill(values, rows, () => [h("h2", {}, t("values")), table([t("what"), t("value"), t("network.device")], rows)]);
   };
 
-  /** What there is of an old device. @param {import("./types.js").Patient | undefined} bed */
+  /**
+   * Updates the legacy device's waveform and the "temperature only" note.
+   * @param {import("./types.js").Patient | undefined} bed
+   */
   const showOld = (bed) => {
     const origin = bed && originOf(bed);
     figure.hidden = !showSignal(bed);
-    say(caption, [t("pulse_signal"), origin].filter(Boolean).join(" · "));
+    setText(caption, [t("pulse_signal"), origin].filter(Boolean).join(" · "));
     strips.hidden = hasNoSignals(id) || bed?.without === "no_wearable" || (!figure.hidden && !heartDevice(bed));
     only.hidden = !(bed && origin && hasOnlyTemperature(bed));
   };
 
-  /** A discharge changes the bed, too, and then nothing is to be had of it. @param {Promise<void>[]} asked */
+  /** Awaits reloads, ignoring the "unknown patient" error that follows a discharge. @param {Promise<void>[]} asked */
   const quietly = (asked) => attempt(() => Promise.all(asked).catch((error) => {
     if (!(error instanceof Refused && error.code === "unknown")) throw error;
   }));
 
-  /** Asks for what does not come by itself, if it may be another now. @param {import("./types.js").Patient} bed */
+  /** Reloads the cards that the live stream does not cover, if they may have changed. @param {import("./types.js").Patient} bed */
   const renew = (bed) => {
     const latest = JSON.stringify([bed.news2, bed.adult_limits, bed.spot?.map(({ time }) => time), bed.needs.map(({ alarm, state, owner }) => [alarm, state, owner])]);
     if (latest !== points) {
@@ -106,27 +109,27 @@ export function bedPage(main, id) {
     if (live.count === events) return;
     const [isFirst, fresh] = [events < 0, live.happened.slice(0, live.count - events)];
     events = live.count;
-    // Somebody else may have changed them.
+    // Another user may have changed the patient's limits or details.
     if (!isFirst && fresh.some(({ patient }) => patient === id)) quietly([showLimits(), showPerson()]);
   };
 
   const draw = () => {
     const bed = live.patients.get(id);
-    say(name, live.nameOf(id));
+    setText(name, live.nameOf(id));
     const age = bed ? oldest(bed) : null;
-    say(place, bed ? [bed.room && t("room", { room: bed.room }), id, age !== null && t("measured", { age: duration(age) }), bed.readings.some(({ simulated }) => simulated) && "SIMULATED"].filter(Boolean).join(" · ") : id);
+    setText(place, bed ? [bed.room && t("room", { room: bed.room }), id, age !== null && t("measured", { age: duration(age) }), bed.readings.some(({ simulated }) => simulated) && "SIMULATED"].filter(Boolean).join(" · ") : id);
     showNeeds(bed ? needs(bed) : live.status ? [{ text: t("not_here"), priority: null }] : []);
     for (const { sign, value, why } of numbers) {
       const now = bed ? number(bed, sign) : { text: "--", mark: "", why: "", isSkin: false };
-      say(value, now.text + now.mark);
+      setText(value, now.text + now.mark);
       value.dataset["alarm"] = alarmOf(bed, sign);
-      say(why, [now.isSkin && t("skin"), now.why, now.mark.includes("!") && t("beyond"), bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
+      setText(why, [now.isSkin && t("skin"), now.why, now.mark.includes("!") && t("beyond"), bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     if (bed) showValues(bed);
     showOld(bed);
     showMonitoring(notes, bed);
-    say(both, pressure(bed));
-    say(unusual, `${anomaly(bed)} · ${t("anomaly.about")}`);
+    setText(both, pressure(bed));
+    setText(unusual, `${anomaly(bed)} · ${t("anomaly.about")}`);
     [blood.hidden, unusual.hidden, nameless.hidden] = [!pressure(bed), !anomaly(bed), !wantsName(bed)];
     const device = heartDevice(bed);
     if (device !== shown?.device) {
@@ -139,7 +142,7 @@ export function bedPage(main, id) {
   async function showScore() {
     /** @type {News2[]} */
     const [news2] = await ask("news2", { patient: id }).catch((error) => {
-      // The gateway refuses this for a child without observations.
+      // The gateway rejects a NEWS2 request for a child without observations.
       if (error instanceof Refused && error.code === "usage") return [{ child: true }];
       throw error;
     });
@@ -165,7 +168,7 @@ export function bedPage(main, id) {
   function pastRow({ number: which, time, risk, total, observation, by, withdrawn_by: name }) {
     const [when, what] = [moment(time), observed(observation)];
     if (name) return [when, "--", [h("s", {}, what), ` · ${by} `, h("strong", {}, t("observed.withdrawn", { name }))]];
-    const withdraw = () => request(t("observed.withdraw.sure", { who: live.whoIs(id) }), [], t("observed.withdraw"), async () => {
+    const withdraw = () => request(t("observed.withdraw.sure", { who: live.nameAndRoom(id) }), [], t("observed.withdraw"), async () => {
       await ask("withdraw_observation", { patient: id, number: which });
       await showScore();
     }, [h("b", {}, `${when}: ${what}.`), " ", t("observed.withdraw.hint")]);
@@ -173,15 +176,15 @@ export function bedPage(main, id) {
       [`${what} · ${by}`, may("observe") && h("div", { class: "buttons" }, h("button", { "aria-label": `${t("observed.withdraw")}: ${when}`, onclick: withdraw }, t("observed.withdraw")))]];
   }
 
-  const observe = () => request(`${t("observe")}: ${live.whoIs(id)}`, OBSERVED.map((field) => ({
+  const observe = () => request(`${t("observe")}: ${live.nameAndRoom(id)}`, OBSERVED.map((field) => ({
     ...field, label: t(field.label), ...(field.hint ? { hint: t(field.hint) } : {}),
     ...(field.options ? { options: field.options.map(([key, said]) => /** @type {[string, string]} */ ([key, said && t(said)])) } : {}),
   })), t("ok"), async (values) => {
     const [systolic, diastolic] = (values["pressure"] ?? "").split("/");
     const observation = Object.fromEntries(Object.entries({
-      systolic: typed(systolic, t("observe.pressure")), diastolic: typed(diastolic, t("observe.pressure")),
+      systolic: parseNumber(systolic, t("observe.pressure")), diastolic: parseNumber(diastolic, t("observe.pressure")),
       consciousness: values["consciousness"] || undefined, oxygen: values["oxygen"] ? values["oxygen"] === "yes" : undefined,
-      ...Object.fromEntries(["temperature", "respiration", "spo2", "pulse"].map((sign) => [sign, typed(values[sign], t(`observe.${sign}`))])),
+      ...Object.fromEntries(["temperature", "respiration", "spo2", "pulse"].map((sign) => [sign, parseNumber(values[sign], t(`observe.${sign}`))])),
     }).filter(([, value]) => value !== undefined));
     await ask("observe", { patient: id, observation });
     attempt(showScore);
@@ -200,7 +203,7 @@ export function bedPage(main, id) {
     const signs = Object.entries(now.limits);
     fill(limits, h("h2", {}, t("limits")), table([t("sign"), t("limits.range"), t("limits.far")], signs.map(([sign, rule]) =>
       [t(`limit.${sign}`), `${inWords(rule.range)}${rule.own ? ` (${t("limits.own")})` : ""}`, rule.far ? inWords(rule.far) : "--"])),
-      h("div", { class: "buttons" }, may("limits") && h("button", { onclick: () => changeLimits(id, now.limits).then(showLimits) }, t("limits.change")), h("button", { onclick: () => rehearseLimits(id, now.limits) }, t("limits.rehearse"))));
+      h("div", { class: "buttons" }, may("limits") && h("button", { onclick: () => changeLimits(id, now.limits).then(showLimits) }, t("limits.change")), h("button", { onclick: () => previewLimits(id, now.limits) }, t("limits.rehearse"))));
   }
 
   async function showAlarms() {
@@ -209,7 +212,7 @@ export function bedPage(main, id) {
     const isCut = past.splice(30).length > 0;
     if (!alarms) return;
     fill(alarms, h("h2", {}, t("alarms")), table([t("since"), t("what"), t("lasted"), t("who")], past.map((alarm) =>
-      [moment(alarm.since), toldOf(alarm), duration(alarm.for_ms), alarm.owner ?? withWhom(alarm)])),
+      [moment(alarm.since), pastAlarmText(alarm), duration(alarm.for_ms), alarm.owner ?? escalationText(alarm)])),
     isCut && h("p", { class: "quiet" }, t("list.cut", { count: past.length })));
   }
 
@@ -230,7 +233,7 @@ export function bedPage(main, id) {
       may("unwatch") && h("button", { onclick: leave }, t("discharge"))));
   }
 
-  /** There is no bed afterwards, so the ward is shown; without loading it anew, which would switch the sound off. */
+  /** Discharges the patient and returns to the ward without a page reload, which would disable the alarm sound. */
   async function leave() {
     if (!(await discharge(id))) return;
     history.pushState(null, "", "/");
@@ -241,8 +244,8 @@ export function bedPage(main, id) {
   async function standby(isOn) {
     const hours = { name: "hours", label: t("standby.hours"), value: "1", required: true };
     if (isOn) await attempt(() => ask("standby", { patient: id, until_ms: null }));
-    else await request(`${t("standby")}: ${live.whoIs(id)}`, [hours], t("ok"), async (values) => {
-      const time = (typed(values["hours"], t("standby.hours")) ?? 1) * 3_600_000;
+    else await request(`${t("standby")}: ${live.nameAndRoom(id)}`, [hours], t("ok"), async (values) => {
+      const time = (parseNumber(values["hours"], t("standby.hours")) ?? 1) * 3_600_000;
       const { standby_until: until } = await ask("standby", { patient: id, until_ms: Math.round(Date.now() + time) });
       notice(t("standby.done", { who: live.nameOf(id), length: duration(time), time: moment(until) }));
     }, withAlarm(id, t("standby.hint")));
@@ -251,7 +254,7 @@ export function bedPage(main, id) {
 
   const end = live.watch(draw);
   attempt(() => Promise.all([trend.begin(), showLimits(), showPerson()]));
-  // The score is made of values that change.
+  // Refresh NEWS2 periodically, because it depends on live readings.
   const again = setInterval(() => live.patients.has(id) && showScore().catch(() => undefined), 30_000);
   return () => {
     end();

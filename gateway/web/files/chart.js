@@ -1,17 +1,17 @@
-// A patient's vital signs over a time: drawn by the gateway, read by pointing, enlarged by dragging over a part of it.
+// A patient's trend chart, rendered by the gateway. Pointing shows the values, and dragging zooms in.
 
 import { ask } from "./api.js";
-import { whence } from "./bed.js";
-import { fill, h, say } from "./dom.js";
+import { originSuffix } from "./bed.js";
+import { fill, h, setText } from "./dom.js";
 import * as live from "./live.js";
 import { language, moment, t } from "./words.js";
 
 /** @typedef {import("./types.js").Schemas["TrendView"]} Trend */
 
 const HOUR = 3_600_000;
-/** What can be seen at once. */
+/** The selectable chart periods, in milliseconds. */
 const SPANS = [1, 8, 24, 72, 168, 720, 8760].map((hours) => hours * HOUR);
-/** What stands beside the drawing, in its pixels. */
+/** The chart's left and right margins, in pixels. */
 const [LEFT, RIGHT] = [44, 4];
 const LABELS = /** @type {Record<string, string>} */ ({ "heart rate": "HR", SpO2: "SpO₂", respiration: "RESP", "body temperature": "TEMP", "systolic pressure": "SYS" });
 
@@ -26,7 +26,7 @@ export function chart(patient) {
   const element = h("section", { class: "card chart", "aria-label": t("chart") },
     h("div", { class: "buttons" }, spans, earlier, later, csv), said, area);
   let [since, until] = [Date.now() - HOUR, Date.now()];
-  /** Whether it ends now, and goes on. */
+  /** Whether the chart ends at the current time and advances automatically. */
   let isLive = true;
   let hasFailed = false;
   let asked = 0;
@@ -50,25 +50,25 @@ export function chart(patient) {
     spans.forEach((button, at) => button.setAttribute("aria-pressed", String(Math.abs((SPANS[at] ?? 0) - (until - since)) < 1_000)));
     if (later) later.disabled = isLive;
     csv.href = `/vitals.csv?${new URLSearchParams({ patient, since: String(since), until: String(until) })}`;
-    if (!trend) say(said, t("loading"));
+    if (!trend) setText(said, t("loading"));
     picture.src = `/chart.svg?${query}`;
     try {
       const step = Math.max(1_000, Math.floor((until - since) / 600));
       const found = await ask("trend", { patient, since_ms: since, until_ms: until, step_ms: step });
-      // Somebody has asked for another time meanwhile.
+      // Ignore this response if the user has since selected another period.
       if (number !== asked) return;
       trend = found;
-      say(said, trend?.signs.length ? `${moment(since)} – ${moment(until)}` : t("chart.nothing", { since: moment(since), until: moment(until) }));
-      if (trend?.damaged) say(said, `${said.textContent} ${t("chart.damaged")}`);
-      picture.alt = t("chart.alt") + whence(trend?.signs.find(({ origin }) => origin)?.origin);
+      setText(said, trend?.signs.length ? `${moment(since)} – ${moment(until)}` : t("chart.nothing", { since: moment(since), until: moment(until) }));
+      if (trend?.damaged) setText(said, `${said.textContent} ${t("chart.damaged")}`);
+      picture.alt = t("chart.alt") + originSuffix(trend?.signs.find(({ origin }) => origin)?.origin);
       picture.hidden = !trend?.signs.length;
     } catch (error) {
       hasFailed = true;
-      say(said, error instanceof Error ? error.message : String(error));
+      setText(said, error instanceof Error ? error.message : String(error));
     }
   }
 
-  /** Which part of the time somebody points at. @param {PointerEvent} event */
+  /** The pointer's position on the time axis, from 0 to 1. @param {PointerEvent} event */
   function pointed(event) {
     const box = picture.getBoundingClientRect();
     return Math.min(1, Math.max(0, (event.clientX - box.left - LEFT) / (box.width - LEFT - RIGHT)));
@@ -83,9 +83,9 @@ export function chart(patient) {
     const values = (trend?.signs ?? []).map(({ name, points, origin }) => {
       const found = points[Math.floor((at - (trend?.since_ms ?? 0)) / (trend?.step_ms ?? 1))];
       const [low, high] = (found ?? []).map((value) => value.toFixed(name.includes("temperature") ? 1 : 0));
-      return `${LABELS[name] ?? name} ${found ? (low === high ? low : `${low}–${high}`) + whence(origin) : "--"}`;
+      return `${LABELS[name] ?? name} ${found ? (low === high ? low : `${low}–${high}`) + originSuffix(origin) : "--"}`;
     });
-    if (values.length > 0) say(said, `${moment(at)}   ${values.join("   ")}`);
+    if (values.length > 0) setText(said, `${moment(at)}   ${values.join("   ")}`);
     if (from !== null) {
       const [a, b] = [Math.min(from, place), Math.max(from, place)].map(pixels);
       part.style.left = `${a}px`;
@@ -104,18 +104,23 @@ export function chart(patient) {
   });
   const redraw = () => from === null && (isLive ? show(Date.now() - (until - since), Date.now()) : show(since, until));
   const again = setInterval(() => isLive && redraw(), 60_000);
-  // It is drawn for a width: on a phone that was turned it would be stretched, and pointing would miss.
+  // Redraw when the width changes, as when a phone is rotated, or the chart would stretch and pointer positions would
+  // be wrong.
   const turned = setInterval(() => drawnFor > 0 && drawnFor !== area.clientWidth && redraw(), 500);
-  // The gateway is back.
-  const unhear = live.hear(({ event }) => event === "missed" && hasFailed && redraw());
+  // Retry a failed chart after reconnecting to the gateway.
+  const unsubscribe = live.subscribe(({ event }) => event === "missed" && hasFailed && redraw());
   function end() {
     [again, turned].forEach(clearInterval);
-    unhear();
+    unsubscribe();
   }
   return { element, begin: () => show(Date.now() - HOUR, Date.now()), end };
 }
 
-/** A table with a heading; a cell may be anything. @param {string[]} heads @param {(import("./dom.js").Child | import("./dom.js").Child[])[][]} rows */
+/**
+ * Builds a table with column headings. Cells may be text or elements.
+ * @param {string[]} heads
+ * @param {(import("./dom.js").Child | import("./dom.js").Child[])[][]} rows
+ */
 export function table(heads, rows) {
   const body = h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell, at) => h("td", { "data-head": heads[at] || null }, ...(Array.isArray(cell) ? cell : [cell]))))));
   const element = h("div", { class: "table", tabindex: "0" }, h("table", {}, h("thead", {}, h("tr", {}, heads.map((head) => h("th", { scope: "col" }, head || h("span", { class: "unseen" }, t("todo")))))), body));

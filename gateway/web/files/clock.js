@@ -1,2 +1,2 @@
-// Ticks once a second, also while nobody looks: browsers slow down the clocks of pages that are not in front, and alarms must sound there.
+// A worker that ticks every second. Browsers throttle timers in background tabs, where alarms must still sound.
 setInterval(() => postMessage(null), 1_000);

@@ -1,10 +1,10 @@
-// The conversation on a bed's page: who opens it, and when it closes again. A page that is merely open reads and shows none of it.
+// Opens and closes the conversation on a bed page. No messages are fetched or shown until the user opens it.
 
 import { holders, isMine, refusal, watchAccess } from "./access.js";
 import { may } from "./alarms.js";
-import { attended, call, Refused } from "./api.js";
+import { withReauthentication, call, Refused } from "./api.js";
 import { show } from "./dialog.js";
-import { fill, h, refill, say } from "./dom.js";
+import { fill, h, refill, setText } from "./dom.js";
 import * as live from "./live.js";
 import { PAGE, reading } from "./reading.js";
 import { thread } from "./thread.js";
@@ -13,10 +13,10 @@ import { writing } from "./writing.js";
 
 /** @import { Conversation } from "./types.js" */
 
-/** How often the gateway is asked whether the screen was left alone. */
-const LOOKED = 30_000;
-/** For how long somebody sees it who is not signed in here. */
-const GLANCE = 60_000;
+/** Interval in milliseconds for checking whether the session has become idle. */
+const IDLE_CHECK_MS = 30_000;
+/** How long, in milliseconds, a colleague of the signed-in user can view the conversation after entering their PIN. */
+const GUEST_VIEW_MS = 60_000;
 
 /** @param {string} patient */
 export function conversation(patient) {
@@ -28,12 +28,17 @@ export function conversation(patient) {
   /** @type {ReturnType<typeof reading> | null} */
   let opened = null;
   let endGlance = () => {};
-  /** An answer that comes after it was closed opens nothing. */
+  /** Incremented on each open and close, so that a late response cannot reopen the conversation. */
   let round = 0;
-  // What was typed outlasts a closing, out of the page: only who is signed in gets to it again.
+  // The draft survives closing, detached from the page, so only the signed-in user can see it again.
   const field = writing(patient, ask);
 
-  /** Only for who is signed in, and never with a question for a PIN. @param {string} verb @param {Record<string, unknown>} fields */
+  /**
+   * Runs an operation as the signed-in user. If authorisation fails, closes the conversation instead of prompting for
+   * a PIN.
+   * @param {string} verb
+   * @param {Record<string, unknown>} fields
+   */
   async function ask(verb, fields) {
     try {
       return await call(`/api/${verb}`, { patient, ...fields });
@@ -46,7 +51,7 @@ export function conversation(patient) {
   /** @param {unknown} error */
   function shut(error) {
     close();
-    say(why, t(error instanceof Refused && error.code === "show_again" ? "conversation.alone" : "conversation.closed"));
+    setText(why, t(error instanceof Refused && error.code === "show_again" ? "conversation.alone" : "conversation.closed"));
   }
 
   function close() {
@@ -54,43 +59,47 @@ export function conversation(patient) {
     opened?.end();
     opened = null;
     fill(body);
-    say(toggle, t("conversation.open"));
+    setText(toggle, t("conversation.open"));
     toggle.setAttribute("aria-expanded", "false");
   }
 
   async function open() {
     const asked = ++round;
     let isMissed = false;
-    const unhear = live.hear((happened) => { isMissed ||= happened.patient === patient && !happened.by; });
-    say(why, "");
+    const unsubscribe = live.subscribe((happened) => { isMissed ||= happened.patient === patient && !happened.by; });
+    setText(why, "");
     try {
-      const { view, guest } = await attended(async (login) => ({ view: await call("/api/messages", { patient, last: PAGE, login }), guest: login?.name }));
+      const { view, guest } = await withReauthentication(async (login) => ({ view: await call("/api/messages", { patient, last: PAGE, login }), guest: login?.name }));
       if (asked === round && guest) glance(view, guest);
       else if (asked === round) begin(view, isMissed);
     } catch (error) {
-      say(why, error instanceof Error ? error.message : String(error));
+      setText(why, error instanceof Error ? error.message : String(error));
     }
-    unhear();
+    unsubscribe();
   }
 
-  /** @param {Conversation} view @param {boolean} isMissed whether something came while it was on its way */
+  /** @param {Conversation} view @param {boolean} isMissed whether the conversation changed while it was loading */
   function begin(view, isMissed) {
     opened = reading(view, ask, field.settle);
     fill(body, opened.element, field.element);
     opened.draw();
     if (isMissed) opened.changed();
-    say(toggle, t("conversation.close"));
+    setText(toggle, t("conversation.close"));
     toggle.setAttribute("aria-expanded", "true");
     element.scrollIntoView({ block: "nearest" });
   }
 
-  /** Somebody else's PIN is good for one look. @param {Conversation} view @param {string} name */
+  /**
+   * Shows the conversation once, read-only, to a colleague who entered their PIN.
+   * @param {Conversation} view
+   * @param {string} name
+   */
   async function glance(view, name) {
     const messages = thread(null);
     messages.draw(view);
     const log = h("div", { class: "log", role: "log", tabindex: "0", "aria-label": t("part.messages") }, view.messages.length > 0 ? messages.element : t("conversation.empty"));
-    const over = setTimeout(() => endGlance(), GLANCE);
-    const shown = show(`${t("conversation")}: ${live.whoIs(patient)}`, (leave) => {
+    const over = setTimeout(() => endGlance(), GUEST_VIEW_MS);
+    const shown = show(`${t("conversation")}: ${live.nameAndRoom(patient)}`, (leave) => {
       endGlance = leave;
       return [h("p", {}, t("conversation.glance", { name })), log, h("div", { class: "buttons" }, h("button", { class: "main", onclick: leave }, t("conversation.close")))];
     });
@@ -101,10 +110,10 @@ export function conversation(patient) {
   }
 
   const unwatch = live.watch(() => {
-    // What was written with somebody who has left can still be read.
+    // A discharged patient's conversation is read-only.
     field.element.hidden = !live.patients.has(patient);
     const since = live.patients.get(patient)?.question_since;
-    say(waits, since ? t("question.since", { time: moment(since) }) : "");
+    setText(waits, since ? t("question.since", { time: moment(since) }) : "");
   });
   const unfollow = watchAccess((all) => {
     const one = all.find((known) => known.patient === patient);
@@ -112,11 +121,12 @@ export function conversation(patient) {
     if (closed) close();
     toggle.hidden = closed !== null;
     who.hidden = !one || closed !== null;
-    say(who, one ? `${t("access.who")}: ${holders(one)}` : "");
+    setText(who, one ? `${t("access.who")}: ${holders(one)}` : "");
     refill(refused, closed, () => (closed ? refusal(closed, t("access.refused.conversation")) : []));
   });
-  // This reads no text, and is refused when nobody has been here for a while. Without an answer nobody knows.
-  const again = setInterval(() => opened && call("/api/conversations", {}).catch(shut), LOOKED);
+  // Probe the session with a request that marks nothing as read. Close the conversation if the session is idle or the
+  // probe fails.
+  const again = setInterval(() => opened && call("/api/conversations", {}).catch(shut), IDLE_CHECK_MS);
 
   function end() {
     close();

@@ -1,4 +1,4 @@
-// Questions in front of the page. Esc leaves each without doing anything.
+// Modal dialogs, forms and notices. Esc cancels a dialog.
 
 import { fill, h } from "./dom.js";
 import { t } from "./words.js";
@@ -6,15 +6,15 @@ import { t } from "./words.js";
 /** @import { Child } from "./dom.js" */
 
 /**
- * A line to fill in.
+ * A form field.
  * @typedef {object} Field
  * @property {string} name
  * @property {string} label
- * @property {string} [type] of the input; `select`, `textarea`, `checkbox`, `limits` or `several` of the options, too
+ * @property {string} [type] an input type, or `select`, `textarea`, `limits` or `several` (multiple choice)
  * @property {string} [value]
- * @property {[string, string][]} [options] of a `select`: each value and what stands for it
+ * @property {[string, string][]} [options] each option's value and label
  * @property {string} [hint]
- * @property {string} [step] of a number
+ * @property {string} [step] the step of a number input
  * @property {boolean} [required]
  * @property {string} [autocomplete]
  */
@@ -22,25 +22,25 @@ import { t } from "./words.js";
 let number = 0;
 
 /**
- * Shows something until it is left.
+ * Shows a modal dialog.
  * @param {string} title
  * @param {(close: () => void) => (Child | Child[])[]} content
  * @returns {Promise<void>} when it is closed
  */
 export function show(title, content) {
-  // What was refused before says nothing of this.
+  // Remove an earlier error notice, which does not apply to this dialog.
   document.querySelector("#notice .bad")?.remove();
   const id = `dialog-${++number}`;
   const dialog = h("dialog", { "aria-labelledby": id });
   fill(dialog, h("h2", { id }, title), h("div", { class: "body" }, content(() => dialog.close()).flat()));
   document.body.append(dialog);
-  // Whoever fills in something must still be able to take an alarm.
+  // Move the alarm banner into the dialog, so that the user can still accept alarms.
   const line = document.querySelector(".alarm-line");
   if (line) dialog.prepend(line);
   let isWarned = false;
   dialog.addEventListener("input", () => { isWarned = false; });
   dialog.addEventListener("cancel", (event) => {
-    // What is on its way is not left: somebody would do it twice. What was typed is not lost by one key.
+    // Ignore Esc during submission, or the user might submit twice. Discarding typed input takes a second Esc.
     const isTyped = [...dialog.querySelectorAll("input, textarea")].some((field) => "defaultValue" in field && "value" in field && field.value !== field.defaultValue);
     if (!dialog.querySelector("form[aria-busy]") && (isWarned || !isTyped)) return;
     event.preventDefault();
@@ -50,7 +50,7 @@ export function show(title, content) {
   });
   dialog.showModal();
   const first = [...dialog.querySelectorAll("input, textarea, select, summary, button")].find((part) => !line?.contains(part));
-  // A question is not answered by the second half of the Enter that has opened it.
+  // Focus Cancel in a confirmation, so that the Enter press that opened it cannot also confirm it.
   const safe = (first?.matches("form button.main") && dialog.querySelector("button.cancel")) || first;
   if (safe instanceof HTMLElement) safe.focus();
   return new Promise((resolve) => {
@@ -80,7 +80,7 @@ function input({ name, type = "text", value = "", options = [], required, autoco
   return h("input", { ...common, type, value, step, autocomplete: autocomplete ?? "off" });
 }
 
-/** A range such as `50..120` or `off`, as the values `NAME.low`, `NAME.high` and `NAME.off`. @param {Field} field */
+/** Builds the inputs `NAME.low`, `NAME.high` and `NAME.off` for an alarm range such as `50..120` or `off`. @param {Field} field */
 function limits({ name, label, value = "" }) {
   const ends = value === "off" ? [] : value.split("..");
   const off = h("input", { type: "checkbox", name: `${name}.off`, checked: value === "off" });
@@ -92,11 +92,11 @@ function limits({ name, label, value = "" }) {
 }
 
 /**
- * Fields with a button; what goes wrong stands below them, and what was typed stays.
+ * Builds a form with a submit button. On failure, it shows the error and keeps the input.
  * @param {Field[]} fields
  * @param {string} submit
  * @param {(values: Record<string, string>) => Promise<void>} act
- * @param {Child} [beside] the button
+ * @param {Child} [beside] content next to the submit button
  */
 export function form(fields, submit, act, beside) {
   const trouble = h("p", { class: "trouble", role: "alert" });
@@ -130,12 +130,12 @@ export function form(fields, submit, act, beside) {
 }
 
 /**
- * A form in front of the page; true if it was done.
+ * Shows a form in a dialog. Resolves to true if it was submitted successfully.
  * @param {string} title
  * @param {Field[]} fields
  * @param {string} submit
  * @param {(values: Record<string, string>) => Promise<void>} act
- * @param {Child | Child[]} [before] what is to be read first
+ * @param {Child | Child[]} [before] introductory text above the fields
  */
 export async function request(title, fields, submit, act, before) {
   let isDone = false;
@@ -155,7 +155,7 @@ export function cancel(close) {
   return h("button", { class: "cancel", type: "button", onclick: close }, t("cancel"));
 }
 
-/** Says something for a while at the foot of the page. @param {string} said @param {boolean} [isBad] */
+/** Shows a temporary notice at the bottom of the page. @param {string} said @param {boolean} [isBad] */
 export function notice(said, isBad = false) {
   const place = document.querySelector("#notice");
   if (!place) return;
@@ -164,7 +164,7 @@ export function notice(said, isBad = false) {
   setTimeout(() => text.remove(), isBad ? 15_000 : 6_000);
 }
 
-/** Does something, and says why if it cannot be done. @param {() => Promise<unknown>} act */
+/** Runs an action, and shows an error notice if it fails. @param {() => Promise<unknown>} act */
 export async function attempt(act) {
   try {
     return await act();

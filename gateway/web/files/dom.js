@@ -1,10 +1,10 @@
-// Elements, made by calls. What somebody typed can only become text.
+// DOM helpers. Strings always become text nodes, so user input cannot inject HTML.
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
 /** @typedef {Record<string, string | number | boolean | null | undefined | ((event: any) => void)>} Attributes */
 
 /**
- * Makes an element: attributes by name, listeners as `onclick`, children after them.
+ * Creates an element with attributes, listeners (such as `onclick`) and children.
  * @template {keyof HTMLElementTagNameMap} Tag
  * @param {Tag} tag
  * @param {Attributes} [attributes]
@@ -29,7 +29,7 @@ function nodes(children) {
 }
 
 /**
- * Puts something in the place of all that an element has.
+ * Replaces all of an element's children.
  * @param {Element} element
  * @param {(Child | (Child | Child[])[])[]} children
  */
@@ -38,11 +38,11 @@ export function fill(element, ...children) {
 }
 
 /**
- * Changes a text only if it is another one: what a screen reader reads, and what somebody has marked, stays.
+ * Sets an element's text only if it differs, which preserves the selection and does not disturb screen readers.
  * @param {Element} element
  * @param {string} text
  */
-export function say(element, text) {
+export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
@@ -50,7 +50,8 @@ export function say(element, text) {
 const keys = new WeakMap();
 
 /**
- * As `fill`, but only when what it is made of has changed: nobody loses a button under the finger, or what they have marked.
+ * Rebuilds an element's children only if the source data `from` has changed, which preserves focus, clicks and
+ * selection.
  * @param {Element} element
  * @param {unknown} from
  * @param {() => (Child | Child[])[]} make

@@ -1,4 +1,4 @@
-// What happened lately, and how soon alarms were taken.
+// The Event log page: recent events and alarm response times.
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
@@ -7,7 +7,7 @@ import { fill, h } from "./dom.js";
 import * as live from "./live.js";
 import { language, moment, t } from "./words.js";
 
-/** Links to the page for the next shift. */
+/** Links to the shift handover reports. */
 export const handovers = () => [8, 12, 24].map((hours) =>
   h("a", { class: "button", href: `/handover?hours=${hours}&german=${language === "de"}`, target: "_blank" }, t("handover.of", { hours })));
 
@@ -20,7 +20,7 @@ export function events(main) {
   };
   ask("shifts", {}).then(({ total }) => fill(calls, h("p", {}, t("calls.week", total), " ",
     total.taken_after_ms !== null && t("calls.after", { seconds: Math.round(total.taken_after_ms / 1000) })))).catch(() => undefined);
-  /** All that is written down, also what only concerns machines. */
+  /** Whether the full journal, including technical events, is displayed. */
   let isWhole = false;
   const journal = async () => {
     isWhole = true;
@@ -29,7 +29,7 @@ export function events(main) {
   };
   let seen = "";
   return live.watch(() => {
-    // What happened before comes sooner than the names in it.
+    // Also redraw when patients load, because past events arrive before the patients' names.
     const now = `${live.count} ${live.patients.size}`;
     if (now === seen || isWhole) return;
     seen = now;

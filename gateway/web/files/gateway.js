@@ -1,11 +1,11 @@
-// The gateway itself: how it is, what somebody should do about it, and its settings.
+// The Gateway page: status, warnings and settings.
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
 import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
 import * as live from "./live.js";
-import { LISTED, poll } from "./network.js";
+import { POLL_MS, poll } from "./network.js";
 import { duration, moment, size, t } from "./words.js";
 
 /** @param {HTMLElement} main */
@@ -31,8 +31,8 @@ export function gateway(main) {
   fill(main, h("h1", {}, t("part.gateway")), worries, h("div", { class: "cards" }, h("section", { class: "card" }, facts)), h("div", { class: "buttons" },
     may("staff") && h("button", { onclick: clinic }, t("clinic")), may("limits") && h("button", { onclick: () => attempt(times) }, t("times")),
     may("backup") && h("button", { onclick: backup }, t("backup"))));
-  // The ward's picture has the gateway's numbers only when something else changes.
-  const asked = poll("status", LISTED, (status) => {
+  // Poll the status, because the live stream updates these statistics only when something else changes.
+  const asked = poll("status", POLL_MS, (status) => {
     refill(worries, status.worries, () => (status.worries ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, live.named(worry))));
     const lines = [
       [t("version"), status.version], [t("runs_for"), duration(status.uptime_ms)], [t("computers"), `${status.patients_connected} / ${status.patients_paired}`],

@@ -8,7 +8,7 @@ import * as live from "./live.js";
 import { inWords } from "./monitoring.js";
 import { duration, t } from "./words.js";
 
-/** @typedef {import("./types.js").Schemas["LimitsView"]["limits"]} Rules by sign */
+/** Alarm limits by vital sign. @typedef {import("./types.js").Schemas["LimitsView"]["limits"]} Rules */
 /** @typedef {Record<string, string | null>} Changes ranges by sign; null restores the default */
 
 /** @param {string} sign @param {string} value */
@@ -35,23 +35,23 @@ async function save(patient, own) {
     .flatMap(([sign, { range, risk }]) => [h("strong", {}, `${t(`limit.${sign}`)}: ${inWords(range)}. `), t(`limits.risk.${risk}`), h("br")]);
   const send = () => ask("limits", { patient, own });
   if (risks.length === 0) await send();
-  else if (!(await request(t("limits.confirm", { who: live.whoIs(patient) }), [], t("limits.confirm.yes"), send, risks))) throw new Error(t("limits.kept"));
+  else if (!(await request(t("limits.confirm", { who: live.nameAndRoom(patient) }), [], t("limits.confirm.yes"), send, risks))) throw new Error(t("limits.kept"));
 }
 
 /** @param {string} patient @param {Rules} rules */
 export const changeLimits = (patient, rules) =>
-  request(`${t("limits.change")}: ${live.whoIs(patient)}`, fields(rules), t("ok"), (values) => save(patient, changes(rules, values)), t("limits.hint"));
+  request(`${t("limits.change")}: ${live.nameAndRoom(patient)}`, fields(rules), t("ok"), (values) => save(patient, changes(rules, values)), t("limits.hint"));
 
 /** Offers the SpO2 limits that match scale 2 of NEWS2, unless the patient has their own. @param {string} patient */
 export async function offerScale2Limits(patient) {
   const { limits: { sp_o2 } } = await ask("limits", { patient });
   if (sp_o2.own) return;
-  await request(t("scale.limits", { who: live.whoIs(patient) }), [field("sp_o2", "88..92")], t("limits.change"),
+  await request(t("scale.limits", { who: live.nameAndRoom(patient) }), [field("sp_o2", "88..92")], t("limits.change"),
     (values) => save(patient, changes({ sp_o2 }, values)), t("scale.limits.hint"));
 }
 
 /** @param {string} patient @param {Rules} rules */
-export const rehearseLimits = (patient, rules) => request(`${t("limits.rehearse")}: ${live.whoIs(patient)}`, fields(rules), t("ok"), async (values) => {
+export const previewLimits = (patient, rules) => request(`${t("limits.rehearse")}: ${live.nameAndRoom(patient)}`, fields(rules), t("ok"), async (values) => {
   const [found] = await ask("rehearse", { patients: [patient], since_ms: Date.now() - 7 * 86_400_000, own: changes(rules, values) });
   await show(t("limits.rehearsed"), (close) => [
     h("p", {}, t("limits.measured", { time: duration(found.measured_ms) })),

@@ -1,18 +1,19 @@
-// How everything stands, as the gateway tells it. When it falls silent, ages grow on, and nothing old is shown as new.
+// The ward's live state, streamed from the gateway. Readings keep ageing during an outage, so stale data never looks
+// current.
 
 import { call, Refused } from "./api.js";
 import { localised, t } from "./words.js";
 
 /** @import { Calls, Happened, Patient, Wearable } from "./types.js" */
 
-/** Told every second; without a word for so long nothing is known any more. */
-const SILENT = 6_000;
-/** How soon a silent gateway is asked again. */
-const AGAIN = 5_000;
-/** What happened is kept as far as anybody reads. */
-const KEPT = 200;
+/** Milliseconds without an event after which the gateway counts as unreachable. It normally sends one every second. */
+const OUTAGE_MS = 6_000;
+/** Interval between reconnection attempts, in milliseconds. */
+const RECONNECT_MS = 5_000;
+/** Maximum number of events held for the event log. */
+const MAX_EVENTS = 200;
 
-/** Beds by id, in their places. @type {Map<string, Patient>} */
+/** Beds by patient id, in display order. @type {Map<string, Patient>} */
 export let patients = new Map();
 /** @type {Wearable[]} */
 export let wearables = [];
@@ -20,61 +21,64 @@ export let wearables = [];
 export let status = null;
 /** @type {Calls} */
 export let calls = { alarms: [], sound: null, silent_ms: null, on_duty: [], staff: {} };
-/** Newest first. @type {Happened[]} */
+/** Recent events, newest first. @type {Happened[]} */
 export const happened = [];
-/** How much has happened since the page was opened. */
+/** The number of events logged since the page loaded. */
 export let count = 0;
 
 const began = Date.now() - performance.now();
-let heard = now();
-/** When `calls` was told. */
-export let called = heard;
+let lastEventAt = now();
+/** When the alarm list was last updated, by `now()`. */
+export let alarmsUpdatedAt = lastEventAt;
 /** @type {Set<() => void>} */
 const screens = new Set();
 /** @type {Set<() => void>} */
 const listeners = new Set();
 /** @type {Set<(happened: any) => unknown>} */
-const hearers = new Set();
+const subscribers = new Set();
 let isDrawing = false;
-/** What people call those who are here, or were. @type {Map<string, string>} */
+/** Display names of current and discharged patients, by id. @type {Map<string, string>} */
 const names = new Map();
 /** @type {any[]} */
 let parts = [];
 
-/** Milliseconds that only grow. A browser that slept may have stopped one of its clocks. */
+/** Milliseconds since page load. Takes the later of two clocks, because one may stop while the computer sleeps. */
 export function now() {
   return Math.max(performance.now(), Date.now() - began);
 }
 
-/** For how long the gateway has said nothing, if that is too long. @returns {number | null} */
+/** Milliseconds since the gateway's last event; null below the outage timeout. @returns {number | null} */
 export function silence() {
-  const silent = now() - heard;
-  return silent < SILENT ? null : silent;
+  const silent = now() - lastEventAt;
+  return silent < OUTAGE_MS ? null : silent;
 }
 
-/** Calls `draw` whenever something has changed, and often enough for ages; gives what ends that. @param {() => void} draw */
+/** Calls `draw` on every change and once a second. Returns an unsubscribe function. @param {() => void} draw */
 export function watch(draw) {
   screens.add(draw);
   draw();
   return () => screens.delete(draw);
 }
 
-/** Calls `hear` at each word of the gateway and once a second, also while nobody looks. @param {() => void} hear */
-export function listen(hear) {
-  listeners.add(hear);
+/** Registers a callback for every gateway event and every second, even in a background tab. @param {() => void} callback */
+export function listen(callback) {
+  listeners.add(callback);
 }
 
-/** Tells each thing that happens, and the event `missed` where some may have been; gives what ends that. @param {(happened: any) => unknown} tell */
-export function hear(tell) {
-  hearers.add(tell);
-  return () => hearers.delete(tell);
+/**
+ * Subscribes to journal events, including `missed` when some may have been lost. Returns an unsubscribe function.
+ * @param {(happened: any) => unknown} callback
+ */
+export function subscribe(callback) {
+  subscribers.add(callback);
+  return () => subscribers.delete(callback);
 }
 
-/** @param {unknown} happening */
-const pass = (happening) => hearers.forEach((tell) => tell(happening));
+/** @param {unknown} entry */
+const publish = (entry) => subscribers.forEach((callback) => callback(entry));
 
 function changed() {
-  for (const hear of listeners) hear();
+  for (const callback of listeners) callback();
   if (isDrawing) return;
   isDrawing = true;
   requestAnimationFrame(() => {
@@ -83,32 +87,35 @@ function changed() {
   });
 }
 
-/** The gateway's clock, and by how much this page's is ahead of it where a word came soonest. */
-const way = { uptime: 0, ahead: Infinity };
+/** The gateway's last reported uptime, and the page clock's offset from it at the fastest delivery so far. */
+const clockOffset = { uptime: 0, ahead: Infinity };
 
-/** When the gateway said something: what waited on a bad network is older than it looks. @param {number | undefined} uptime */
-function said(uptime) {
+/**
+ * Estimates when the gateway sent an event, by `now()`, so that network delay counts towards a reading's age.
+ * @param {number | undefined} uptime
+ */
+function sentAt(uptime) {
   if (uptime === undefined) return now();
-  // It was started again; a word may overtake another one.
-  if (uptime < way.uptime - SILENT) way.ahead = Infinity;
-  way.uptime = uptime;
+  // A large drop in uptime means that the gateway restarted; a small one only that events were reordered.
+  if (uptime < clockOffset.uptime - OUTAGE_MS) clockOffset.ahead = Infinity;
+  clockOffset.uptime = uptime;
   const ahead = now() - uptime;
-  way.ahead = Math.min(way.ahead, ahead);
-  // So late, or this machine's clock was set: a new stream begins with what is so now.
-  if (ahead - way.ahead > SILENT && now() - opened > AGAIN) open();
-  return now() - (ahead - way.ahead);
+  clockOffset.ahead = Math.min(clockOffset.ahead, ahead);
+  // The stream is lagging or the local clock was changed, so reconnect to get the current state.
+  if (ahead - clockOffset.ahead > OUTAGE_MS && now() - opened > RECONNECT_MS) open();
+  return now() - (ahead - clockOffset.ahead);
 }
 
-/** As people sort: 2 comes before 10. */
+/** Compares strings in natural order: 2 comes before 10. */
 export const compare = new Intl.Collator(undefined, { numeric: true }).compare;
 
-/** Beds stand by room, name and id, and nothing that happens moves one. @param {any[]} beds @param {number} told */
+/** Stores the beds sorted by room, name and id, so that alarms never move a bed. @param {any[]} beds @param {number} told */
 function place(beds, told) {
   const kept = beds.map((bed) => ({ ...bed, told }));
   kept.sort((a, b) => Number(!a.room) - Number(!b.room) || compare(a.room ?? "", b.room ?? "")
     || compare(a.name ?? a.id, b.name ?? b.id) || compare(a.id, b.id));
   patients = new Map(kept.map((bed) => [bed.id, bed]));
-  // Two of one name are told apart.
+  // Append the id to duplicate patient names.
   const called = kept.map(({ name }) => name?.toLowerCase());
   for (const { id, name } of kept) {
     const isOne = called.indexOf(name?.toLowerCase()) === called.lastIndexOf(name?.toLowerCase());
@@ -116,59 +123,60 @@ function place(beds, told) {
   }
 }
 
-/** What changes nothing that a page shows. */
-const OF_MACHINES = ["refused", "more_refused", "waveform_asked", "renumbered", "broken_chain", "firmware", "pruned", "key_rotated", "key_protected", "own_keys_rotated", "audited", "read"];
-/** @param {{event: string, stage?: string}} happening */
-const isForWard = ({ event, stage }) => !OF_MACHINES.includes(event) && stage !== "decrypted";
+/** Technical events that affect no page. */
+const TECHNICAL_EVENTS = ["refused", "more_refused", "waveform_asked", "renumbered", "broken_chain", "firmware", "pruned", "key_rotated", "key_protected", "own_keys_rotated", "audited", "read"];
+/** @param {{event: string, stage?: string}} entry */
+const isForWard = ({ event, stage }) => !TECHNICAL_EVENTS.includes(event) && stage !== "decrypted";
 
 /** @param {Happened} entry */
 function note(entry) {
   count += 1;
   happened.unshift(entry);
-  if (happened.length <= KEPT) return;
-  // What no page lists goes first, so that many logins push out no alarm. The newest stay: a bed's page looks at them.
+  if (happened.length <= MAX_EVENTS) return;
+  // Evict an undisplayed event first, so that many logins cannot displace an alarm. Keep the newest, which bed pages
+  // check for changes.
   const unlisted = happened.findLastIndex(({ care }) => !care);
-  happened.splice(unlisted >= KEPT / 4 ? unlisted : -1, 1);
+  happened.splice(unlisted >= MAX_EVENTS / 4 ? unlisted : -1, 1);
 }
 
 /** @param {any} event */
-function take(event) {
-  heard = now();
+function applyEvent(event) {
+  lastEventAt = now();
   switch (event.event) {
     case "beds":
-      // A picture of a large ward comes in parts. One of which a part is missing is none: nobody may seem to have left.
+      // A large snapshot arrives in parts. Discard it if one is missing, or patients would appear discharged.
       if (event.before === 0) parts = [];
       if (event.before === parts.length) parts.push(...event.patients);
       return;
     case "picture":
       if (event.before === parts.length) {
-        called = said(event.status.uptime_ms);
-        place([...parts, ...event.patients], called);
+        alarmsUpdatedAt = sentAt(event.status.uptime_ms);
+        place([...parts, ...event.patients], alarmsUpdatedAt);
         ({ status, wearables, calls } = event);
       }
       parts = [];
       break;
     case "values": {
-      const told = said(event.uptime_ms);
-      // One that came late says nothing new.
+      const told = sentAt(event.uptime_ms);
+      // Ignore values that are older than the ones already held.
       for (const bed of event.patients) if ((patients.get(bed.id)?.told ?? Infinity) <= told) patients.set(bed.id, { ...bed, told });
       break;
     }
     case "alarms":
       calls = event;
-      called = heard;
+      alarmsUpdatedAt = lastEventAt;
       break;
     case "lines_lost":
-      pass({ event: "missed" });
+      publish({ event: "missed" });
       break;
     case "past":
       happened.splice(0, happened.length, ...event.entries.filter(isForWard).map((/** @type {any} */ entry) => ({ ...entry, at: Date.parse(entry.time) })));
       count += happened.length;
-      pass({ event: "missed" });
+      publish({ event: "missed" });
       break;
     default:
       if (event.event === "patient_erased") names.delete(event.patient);
-      pass(event);
+      publish(event);
       if (isForWard(event)) note({ at: Date.now(), said: event.said, care: event.care, tone: event.tone, patient: event.patient ?? null });
   }
   changed();
@@ -179,22 +187,22 @@ let stream = null;
 let opened = 0;
 let isOut = false;
 
-/** Begins to listen, anew if need be. A gateway that lost its power has ended nothing: the browser waits for it without a word. */
+/** Opens or reopens the event stream. The browser does not reconnect by itself if the gateway loses power without closing it. */
 function open() {
   stream?.close();
-  way.ahead = Infinity;
+  clockOffset.ahead = Infinity;
   stream = new EventSource("/live");
-  stream.addEventListener("message", (message) => take(JSON.parse(message.data)));
+  stream.addEventListener("message", (message) => applyEvent(JSON.parse(message.data)));
   opened = now();
 }
 
-/** Follows the gateway from now on. @param {() => void} signedOut */
+/** Starts the live stream, and reconnects after outages. @param {() => void} signedOut */
 export function follow(signedOut) {
   open();
   const clock = new Worker("/files/clock.js");
   clock.addEventListener("message", async () => {
     changed();
-    if (isOut || silence() === null || now() - opened < AGAIN) return;
+    if (isOut || silence() === null || now() - opened < RECONNECT_MS) return;
     opened = now();
     try {
       await call("/me");
@@ -208,18 +216,18 @@ export function follow(signedOut) {
   });
 }
 
-/** What people call a patient. @param {string | null | undefined} id */
+/** A patient's display name, or the id if unknown. @param {string | null | undefined} id */
 export function nameOf(id) {
   return (id && names.get(id)) || id || "";
 }
 
-/** The same with where they lie. @param {string} id */
-export function whoIs(id) {
+/** A patient's display name and room. @param {string} id */
+export function nameAndRoom(id) {
   const room = patients.get(id)?.room;
   return nameOf(id) + (room ? `, ${t("room", { room })}` : "");
 }
 
-/** A sentence with names in the place of ids; what somebody wrote, in quotes, stays. @param {string} sentence */
+/** Replaces patient and device ids in a sentence with names, leaving quoted user text unchanged. @param {string} sentence */
 export function named(sentence) {
   const quote = sentence.indexOf('"');
   const [ours, theirs] = quote < 0 ? [sentence, ""] : [sentence.slice(0, quote), sentence.slice(quote)];

@@ -1,11 +1,11 @@
-// The page: who is signed in, what stands above all, and which part of the ward is shown.
+// The web interface's entry point: sign-in, the header and routing.
 
 import { access } from "./access.js";
 import { alarmLine, counts, may, me } from "./alarms.js";
-import { askWhoIsThere, call, Refused } from "./api.js";
+import { setReauthentication, call, Refused } from "./api.js";
 import { form, request } from "./dialog.js";
-import { fill, h, say } from "./dom.js";
-import { door } from "./door.js";
+import { fill, h, setText } from "./dom.js";
+import { guardedBedPage } from "./bedaccess.js";
 import { events } from "./events.js";
 import { gateway } from "./gateway.js";
 import * as live from "./live.js";
@@ -18,22 +18,25 @@ import { staff } from "./staff.js";
 import { trust } from "./trust.js";
 import { wall } from "./wall.js";
 import { devices } from "./wearables.js";
-import { counted, duration, language, loadWords, speak, t } from "./words.js";
+import { counted, duration, language, loadCatalogue, setLanguage, t } from "./words.js";
 
-/** What a part draws itself into; it gives what ends it. @typedef {(main: HTMLElement, rest: string) => (() => void) | void} Part */
+/**
+ * Renders a page into `main`, and may return a clean-up function.
+ * @typedef {(main: HTMLElement, rest: string) => (() => void) | void} Part
+ */
 
-/** Who provisions is there with one tap. @type {Part} */
+/** The Settings page, which opens Provisioning by default for users who may provision devices. @type {Part} */
 const settings = (place, rest) => (rest === "network/provisioning" || (rest !== "network/status" && may("equip")) ? provisioning : networkStatus)(place);
 
 /** @type {Record<string, Part>} */
-const PARTS = { "": wall, bed: door, messages, patients: people, access, devices, staff, events, gateway, settings };
+const PARTS = { "": wall, bed: guardedBedPage, messages, patients: people, access, devices, staff, events, gateway, settings };
 
 const main = h("main", { id: "main", tabindex: "-1" });
 const notices = h("div", { id: "notice", role: "status" });
 /** @type {(() => void) | void} */
 let end;
 
-/** Shows the part that the address names. @param {boolean} [isFirst] */
+/** Renders the page for the current URL. @param {boolean} [isFirst] */
 function route(isFirst = false) {
   const [name = "", ...rest] = location.pathname.slice(1).split("/");
   end?.();
@@ -72,7 +75,7 @@ function header() {
   const who = h("span", {}, me.name);
   const out = h("button", { onclick: async () => { await call("/leave", {}); location.reload(); } }, t("sign_out"));
   const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
-  const tongue = h("button", { lang: other[0], onclick: () => speak(other[0] ?? "en") }, other[1]);
+  const tongue = h("button", { lang: other[0], onclick: () => setLanguage(other[0] ?? "en") }, other[1]);
   const names = ["", "messages", "patients", "access", "devices", "settings", "staff", "events", "gateway"];
   const nav = h("nav", { "aria-label": t("parts") }, names.map((name) => h("a", { href: `/${name}` }, t(`part.${name}`))));
   const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, phones, simulated, reach, clock),
@@ -81,30 +84,30 @@ function header() {
   function draw() {
     const [status, silence] = [live.status, live.silence()];
     const { alarms, looks: low } = counts();
-    say(clinic, status?.clinic?.name ?? status?.doctor ?? "Vitalward");
-    say(beds, counted("patients.count", live.patients.size));
-    say(urgent, counted("alarms.count", alarms));
+    setText(clinic, status?.clinic?.name ?? status?.doctor ?? "Vitalward");
+    setText(beds, counted("patients.count", live.patients.size));
+    setText(urgent, counted("alarms.count", alarms));
     urgent.hidden = alarms === 0;
-    say(looks, t("looks.count", { count: low }));
+    setText(looks, t("looks.count", { count: low }));
     looks.hidden = low === 0;
     simulated.hidden = ![...live.patients.values()].some((bed) => bed.readings.some((reading) => reading.simulated));
     phones.hidden = !status?.channels?.some((/** @type {{ kind: string, trouble: ?string }} */ one) => one.trouble && one.kind !== "webhook");
     const reached = status?.reach;
-    // What was proved before it fell silent is not known any more.
-    say(reach, reached?.patients && silence === null ? t("reached", { proved: reached.proved, patients: reached.patients }) : "");
-    say(clock, new Date().toLocaleTimeString(language, { hourCycle: "h23" }));
-    say(sound, label());
+    // Hide the count of online patient apps while the gateway is unreachable, as it may be stale.
+    setText(reach, reached?.patients && silence === null ? t("reached", { proved: reached.proved, patients: reached.patients }) : "");
+    setText(clock, new Date().toLocaleTimeString(language, { hourCycle: "h23" }));
+    setText(sound, label());
     sound.classList.toggle("off", !isOn());
-    say(who, me.name);
+    setText(who, me.name);
     document.body.classList.toggle("deaf", silence !== null);
-    say(silent, silence === null ? "" : t("silent", { age: duration(silence) }));
+    setText(silent, silence === null ? "" : t("silent", { age: duration(silence) }));
     silent.hidden = silence === null;
   }
   live.watch(draw);
   return h("div", { class: "above" }, top, silent, alarmLine());
 }
 
-/** Who sits here shows it. @param {string} [why] */
+/** Shows the sign-in page, with an optional error message. @param {string} [why] */
 function signIn(why) {
   const enter = (/** @type {Record<string, string>} */ values) => call("/enter", values).then(() => location.reload());
   const name = { name: "name", label: t("name"), required: true, autocomplete: "username" };
@@ -118,8 +121,11 @@ function signIn(why) {
   document.title = `${t("enter")} - Vitalward`;
 }
 
-/** Asks who is there, and does it in their name. Who is signed in here need not say it again at once. @param {(login?: import("./api.js").Login) => Promise<any>} act */
-async function whoIsThere(act) {
+/**
+ * Prompts for a name and PIN, then runs the action as that user. For the signed-in user, this also renews the session.
+ * @param {(login?: import("./api.js").Login) => Promise<any>} act
+ */
+async function reauthenticate(act) {
   const who = { name: "name", label: t("name"), value: live.calls.staff[me.name] ? me.name : "", required: true };
   const secret = { name: "pin", label: t("pin"), type: "password", required: true };
   /** @type {any} */
@@ -134,7 +140,7 @@ async function whoIsThere(act) {
 }
 
 async function start() {
-  await loadWords();
+  await loadCatalogue();
   if (location.pathname === "/trust") return trust(document.body);
   const link = location.hash.slice(1);
   history.replaceState(null, "", location.pathname);
@@ -146,7 +152,7 @@ async function start() {
     signIn(isOut || !(error instanceof Error) ? undefined : error.message);
     return undefined;
   }
-  askWhoIsThere(whoIsThere);
+  setReauthentication(reauthenticate);
   fill(document.body, h("a", { class: "skip", href: "#main", target: "_self" }, t("skip")), header(), main, notices);
   live.listen(() => ring(live.calls, live.silence() !== null, live.now()));
   live.follow(() => {
@@ -156,7 +162,7 @@ async function start() {
   });
   addEventListener("popstate", () => route());
   route(true);
-  // A page that is open stays signed in.
+  // Renew the session regularly, so that an open page stays signed in.
   setInterval(() => call("/me").catch(() => undefined), 600_000);
   return undefined;
 }

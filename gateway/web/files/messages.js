@@ -1,4 +1,4 @@
-// Messages and emergencies: what was sent, who has read it, and who has not.
+// The Messages page: announcements, emergency broadcasts and their read receipts.
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
@@ -19,14 +19,14 @@ async function write(isEmergency) {
   const [with_, without] = [beds.filter((bed) => bed.has_computer), beds.filter((bed) => !bed.has_computer)];
   /** @type {import("./dialog.js").Field[]} */
   const fields = [{ name: "text", label: t("text"), type: "textarea", required: true, hint: t(isEmergency ? "emergency.public" : "message.public") },
-    { name: "to", label: t("to"), type: "several", value: counted("everybody", with_.length), options: with_.map(({ id }) => [id, live.whoIs(id)]) }];
+    { name: "to", label: t("to"), type: "several", value: counted("everybody", with_.length), options: with_.map(({ id }) => [id, live.nameAndRoom(id)]) }];
   const hasOthers = live.status?.patients_paired > with_.length;
   const hints = [isEmergency && t("emergency.hint"), isEmergency && t("emergency.later"), isEmergency && hasOthers && t("emergency.others"),
-    without.length > 0 && t("without_computer", { names: without.map(({ id }) => live.whoIs(id)).join("; ") })];
+    without.length > 0 && t("without_computer", { names: without.map(({ id }) => live.nameAndRoom(id)).join("; ") })];
   const id = crypto.randomUUID();
   return request(t(isEmergency ? "emergency" : "message"), fields, t(isEmergency ? "emergency.send" : "message.send"), async ({ text, to = "" }) => {
     const chosen = to.split(" ").filter(Boolean);
-    // A fire concerns other people's patients, too; a message goes to nobody whom its author did not see.
+    // An emergency to all includes patients whom the author cannot see; an ordinary message never does.
     const isAll = chosen.length === with_.length && (isEmergency || !hasOthers);
     if (chosen.length === 0 && !(isAll && hasOthers)) throw new Error(t("to.nobody"));
     if (chosen.length === 1 && !isEmergency) {
@@ -38,9 +38,9 @@ async function write(isEmergency) {
   }, hints.filter(Boolean).join(" "));
 }
 
-/** Who waits for an answer, the longest first. No text is read for it. @param {HTMLElement} place */
+/** Lists the patients awaiting a reply, longest wait first, without fetching any message text. @param {HTMLElement} place */
 function showQuestions(place) {
-  const all = [...live.patients.values()].flatMap(({ id, question_since: since }) => (since ? [{ id, since, who: live.whoIs(id) }] : []));
+  const all = [...live.patients.values()].flatMap(({ id, question_since: since }) => (since ? [{ id, since, who: live.nameAndRoom(id) }] : []));
   all.sort((a, b) => Date.parse(a.since) - Date.parse(b.since));
   place.hidden = all.length === 0;
   refill(place, all, () => [h("h2", {}, t("questions")), h("ul", { class: "plain" }, all.map(({ id, since, who }) =>
@@ -95,7 +95,7 @@ export function messages(main) {
     const places = [...live.patients.keys()];
     const all = [...unread.map(({ patient, cause }) => ({ id: patient, reason: why(cause) })), ...none.map((id) => ({ id, reason: t("computer.none") }))];
     all.sort((a, b) => places.indexOf(a.id) - places.indexOf(b.id));
-    const names = all.map(({ id, reason }) => `${live.whoIs(id)} (${[reason, phones.get(id)].filter(Boolean).join(", ")})`);
+    const names = all.map(({ id, reason }) => `${live.nameAndRoom(id)} (${[reason, phones.get(id)].filter(Boolean).join(", ")})`);
     return names.length > 0 && h("small", {}, t("not_yet", { names: names.join("; ") }));
   }
 

@@ -13,7 +13,7 @@ const PRESSURES = new Map([["systolic", "SYS"], ["diastolic", "DIA"], ["mean_pre
 /** @param {string} sign */
 const label = (sign) => SIGNS.find(({ limit }) => limit === sign)?.label ?? PRESSURES.get(sign) ?? t(`limit.${sign}`);
 
-/** `below 50, above 120` for `50..120`. @param {string} range */
+/** Formats an alarm range: `50..120` becomes `below 50, above 120`. @param {string} range */
 export function inWords(range) {
   if (range === "off") return t("no_alarm");
   const [low, high] = range.split("..");
@@ -22,7 +22,7 @@ export function inWords(range) {
 
 /** @param {Patient} bed @returns {Note[]} */
 function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_ms }) {
-  // A large number has its own "NO ALARM".
+  // Skip disabled alarms of the four main vital signs, which show "ALARM OFF" beside their value.
   const limits = own_limits.filter(({ sign, risk }) => risk !== "off" || !SIGNS.some(({ limit }) => limit === sign));
   return [
     ...limits.map(({ sign, range, risk }) =>
@@ -33,7 +33,7 @@ function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_
   ];
 }
 
-/** `BP 60/30! (5 min ago)`. @param {Patient} bed @returns {Note[]} */
+/** Notes for a bed's spot readings, such as `BP 60/30! (5 min ago)`. @param {Patient} bed @returns {Note[]} */
 function spots({ spot = [], told }) {
   const pressures = spot.some(({ sign }) => sign === "systolic") ? spot.filter(({ sign }) => PRESSURES.has(sign)) : [];
   const both = pressures.filter(({ sign }) => sign !== "mean_pressure").map(({ value }) => value.toFixed(0)).join("/");
@@ -43,7 +43,12 @@ function spots({ spot = [], told }) {
   });
 }
 
-/** @param {Patient} bed @param {boolean} isTile a tile leaves out what needs no attention @returns {Note[]} */
+/**
+ * The note on a bed's heart rhythm. Ward tiles omit it unless it needs attention.
+ * @param {Patient} bed
+ * @param {boolean} isTile
+ * @returns {Note[]}
+ */
 function rhythm(bed, isTile) {
   const found = rhythmOf(bed);
   if (!found) return [];
@@ -53,7 +58,7 @@ function rhythm(bed, isTile) {
   return [{ text, look: finding ? "caution" : "reduced" }];
 }
 
-/** Fills an element with all notes. @param {HTMLElement} element @param {Patient | undefined} bed */
+/** Renders a bed's rhythm, spot readings and monitoring notes. @param {HTMLElement} element @param {Patient | undefined} bed */
 export function showMonitoring(element, bed, isTile = false) {
   const notes = bed ? [...rhythm(bed, isTile), ...spots(bed), ...marks(bed)] : [];
   refill(element, notes, () => notes.map(({ text, look }) => h("span", { class: look }, text)));

@@ -1,19 +1,19 @@
-// Settings > Network: what its two pages share, and Status, where nothing can be changed.
+// Settings > Network: the read-only Status page, and helpers shared with Provisioning.
 
 import { ask } from "./api.js";
 import { table } from "./chart.js";
-import { fill, h, refill, say } from "./dom.js";
+import { fill, h, refill, setText } from "./dom.js";
 import * as live from "./live.js";
 import { duration, language, moment, size, t } from "./words.js";
 
 /** @import { Device } from "./types.js" */
 
-/** An answer that is older is not shown as how it stands. */
+/** Age in milliseconds at which a polled response counts as stale. */
 const STALE = 6_000;
-/** How often devices are listed. */
-export const LISTED = 2_000;
+/** Polling interval for the device list, in milliseconds. */
+export const POLL_MS = 2_000;
 
-/** Where somebody is, and the way to the other page. @param {string} here */
+/** The breadcrumb, with links to the Provisioning and Status pages. @param {string} here */
 export function heading(here) {
   const link = (/** @type {string} */ name) => h("a", { href: `/settings/network/${name}`, "aria-current": name === here && "page" }, t(`network.${name}`));
   return [h("h1", { class: "unseen" }, t(`network.${here}`)),
@@ -21,7 +21,8 @@ export function heading(here) {
 }
 
 /**
- * Asks again and again while somebody looks. Without a recent answer `warning` says so, and `draw` is told.
+ * Polls an operation while the tab is visible. When the response is stale, fills `warning` and passes `isStale` to
+ * `draw`.
  * @param {string} verb
  * @param {number} pause
  * @param {(answer: any, isStale: boolean) => void} draw
@@ -34,14 +35,14 @@ export function poll(verb, pause, draw) {
   const show = () => {
     if (isOver) return;
     const age = live.now() - heard;
-    if (age < STALE || !warning.textContent) say(warning, age < STALE ? "" : t("network.stale", { time: moment(Date.now() - age) }));
+    if (age < STALE || !warning.textContent) setText(warning, age < STALE ? "" : t("network.stale", { time: moment(Date.now() - age) }));
     if (answer) draw(answer, age >= STALE);
   };
   const again = async () => {
     const own = ++number;
     [asked, isWaiting] = [live.now(), true];
     const told = await ask(verb).catch(() => undefined);
-    // One that was overtaken says nothing new.
+    // Ignore this response if a newer request has been sent.
     if (own !== number) return;
     isWaiting = false;
     if (told) [answer, heard] = [told, asked];
@@ -55,10 +56,10 @@ export function poll(verb, pause, draw) {
   return { warning, again, end: () => { isOver = true; clearInterval(clock); } };
 }
 
-/** What people call a device. @param {Device} device */
-export const called = ({ kind, name }) => (kind === "patient" ? `${t("computer")} ${name}` : name);
+/** A device's display name. @param {Device} device */
+export const deviceName = ({ kind, name }) => (kind === "patient" ? `${t("computer")} ${name}` : name);
 
-/** How its certificate stands; marked where somebody has to see to it. @param {Device} device */
+/** A device's certificate status, highlighted if it is expiring or expired. @param {Device} device */
 export function certificate({ certificate_status: status, certificate_expires: expires }) {
   const day = expires ? new Date(expires).toLocaleDateString(language, { dateStyle: "medium" }) : "";
   const tone = { expiring: "caution", grace: "severe", expired: "severe" }[status];
@@ -69,13 +70,13 @@ export function certificate({ certificate_status: status, certificate_expires: e
 export function status(main) {
   const list = h("div");
   const heads = ["network.device", "patient", "network.connection", "network.url", "certificate", "network.last", "network.uptime", "network.sent", "network.errors"].map((key) => t(key));
-  const { warning, end } = poll("devices", LISTED, (/** @type {Device[]} */ all, isStale) => {
+  const { warning, end } = poll("devices", POLL_MS, (/** @type {Device[]} */ all, isStale) => {
     const rows = all.filter(({ id }) => id).map((device) => {
       const link = isStale ? "unknown" : device.connected ? "connected" : "disconnected";
-      return [h("b", {}, called(device)), device.patient ? live.whoIs(device.patient) : "--", h("span", { class: "lamp", "data-state": link }, t(`network.${link}`)), device.server_url ?? "--",
+      return [h("b", {}, deviceName(device)), device.patient ? live.nameAndRoom(device.patient) : "--", h("span", { class: "lamp", "data-state": link }, t(`network.${link}`)), device.server_url ?? "--",
         certificate(device), moment(device.last_connected) || t("network.never"), isStale || device.uptime_ms === null ? "--" : duration(device.uptime_ms), size(device.bytes_sent), String(device.errors)];
     });
-    // Cell by cell: who has the keyboard in the table, or has marked an address, keeps it.
+    // Update cells individually, to preserve keyboard focus and text selection.
     refill(list, rows.length, () => [table(heads, rows.map((row) => row.map(() => "")))]);
     const cells = rows.flat();
     list.querySelectorAll("td").forEach((place, at) => {

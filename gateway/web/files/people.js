@@ -1,11 +1,11 @@
-// Patients: who is here, and what computer and devices they have.
+// The Patients page: admission, editing, pairing and discharge.
 
 import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";
 import { said } from "./bed.js";
 import { table } from "./chart.js";
 import { attempt, notice, request, show } from "./dialog.js";
-import { fill, h, say } from "./dom.js";
+import { fill, h, setText } from "./dom.js";
 import { handovers } from "./events.js";
 import * as live from "./live.js";
 import { moment, t } from "./words.js";
@@ -32,38 +32,45 @@ export const admit = () => request(t("admit"), fields(), t("ok"), async (values)
   const same = [...live.patients.values()].find(({ name }) => name?.toLowerCase() === person["name"]?.trim().toLowerCase());
   const send = () => ask("admit", { person }).then(warnIfChild);
   if (!same) await send();
-  else if (!(await request(t("admit.same", { who: `${live.whoIs(same.id)}, ${same.id}` }), [], t("admit.another"), async () => { await send(); }))) throw new Error(t("admit.not"));
+  else if (!(await request(t("admit.same", { who: `${live.nameAndRoom(same.id)}, ${same.id}` }), [], t("admit.another"), async () => { await send(); }))) throw new Error(t("admit.not"));
 });
 
-/** Changes what is known of somebody; what was not touched stays as others have written it meanwhile. @param {string} id */
+/**
+ * Edits a patient's details. Only changed fields are sent, so concurrent changes to the others are preserved.
+ * @param {string} id
+ */
 export async function editPerson(id) {
   await attempt(async () => {
     const person = await ask("person", { patient: id });
-    await request(`${t("edit")}: ${live.whoIs(id)}`, fields(person), t("ok"), async (values) => {
+    await request(`${t("edit")}: ${live.nameAndRoom(id)}`, fields(person), t("ok"), async (values) => {
       const changed = Object.entries(values).filter(([key, value]) => value !== (person[key] ?? ""));
       if (changed.length > 0) await ask("edit_patient", { patient: id, person: Object.fromEntries(changed) });
     });
   });
 }
 
-/** For how long the code of an invitation works. */
+/** How long an invitation's pairing code is valid. */
 const DAY_MS = 86_400_000;
 
 /** @param {string} patient @param {string} look */
 const invitation = (patient, look) => h("a", { class: look, href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"));
 
-/** Opens a code for somebody's computer or device, and shows it until it is left. @param {string} patient @param {"patient" | "wearable"} kind */
+/**
+ * Creates a pairing code for a patient's app or device, and shows it in a dialog.
+ * @param {string} patient
+ * @param {"patient" | "wearable"} kind
+ */
 export async function pairing(patient, kind) {
-  // Who may not hears it before they have typed anything.
+  // Check the user's permission before they fill in the form.
   if (!(await attempt(() => ask("offers", { patient })))) return;
-  const [who, address] = [live.whoIs(patient), live.status?.patients_address];
-  /** More than the usual minutes, for a computer at home. @type {number | null} */
+  const [who, address] = [live.nameAndRoom(patient), live.status?.patients_address];
+  /** An extended code lifetime for pairing at home; null uses the default. @type {number | null} */
   let valid_ms = null;
   if (kind === "patient" && address) {
     const where = { name: "where", label: t("pair.where"), type: "select", options: /** @type {[string, string][]} */ ([["here", t("pair.here")], ["home", t("pair.home")]]) };
     if (!(await request(t("pair.patient.of", { who }), [where], t("pair.go"), async (values) => { valid_ms = values["where"] === "home" ? DAY_MS : null; }))) return;
   }
-  /** What the device shows, if it shows a code. @type {string | null} */
+  /** The pairing code that the device displays, if any. @type {string | null} */
   let code = null;
   if (kind === "wearable") {
     const shown = { name: "code", label: t("pair.shown"), hint: t("pair.shown.hint") };
@@ -88,12 +95,12 @@ export async function pairing(patient, kind) {
       valid_ms && h("p", {}, invitation(patient, "button main")),
       kind === "patient" && !valid_ms && h("p", {}, address ? h("code", {}, `patient --invite "${live.status.doctor}@${address} ${offer.code}"`) : t("pair.only_here", { doctor: live.status?.doctor })),
       h("p", {}, t("pair.until", { time: moment(offer.expires), tries: offer.tries_left })));
-    const end = live.hear((happened) => {
+    const end = live.subscribe((happened) => {
       if (happened.event !== "pairing" || happened.step !== "enrolled" || happened.kind !== kind || happened.patient !== patient) return;
-      // Nothing of it holds any more.
+      // Pairing is complete, so remove the code and its instructions.
       open.remove();
       cancel.remove();
-      say(state, t("pair.done"));
+      setText(state, t("pair.done"));
     });
     await show(t(`pair.${kind}.of`, { who }), (close) => {
       cancel.addEventListener("click", () => attempt(() => ask("cancel_offer", { code: offer.code })).then(close));
@@ -103,7 +110,7 @@ export async function pairing(patient, kind) {
   });
 }
 
-/** Discharges somebody after naming all that is open for them; whether it was done. @param {string} id */
+/** Discharges a patient after a confirmation that lists outstanding items. Resolves to true on success. @param {string} id */
 export async function discharge(id) {
   const bed = live.patients.get(id);
   /** @type {{code: string, arguments: Record<string, string>}[]} */
@@ -126,11 +133,11 @@ export function people(main) {
   const [list, offers] = [h("div"), h("div")];
   fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: () => admit().then(draw) }, t("admit")), handovers()), list, offers);
 
-  /** Where each patient's computer is told. @type {Map<string, HTMLElement>} */
+  /** The table cell for each patient's app status. @type {Map<string, HTMLElement>} */
   let computers = new Map();
   const showComputers = () => computers.forEach((cell, id) => {
     const bed = live.silence() === null ? live.patients.get(id) : undefined;
-    say(cell, bed ? t(!bed.has_computer ? "computer.none" : bed.connected ? "computer.on" : "computer.off") : "--");
+    setText(cell, bed ? t(!bed.has_computer ? "computer.none" : bed.connected ? "computer.on" : "computer.off") : "--");
   });
 
   async function draw() {
@@ -146,7 +153,7 @@ export function people(main) {
         may("pair") && h("button", { onclick: () => pairing(person.id, "patient").then(draw) }, t("pair.computer")),
         may("pair") && h("button", { onclick: () => pairing(person.id, "wearable").then(draw) }, t("pair.wearable")),
         may("unwatch") && h("button", { onclick: () => discharge(person.id).then(draw) }, t("discharge")))])));
-    // Who may not see them needs no word about it.
+    // Silently omit the pairing codes if the user may not see them.
     await drawOffers().catch(() => undefined);
   }
 
@@ -159,7 +166,7 @@ export function people(main) {
         h("button", { onclick: () => attempt(() => ask("cancel_offer", { code }).then(drawOffers)) }, t("pair.cancel")))])));
   };
   attempt(draw);
-  // Others admit, discharge and pair, too.
-  const ends = [live.watch(showComputers), live.hear(({ event }) => ["patient", "pairing", "provisioning", "missed"].includes(event) && draw().catch(() => undefined))];
+  // Reload when another user admits, discharges or pairs.
+  const ends = [live.watch(showComputers), live.subscribe(({ event }) => ["patient", "pairing", "provisioning", "missed"].includes(event) && draw().catch(() => undefined))];
   return () => ends.forEach((end) => end());
 }

@@ -1,25 +1,26 @@
-// A conversation that somebody has opened. Whatever is asked for counts as read by them, so it is asked for only while they can see it.
+// Loads and refreshes an open conversation. Fetching marks messages as read, so it happens only while they are
+// visible.
 
 import { attempt, request } from "./dialog.js";
-import { h, say } from "./dom.js";
+import { h, setText } from "./dom.js";
 import * as live from "./live.js";
-import { isComing, thread } from "./thread.js";
+import { isUploading, thread } from "./thread.js";
 import { t } from "./words.js";
 
 /** @import { Conversation, Message } from "./types.js" */
 
-/** Messages that are asked for at once, and at most. */
+/** The default (`PAGE`) and maximum (`MOST`) number of messages per request. */
 export const PAGE = 50;
 const MOST = 200;
-/** Nothing tells how far a file has come. */
-const COMING = 2_000;
+/** Polling interval in milliseconds for incoming attachments, whose progress no event reports. */
+const UPLOAD_POLL_MS = 2_000;
 
-/** What staff read changes nothing, and asking again for it would never end. @param {any} happened */
+/** Whether an event requires a reload. Reads by staff do not, or each reload would trigger another. @param {any} happened */
 const isNews = ({ step, by }) => step !== "file_opened" && !(step === "read" && by);
 
 /**
- * @param {Conversation} view as it was opened
- * @param {(verb: string, fields: Record<string, unknown>) => Promise<any>} ask about this patient
+ * @param {Conversation} view the initially loaded conversation
+ * @param {(verb: string, fields: Record<string, unknown>) => Promise<any>} ask runs an operation for this patient
  * @param {(messages: Message[]) => void} drawn
  */
 export function reading(view, ask, drawn) {
@@ -34,7 +35,7 @@ export function reading(view, ask, drawn) {
   let [isStale, isInSight, isOver] = [false, true, false];
   /** @type {string | undefined} */
   let newest;
-  /** Answers must not overtake one another. @type {Promise<unknown>} */
+  /** Serialises requests, so that responses are applied in order. @type {Promise<unknown>} */
   let turn = Promise.resolve();
 
   /** @param {() => Promise<void>} act */
@@ -48,8 +49,8 @@ export function reading(view, ask, drawn) {
     const isAtEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 40;
     messages.draw(view);
     [older.hidden, empty.hidden, settle.hidden] = [view.before === null, view.messages.length > 0, view.question_since === null];
-    say(computer, view.computer === "connected" ? "" : t(`conversation.${view.computer}`));
-    // A new one counts as read, so it must be seen.
+    setText(computer, view.computer === "connected" ? "" : t(`conversation.${view.computer}`));
+    // Scroll to a new message, because it has already been marked as read.
     if (isAtEnd || newest !== view.messages.at(-1)?.id) log.scrollTop = log.scrollHeight;
     newest = view.messages.at(-1)?.id;
     drawn(view.messages);
@@ -70,7 +71,7 @@ export function reading(view, ask, drawn) {
     if (older.hidden) log.focus();
   }
 
-  /** All that is shown: an old message may have been withdrawn. */
+  /** Reloads all displayed messages, since an older one may have been withdrawn. */
   async function renew() {
     if (!isStale || !isInSight || document.hidden) return;
     isStale = false;
@@ -87,7 +88,7 @@ export function reading(view, ask, drawn) {
     isStale = true;
     look();
   };
-  const unhear = live.hear((happened) =>
+  const unsubscribe = live.subscribe((happened) =>
     (happened.event === "missed" || (happened.event === "consultation" && happened.patient === view.patient && isNews(happened))) && changed());
   const link = () => `${live.patients.get(view.patient)?.connected} ${live.patients.get(view.patient)?.has_computer}`;
   let linked = link();
@@ -95,7 +96,7 @@ export function reading(view, ask, drawn) {
     if (linked !== link()) changed();
     linked = link();
   });
-  const again = setInterval(() => (view.computer === "connected" && view.messages.some(isComing) ? changed : look)(), COMING);
+  const again = setInterval(() => (view.computer === "connected" && view.messages.some(isUploading) ? changed : look)(), UPLOAD_POLL_MS);
   const sight = new IntersectionObserver((seen) => {
     isInSight = seen.at(-1)?.isIntersecting ?? false;
     look();
@@ -105,7 +106,7 @@ export function reading(view, ask, drawn) {
 
   function end() {
     isOver = true;
-    unhear();
+    unsubscribe();
     unwatch();
     clearInterval(again);
     sight.disconnect();

@@ -1,13 +1,13 @@
-// What alarms sound like here, and when: at once when one begins, and again until somebody has it. Without a gateway to tell of alarms this
-// screen sounds by itself.
+// Alarm sounds: played when an alarm starts, and repeated until it is accepted. The page also sounds when the gateway
+// is unreachable.
 
 import { t } from "./words.js";
 
 /** @import { Alarm, Calls, Priority } from "./types.js" */
 
-/** How soon it sounds again, in milliseconds. */
-const AGAIN = { high: 10_000, medium: 30_000, low: Infinity };
-/** When each tone begins, in seconds, and how high it is. */
+/** The sound's repeat interval for each priority, in milliseconds. */
+const REPEAT_MS = { high: 10_000, medium: 30_000, low: Infinity };
+/** Each tone's start time in seconds and frequency in hertz. */
 const TONES = {
   high: [0, 0.25, 0.5, 0.95, 1.2].map((at) => [at, 880]),
   medium: [0, 0.35, 0.7].map((at) => [at, 660]),
@@ -19,17 +19,17 @@ let audio = null;
 let last = -Infinity;
 /** @type {Set<string>} */
 let known = new Set();
-let isDeaf = false;
+let isOutage = false;
 let quietUntil = 0;
-/** How often it has sounded. */
+/** The number of sounds played, for tests. */
 export let played = 0;
 
-/** Whether an alarm would be heard here. Browsers let a page sound only after somebody has touched it. */
+/** Whether sound is enabled. Browsers allow audio only after a user gesture. */
 export function isOn() {
   return audio?.state === "running";
 }
 
-/** Switches the sound on, and lets it be heard. */
+/** Enables sound and plays a test tone. */
 export async function switchOn() {
   audio ??= new AudioContext();
   await audio.resume();
@@ -51,31 +51,31 @@ function play(priority) {
   }
 }
 
-/** No sound of this screen's own for two minutes; the gateway's alarms are silenced there. @param {number} now */
+/** Mutes the gateway outage sound for two minutes. Patients' alarms are silenced on the gateway instead. @param {number} now */
 export function quiet(now) {
   quietUntil = now + 120_000;
 }
 
 /**
- * Sounds if it is time to.
+ * Plays the alarm sound if it is due.
  * @param {Calls} calls
- * @param {boolean} isSilent whether the gateway says nothing
+ * @param {boolean} isSilent whether the gateway is unreachable
  * @param {number} now
  */
 export function ring({ alarms, sound }, isSilent, now) {
   const open = new Set(alarms.filter((alarm) => !alarm.owner).map((alarm) => `${alarm.alarm} ${alarm.priority}`));
   const rank = (/** @type {string | null | undefined} */ priority) => ["low", "medium", "high"].indexOf(priority ?? "");
-  const isNew = [...open].some((alarm) => !known.has(alarm) && rank(alarm.split(" ")[1]) >= rank(sound)) || (isSilent && !isDeaf);
+  const isNew = [...open].some((alarm) => !known.has(alarm) && rank(alarm.split(" ")[1]) >= rank(sound)) || (isSilent && !isOutage);
   known = open;
-  if (isSilent !== isDeaf) quietUntil = 0;
-  isDeaf = isSilent;
+  if (isSilent !== isOutage) quietUntil = 0;
+  isOutage = isSilent;
   const priority = isSilent ? (now >= quietUntil ? "high" : null) : sound;
-  if (!priority || (!isNew && now - last < AGAIN[priority])) return;
+  if (!priority || (!isNew && now - last < REPEAT_MS[priority])) return;
   last = now;
   play(priority);
 }
 
-/** What stands on the button. */
+/** The sound button's label. */
 export function label() {
-  return !isOn() ? t("sound.off") : isDeaf ? t("sound.quiet") : t("sound.test");
+  return !isOn() ? t("sound.off") : isOutage ? t("sound.quiet") : t("sound.test");
 }

@@ -1,4 +1,4 @@
-// The messages of a conversation as they are drawn. An element stays while its message does: a picture is fetched, and audited, once.
+// Renders a conversation's messages. Elements are reused, so each image is fetched and audited only once.
 
 import { me } from "./alarms.js";
 import { h, refill } from "./dom.js";
@@ -6,13 +6,13 @@ import { moment, size, t } from "./words.js";
 
 /** @import { Attachment, Conversation, Message } from "./types.js" */
 
-/** What browsers draw. */
+/** The image formats that browsers can display inline. */
 const DRAWN = ["jpeg", "png", "webp"];
 
 /** @param {Message} message */
-export const isComing = ({ attachment: file }) => file !== null && file.received !== null && file.received < file.size;
+export const isUploading = ({ attachment: file }) => file !== null && file.received !== null && file.received < file.size;
 
-/** @param {Attachment} file @param {string | null} href `null`: it cannot be had here */
+/** @param {Attachment} file @param {string | null} href the download URL; null if downloads are not allowed */
 function attachment({ name, kind, size: bytes, received }, href) {
   const label = `${name} (${size(bytes)})`;
   if (received === null) return [h("p", { class: "warning" }, t("file.bad", { name }))];
@@ -26,7 +26,7 @@ function attachment({ name, kind, size: bytes, received }, href) {
   return [large, link];
 }
 
-/** How far it has come. @param {Message} message */
+/** A message's delivery status text. @param {Message} message */
 function state({ state, state_since: since, by, read_by: reader }) {
   if (state === "withdrawn") return "";
   if (state === "read") return t(by === null && reader ? "sent.read_by" : "sent.read", { name: reader ?? "", time: moment(since) });
@@ -39,9 +39,7 @@ function words({ kind, text, state_since: since }) {
   return [text !== "" && h("p", { class: "text" }, kind === "emergency_access" && [h("strong", { class: "caution" }, t("access.emergency")), " "], text)];
 }
 
-/**
- * @param {((message: Message) => unknown) | null} withdraw `null`: it is only looked at, in the name of somebody who is not signed in
- */
+/** @param {((message: Message) => unknown) | null} withdraw null for the read-only view of a user who is not signed in */
 export function thread(withdraw) {
   const element = h("ol", { class: "thread" });
   /** @type {Map<string, ReturnType<typeof line>>} */
@@ -76,7 +74,7 @@ export function thread(withdraw) {
       if (known.item === next) next = next.nextElementSibling;
       else element.insertBefore(known.item, next);
     }
-    // What a gateway that is back from a backup no longer has.
+    // Remove messages that the gateway no longer has after a restore from backup.
     while (element.children.length > conversation.messages.length) element.lastElementChild?.remove();
   }
   return { element, draw };

@@ -1,4 +1,4 @@
-// How a phone or another computer comes to trust this gateway.
+// The page that explains how to install the gateway's CA certificate.
 
 import { fill, h } from "./dom.js";
 import { t } from "./words.js";

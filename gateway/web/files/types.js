@@ -36,7 +36,7 @@
 /** @typedef {NeverNull<Omit<Schemas["AlarmView"], "call">, "risk" | "sign" | "value" | "worst"> & {state: AlarmState, call?: Call | null}} Alarm */
 
 /**
- * `told` is when the gateway sent it, by `now()`.
+ * A patient's bed. `told` is when the gateway sent the data, by `now()`.
  * @typedef {Always<Omit<Schemas["PatientView"], "needs" | "readings">, "vitals_age_ms"> & {needs: Alarm[], readings: Reading[], told: number}} Patient
  */
 

@@ -1,8 +1,8 @@
-// The wall: a tile for each bed, always in the same place.
+// The ward overview: one tile per bed, each in a fixed position.
 
 import { may, me, needsList, place as placeOf } from "./alarms.js";
-import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, said, score, scoreInWords, SIGNS } from "./bed.js";
-import { fill, h, refill, say } from "./dom.js";
+import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, needs, number, oldest, originOf, rank, said, score, scoreInWords, SIGNS } from "./bed.js";
+import { fill, h, refill, setText } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
@@ -13,28 +13,28 @@ import { duration, t } from "./words.js";
 
 /** @import { Patient } from "./types.js" */
 
-/** Beds whose signals are shown at once. */
-const MOST = 16;
-/** Worries that stand above the beds. */
-const WORRIES = 3;
-/** What a tile needs at least, in pixels. */
-const LEAST = { width: 230, height: 118 };
+/** Maximum number of tiles that show waveforms at once. */
+const MAX_WAVEFORMS = 16;
+/** Maximum number of gateway warnings shown above the beds. */
+const MAX_WARNINGS = 3;
+/** Minimum tile size, in pixels. */
+const MIN_TILE = { width: 230, height: 118 };
 
 /** @returns {string[]} */
 const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 
-/** That somebody waits, until an alarm says so. @param {Patient} bed */
+/** The "awaiting reply" note for a bed, unless the question has already raised an alarm. @param {Patient} bed */
 const question = (bed) => (bed.question_since && !bed.needs.some(({ condition }) => condition === "question") ? t("question.waits") : "");
 
-/** What is wrong with the gateway itself: nobody on a ward goes and looks. @param {HTMLElement} place */
-function showWorries(place) {
+/** Shows gateway warnings above the beds, because ward staff rarely open the Gateway page. @param {HTMLElement} place */
+function showWarnings(place) {
   /** @type {{text: string, needs_terminal: boolean}[]} */
   const warnings = live.status?.ward_warnings ?? [];
   const all = warnings.map(({ text, needs_terminal }) => (needs_terminal && !may("backup") ? `${t("worries.tell")} ` : "") + live.named(text));
   if (live.calls.staff[me.name] === "nurse" && !live.calls.on_duty.includes(me.name)) all.unshift(t("duty.not"));
   place.hidden = all.length === 0;
-  refill(place, all, () => [...all.slice(0, WORRIES).map((worry) => h("li", {}, worry)),
-    all.length > WORRIES && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - WORRIES })))]);
+  refill(place, all, () => [...all.slice(0, MAX_WARNINGS).map((worry) => h("li", {}, worry)),
+    all.length > MAX_WARNINGS && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - MAX_WARNINGS })))]);
 }
 
 /** @param {HTMLElement} main */
@@ -50,7 +50,7 @@ export function wall(main) {
   const tiles = new Map();
   let places = "";
   const draw = () => {
-    showWorries(worries);
+    showWarnings(worries);
     showWaiting(waiting);
     const alarms = live.calls.alarms.filter(({ patient }) => patient && !live.patients.has(patient));
     showDeparted(alarms.map((alarm) => ({ text: `${placeOf(alarm)}: ${said(alarm)}`, priority: alarm.priority, alarm })));
@@ -69,16 +69,16 @@ export function wall(main) {
       if (bed) drawTile(bed);
     }
   };
-  /** As many columns as make the tiles largest. */
+  /** Chooses the number of columns that makes the tiles largest. */
   const fit = () => {
     const [width, height] = [list.clientWidth, innerHeight - list.getBoundingClientRect().top - scrollY - 8];
     const sizes = [...Array(tiles.size + 1).keys()].slice(1).map((columns) => {
       const rows = Math.ceil(tiles.size / columns);
-      return { columns, size: width / columns < LEAST.width && columns > 1 ? 0 : Math.min(width / columns / 1.9, height / rows) };
+      return { columns, size: width / columns < MIN_TILE.width && columns > 1 ? 0 : Math.min(width / columns / 1.9, height / rows) };
     });
     const best = sizes.reduce((a, b) => (b.size > a.size ? b : a), { columns: 1, size: -1 });
     list.style.setProperty("--columns", String(best.columns));
-    list.style.setProperty("--height", `${Math.max(LEAST.height, Math.floor(height / Math.ceil(tiles.size / best.columns)) - 6)}px`);
+    list.style.setProperty("--height", `${Math.max(MIN_TILE.height, Math.floor(height / Math.ceil(tiles.size / best.columns)) - 6)}px`);
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
@@ -119,7 +119,7 @@ function tile(id) {
 
   function toggle() {
     const others = chosen().filter((other) => other !== id && live.patients.has(other));
-    const now = chosen().includes(id) ? others : [...others, id].slice(-MOST);
+    const now = chosen().includes(id) ? others : [...others, id].slice(-MAX_WAVEFORMS);
     localStorage.setItem("waves", JSON.stringify(now));
     const bed = live.patients.get(id);
     if (bed) draw(bed);
@@ -127,12 +127,12 @@ function tile(id) {
 
   /** @param {Patient} bed */
   function drawHospital(bed) {
-    say(both, pressure(bed));
-    say(unusual, anomaly(bed));
+    setText(both, pressure(bed));
+    setText(unusual, anomaly(bed));
     blood.hidden = !both.textContent;
     further.hidden = blood.hidden && !unusual.textContent;
     waves.hidden = hasNoSignals(id);
-    // It stands where alarms are read, and gives way to them.
+    // The "no name" label shares its space with alarm text, which takes priority.
     nameless.hidden = !wantsName(bed) || needs(bed).length > 0 || question(bed) !== "";
   }
 
@@ -140,20 +140,20 @@ function tile(id) {
   function draw(bed) {
     drawHospital(bed);
     showMonitoring(notes, bed, true);
-    say(name, live.nameOf(bed.id));
-    say(room, bed.room ?? "");
+    setText(name, live.nameOf(bed.id));
+    setText(room, bed.room ?? "");
     room.dataset["word"] = t("room", { room: "" });
-    say(points, score(bed));
+    setText(points, score(bed));
     points.title = bed.news2 ? `${scoreInWords(bed.news2)}, ${t(`risk.${bed.news2.shown_risk}`)}` : "";
     points.dataset["risk"] = bed.news2?.shown_risk ?? "";
-    /** Why numbers are missing. @type {string[]} */
+    /** The reasons why vital signs are missing. @type {string[]} */
     const missing = [];
     SIGNS.forEach((sign, at) => {
       const [{ text, mark, why, isSkin }, shown] = [number(bed, sign), numbers[at]];
       if (!shown) return;
-      say(shown.value, text);
-      say(shown.mark, mark);
-      say(shown.skin, isSkin ? `\u00a0${t("skin")}` : "");
+      setText(shown.value, text);
+      setText(shown.mark, mark);
+      setText(shown.skin, isSkin ? `\u00a0${t("skin")}` : "");
       shown.value.dataset["alarm"] = alarmOf(bed, sign);
       if (text === "--" && why && !hasOnlyTemperature(bed)) missing.push(`${sign.label}: ${why}`);
       shown.element.title = why;
@@ -162,12 +162,12 @@ function tile(id) {
     const [all, old] = [needs(bed), oldest(bed)];
     element.dataset["rank"] = rank(bed) ?? "";
     element.dataset["priority"] = ["high", "medium", "low"].find((priority) => all.some((one) => one.priority === priority)) ?? "";
-    say(need, [...all.map(({ text }) => text), question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
+    setText(need, [...all.map(({ text }) => text), question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
     need.title = need.textContent ?? "";
-    say(age, old === null ? "" : duration(old));
+    setText(age, old === null ? "" : duration(old));
     signal.hidden = !showSignal(chosen().includes(id) ? bed : undefined);
     const link = originOf(bed);
-    say(origin, link && [hasOnlyTemperature(bed) ? t("only_temperature.short") : !isOfHospital(bed) && "TEMP", !signal.hidden && t("pulse_signal"), link].filter(Boolean).join(" · "));
+    setText(origin, link && [hasOnlyTemperature(bed) ? t("only_temperature.short") : !hasMqttMonitor(bed) && "TEMP", !signal.hidden && t("pulse_signal"), link].filter(Boolean).join(" · "));
     const device = chosen().includes(id) ? heartDevice(bed) : undefined;
     waves.setAttribute("aria-pressed", String(chosen().includes(id)));
     canvas.hidden = device === undefined;

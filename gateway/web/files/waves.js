@@ -1,46 +1,53 @@
-// Signals as they come, swept over their canvases at 25 mm a second like on a monitor: each sample has its time, and where none came the
-// line has a gap. What is old is wiped off by the bar that runs ahead. Below them stands how late they are.
+// Draws live waveforms at 25 mm/s with an erase bar, like a bedside monitor. Samples are placed by timestamp, so
+// missing data leaves a gap. A label below shows the display delay.
 
-import { h, say } from "./dom.js";
+import { h, setText } from "./dom.js";
 import { duration, t } from "./words.js";
 
-/** CSS pixels in a second: 25 mm. */
+/** Sweep speed in CSS pixels per second, equal to 25 mm/s. */
 const SPEED = (25 * 96) / 25.4;
-/** Pixels that are wiped ahead of the line. */
+/** Width of the erase bar ahead of the trace, in pixels. */
 const BAR = 14;
-/** Seconds for which a piece waits before it is drawn, so that the next one is there in time. */
-const SPARE = 1;
-/** Seconds by which a piece may come too late and is drawn in its place all the same, at once; half a sweep at most. A later one sets the line back, with a gap. */
-const CATCH_UP = 2;
-/** Longest that a line lags behind. */
-const LATEST = 6;
+/** Seconds for which samples are buffered before drawing, to absorb network jitter. */
+const BUFFER_SECONDS = 1;
 /**
- * How each signal is drawn, by its number: ECG, light, and the pulse signal of an old device.
- * - `slowest`: slower changes, in Hz, are no heartbeat: the line would leave the picture.
- * - `least`: what fills the height at least: the noise of a heart that stands still must not look like a wild one.
- * - `forgets`: which part of its height the picture forgets in a second.
- * - `slack`: by how many seconds a piece may miss the end of the last, and `pull`: how much of that it makes up. An old device has no clock.
+ * A chunk up to this many seconds late (at most half a sweep) is still drawn in place. A later one increases the delay
+ * and leaves a gap.
+ */
+const CATCH_UP = 2;
+/** Maximum buffering delay of a trace, in seconds. */
+const MAX_LAG = 6;
+/**
+ * Drawing parameters by signal index: ECG, PPG and a legacy device's pulse.
+ * - `slowest`: the high-pass cutoff in Hz, which keeps the baseline in view.
+ * - `least`: the minimum vertical span, so that noise during asystole does not look like fibrillation.
+ * - `forgets`: the fraction by which the vertical range decays per second.
+ * - `slack`: the timing error, in seconds, up to which consecutive chunks are joined.
+ * - `pull`: how strongly that error is corrected, since legacy devices have no clock.
  */
 const KINDS = [
   { colour: "--hr", slowest: 0.5, least: 1, forgets: 0.2, slack: 0.5, pull: 0 },
   { colour: "--spo2", slowest: 0.5, least: 0.01, forgets: 0.2, slack: 0.5, pull: 0 },
   { colour: "--temp", slowest: 0.02, least: 0.5, forgets: 0.01, slack: 1, pull: 0.3 },
 ];
-/** The number of that last one. It has so few samples that it is swept half as fast. */
-const OLD = 2;
+/** Index of the legacy pulse signal in `KINDS`. It is swept at half speed because of its low sample rate. */
+const LEGACY = 2;
 
-/** A piece of a signal: when its first sample is drawn, and how many are. @typedef {{at: number, rate: number, samples: number[], drawn: number, joins: boolean}} Piece */
+/**
+ * A chunk of waveform samples. `at` is when the first is due, and `drawn` counts those already drawn.
+ * @typedef {{at: number, rate: number, samples: number[], drawn: number, joins: boolean}} Piece
+ */
 
-/** One line. */
+/** One waveform trace. */
 class Trace {
   /** @type {Piece[]} */
   waiting = [];
-  /** When the last piece ends, and which number the next has. */
+  /** The end time of the last chunk, and the next expected sample number. */
   end = 0;
   number = -1;
-  /** The last sample as it came, and as it is drawn. @type {[number, number]} */
+  /** The last sample before and after filtering. @type {[number, number]} */
   last = [0, 0];
-  /** Where the line ends. @type {{x: number, y: number} | null} */
+  /** The last point drawn. @type {{x: number, y: number} | null} */
   pen = null;
   range = [0, 0];
 
@@ -49,10 +56,10 @@ class Trace {
     this.kind = kind;
   }
 
-  /** @param {number} rate @param {number} first @param {Float32Array} samples @param {number} at when the first is to be drawn */
+  /** @param {number} rate @param {number} first @param {Float32Array} samples @param {number} at when to draw the first sample */
   take(rate, first, samples, at) {
     const isNext = first === this.number;
-    // Across a gap no line is drawn that nobody measured.
+    // Join only consecutive chunks, so that no line is drawn through missing data.
     const joins = isNext && Math.abs(this.end - at) < this.kind.slack;
     const begins = joins ? this.end : at;
     if (!isNext) this.last = [samples[0] ?? 0, 0];
@@ -61,7 +68,7 @@ class Trace {
       this.last = [sample, kept * (this.last[1] + sample - this.last[0])];
       return this.last[1];
     });
-    // After a pause the rate of an old device is told too low: its pieces must not lie over one another.
+    // A legacy device's rate is underestimated after a pause, so compress the chunk to avoid overlapping the next.
     const room = Math.max(0.01, at + this.kind.slack - begins);
     const pace = this.kind.pull ? Math.max(rate * (1 + (begins - at) * this.kind.pull), samples.length / room) : rate;
     this.waiting.push({ at: begins, rate: pace, samples: filtered, drawn: 0, joins });
@@ -69,7 +76,7 @@ class Trace {
   }
 
   /**
-   * Draws what is due.
+   * Draws the samples that are due.
    * @param {CanvasRenderingContext2D} to
    * @param {{top: number, height: number, width: number, speed: number, now: number}} place
    */
@@ -83,9 +90,9 @@ class Trace {
       if (due <= piece.drawn) break;
       if (piece.drawn === 0) {
         if (!piece.joins) this.pen = null;
-        // The picture has room for what is highest and lowest in the whole piece, and forgets it slowly.
+        // Widen the vertical range to fit the whole chunk, and let it shrink slowly.
         const kept = Math.max(0, 1 - forgets * (piece.samples.length / piece.rate));
-        // Those of an old device are shorter than a beat: all that wait count.
+        // A legacy device's chunks are shorter than a beat, so scale to all queued chunks.
         const ahead = pull ? this.waiting.flatMap(({ samples }) => samples) : piece.samples;
         this.range = [Math.min((this.range[0] ?? 0) * kept, ...ahead), Math.max((this.range[1] ?? 0) * kept, ...ahead)];
       }
@@ -93,7 +100,7 @@ class Trace {
       for (; piece.drawn < due; piece.drawn += 1) {
         const sample = piece.samples[piece.drawn] ?? 0;
         const at = piece.at + piece.drawn / piece.rate;
-        // The bar has been over its place again.
+        // Skip a sample so old that the erase bar has already passed its position again.
         if ((now - at) * speed > width - BAR) {
           this.pen = null;
           continue;
@@ -112,22 +119,22 @@ class Trace {
 
 /** @typedef {{canvas: HTMLCanvasElement, traces: Trace[], speed: number, lag: number | null, behind: number, label: HTMLElement, wiped: number, colours: string[]}} Strip */
 
-/** By the device that is shown. @type {Map<string, Strip>} */
+/** The displayed waveform strips, by device id. @type {Map<string, Strip>} */
 const strips = new Map();
-/** What this connection was told to send, by the number of each list: pieces of the last one may still be on their way. @type {string[][]} */
+/** Every device list sent on this connection, because chunks for an earlier list may still arrive. @type {string[][]} */
 let lists = [];
 /** @type {WebSocket | null} */
 let socket = null;
 let isRunning = false;
-/** Frames that were drawn, and the longest wait between two, for whoever measures. */
+/** Rendering statistics for benchmarks: frames drawn, the longest gap between frames, and samples received. */
 export const drawn = { frames: 0, longest: 0, samples: 0 };
 
 function connect() {
   const own = new WebSocket(`wss://${location.host}/signals`);
   [socket, lists] = [own, []];
   own.binaryType = "arraybuffer";
-  own.onopen = tell;
-  own.onmessage = ({ data }) => socket === own && take(data);
+  own.onopen = sendDeviceList;
+  own.onmessage = ({ data }) => socket === own && receiveChunk(data);
   own.onclose = () => {
     if (socket !== own) return;
     socket = null;
@@ -135,15 +142,15 @@ function connect() {
   };
 }
 
-function tell() {
+function sendDeviceList() {
   if (socket?.readyState !== WebSocket.OPEN) return;
   lists.push([...strips.keys()]);
   socket.send(JSON.stringify(lists.at(-1)));
 }
 
 /** @param {ArrayBuffer} piece */
-function take(piece) {
-  // Nobody looks, and nothing would be drawn.
+function receiveChunk(piece) {
+  // Drop samples while the tab is hidden, as they would not be drawn.
   if (document.hidden) return;
   const view = new DataView(piece);
   const strip = strips.get(lists[view.getUint16(2, true) - 1]?.[view.getUint8(0)] ?? "");
@@ -153,25 +160,31 @@ function take(piece) {
   const now = performance.now() / 1000;
   const length = samples.length / rate;
   const taken = view.getFloat64(16, true) || now - length;
-  // By the time of what is measured, both lines lag equally: what stands below each other happened together.
+  // Delay both traces equally from their measurement time, so that simultaneous samples line up.
   const least = now - taken;
   const catchUp = Math.min(CATCH_UP, strip.canvas.clientWidth / strip.speed / 2);
-  if (strip.lag === null || strip.lag < least - catchUp || strip.lag > least + LATEST) [strip.lag, strip.behind] = [least + SPARE, 0];
-  // Numbers come the same way as a piece's last sample, and are shown at once. No clocks are compared: the browser's may be wrong.
+  if (strip.lag === null || strip.lag < least - catchUp || strip.lag > least + MAX_LAG) [strip.lag, strip.behind] = [least + BUFFER_SECONDS, 0];
+  // Measure the delay against the chunk's last sample, which arrives with the numeric values. This does not rely on
+  // the browser's clock being right.
   strip.behind = Math.max(strip.behind, strip.lag - least + length);
-  say(strip.label, t("waves.behind", { time: duration(Math.round(strip.behind) * 1000) }));
+  setText(strip.label, t("waves.behind", { time: duration(Math.round(strip.behind) * 1000) }));
   strip.traces.find(({ kind }) => kind === KINDS[view.getUint8(1)])?.take(rate, view.getFloat64(8, true), samples, taken + strip.lag);
 }
 
-/** Shows a device's signals on a canvas; gives what ends that. @param {string} device @param {HTMLCanvasElement} canvas @param {boolean} [isOld] */
+/**
+ * Streams a device's waveforms to a canvas. Returns a function that stops the stream.
+ * @param {string} device
+ * @param {HTMLCanvasElement} canvas
+ * @param {boolean} [isOld]
+ */
 export function sweep(device, canvas, isOld = false) {
   const style = getComputedStyle(canvas);
-  const kinds = isOld ? KINDS.slice(OLD) : KINDS.slice(0, OLD);
+  const kinds = isOld ? KINDS.slice(LEGACY) : KINDS.slice(0, LEGACY);
   const colours = kinds.map(({ colour }) => style.getPropertyValue(colour));
   const label = h("p", { class: "behind" }, t("waves.waiting"));
   canvas.after(label);
   strips.set(device, { canvas, label, behind: 0, traces: kinds.map((kind) => new Trace(kind)), speed: isOld ? SPEED / 2 : SPEED, lag: null, wiped: performance.now() / 1000, colours });
-  if (socket) tell();
+  if (socket) sendDeviceList();
   else connect();
   if (!isRunning) {
     isRunning = true;
@@ -181,7 +194,7 @@ export function sweep(device, canvas, isOld = false) {
     label.remove();
     if (strips.get(device)?.canvas !== canvas) return undefined;
     strips.delete(device);
-    if (strips.size > 0) return tell();
+    if (strips.size > 0) return sendDeviceList();
     const last = socket;
     socket = null;
     return last?.close();
@@ -213,7 +226,7 @@ function drawStrip(strip, now) {
     for (const trace of traces) trace.pen = null;
   }
   to.setTransform(scale, 0, 0, scale, 0, 0);
-  // From where it was wiped last up to the bar.
+  // Erase the strip that the erase bar has covered since the last frame.
   const length = Math.min((now - strip.wiped) * speed, width);
   const from = (strip.wiped * speed + BAR) % width;
   to.clearRect(from, 0, length + 1, height);

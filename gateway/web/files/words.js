@@ -4,17 +4,17 @@
 let words = {};
 const LANGUAGES = ["en", "de"];
 
-/** Which of them: as somebody chose here, else as their browser says. */
+/** The display language: the user's saved choice, then the browser's language, then English. */
 export const language = LANGUAGES.find((known) => known === localStorage.getItem("language"))
   ?? LANGUAGES.find((known) => navigator.language.startsWith(known)) ?? "en";
 
-export async function loadWords() {
+export async function loadCatalogue() {
   words = await (await fetch(`/files/${language}.json`)).json();
   document.documentElement.lang = language;
 }
 
 /** @param {string} chosen */
-export function speak(chosen) {
+export function setLanguage(chosen) {
   localStorage.setItem("language", chosen);
   location.reload();
 }
@@ -25,7 +25,7 @@ export function isKnown(key) {
 }
 
 /**
- * What a key stands for, with values in the place of `{name}`.
+ * Translates a catalogue key, and fills in its `{name}` placeholders.
  * @param {string} key
  * @param {Record<string, string | number>} [values]
  */
@@ -34,10 +34,14 @@ export function t(key, values = {}) {
   return said.replace(/\{(\w+)\}/g, (whole, name) => String(values[name] ?? whole));
 }
 
-/** The same of a number of things; one may be said in another way. @param {string} key @param {number} count */
+/**
+ * Translates a message with a count, using the singular form `KEY.one` if there is one.
+ * @param {string} key
+ * @param {number} count
+ */
 export const counted = (key, count) => t(count === 1 && isKnown(`${key}.one`) ? `${key}.one` : key, { count });
 
-/** How long something has lasted, in the largest unit that says enough. @param {number} ms */
+/** Formats a duration in seconds, minutes, hours or days. @param {number} ms */
 export function duration(ms) {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   if (seconds < 60) return `${seconds} s`;
@@ -47,7 +51,7 @@ export function duration(ms) {
   return hours < 48 ? `${hours} h ${minutes % 60} min` : t("days", { days: Math.floor(hours / 24) });
 }
 
-/** A time, with the day if it is another one. @param {string | number | null | undefined} time */
+/** Formats a time, adding the date unless it is today. @param {string | number | null | undefined} time */
 export function moment(time) {
   if (time === null || time === undefined) return "";
   const at = new Date(time);
@@ -57,7 +61,7 @@ export function moment(time) {
   return `${at.toLocaleDateString(language, { day: "numeric", month: "short", year: "numeric" })} ${clock}`;
 }
 
-/** A sentence of the gateway with its times as people read them. @param {string} sentence */
+/** Replaces the RFC 3339 timestamps in a gateway message with local times. @param {string} sentence */
 export const localised = (sentence) => sentence.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, moment);
 
 /** @param {number} bytes */

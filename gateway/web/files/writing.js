@@ -1,17 +1,18 @@
-// The field in which staff write to a patient, and the way of a file to the gateway. However often it is tried, it is one message.
+// The editor for messages to a patient, with attachment upload. Retries reuse the message id, so nothing is sent
+// twice.
 
 import { Refused } from "./api.js";
 import { notice } from "./dialog.js";
-import { h, say } from "./dom.js";
+import { h, setText } from "./dom.js";
 import * as live from "./live.js";
 import { t } from "./words.js";
 
 /** @import { Message } from "./types.js" */
 
-/** In bytes, as the gateway has them. */
+/** The gateway's limits in bytes: upload chunk, attachment and message text. */
 const [PIECE, LARGEST, LONGEST] = [1 << 20, 20 << 20, 3_500];
 const KINDS = ".jpg,.jpeg,.png,.webp,.heic,.pdf,.txt";
-/** How often a piece is tried before somebody is told, and how soon again. */
+/** Upload attempts per chunk, and the delay between them in milliseconds. */
 const [TRIES, PAUSE] = [3, 500];
 
 /** @param {Blob} piece @returns {Promise<string>} */
@@ -27,28 +28,28 @@ const is = (error, code) => error instanceof Refused && error.code === code;
 
 /**
  * @param {string} patient
- * @param {(verb: string, fields: Record<string, unknown>) => Promise<any>} ask about this patient
+ * @param {(verb: string, fields: Record<string, unknown>) => Promise<any>} ask runs an operation for this patient
  */
 export function writing(patient, ask) {
   const text = h("textarea", { id: "writing", rows: 2, onkeydown: (/** @type {KeyboardEvent} */ event) => event.key === "Enter" && (event.ctrlKey || event.metaKey) && button.click() });
   const picker = h("input", { id: "attached", type: "file", accept: KINDS, "aria-describedby": "kinds", onchange: choose });
   const remove = h("button", { type: "button", hidden: true, onclick: () => { picker.value = ""; choose(); picker.focus(); } }, t("file.remove"));
   const [button, progress] = [h("button", { class: "main" }, t("message.send")), h("progress", { hidden: true, "aria-label": t("file.sending") })];
-  // The bed's name may have scrolled away.
+  // The label names the recipient, because the page heading may have scrolled out of view.
   const label = h("label", { for: "writing" });
   const trouble = h("p", { class: "trouble", role: "alert" });
   const element = h("form", { onsubmit: submit }, h("div", { class: "field" }, label, text),
     h("div", { class: "buttons" }, h("label", { for: "attached", class: "unseen" }, t("file.choose")), picker, remove, button), h("small", { id: "kinds" }, t("file.kinds")), progress, trouble);
   let [id, offset, isBusy] = [crypto.randomUUID(), 0, false];
 
-  function anew() {
+  function resetMessageId() {
     [id, offset] = [crypto.randomUUID(), 0];
   }
 
   function choose() {
-    anew();
+    resetMessageId();
     remove.hidden = !picker.files?.length;
-    say(trouble, "");
+    setText(trouble, "");
   }
 
   function clear() {
@@ -85,15 +86,15 @@ export function writing(patient, ask) {
     event.preventDefault();
     if (isBusy) return;
     hold(true);
-    say(trouble, "");
+    setText(trouble, "");
     text.focus();
     try {
       await send();
       clear();
     } catch (error) {
-      if (is(error, "file_incomplete")) anew();
-      say(trouble, is(error, "not_reached") ? t("write.again") : error instanceof Error ? error.message : String(error));
-      // It goes on while somebody runs to another bed.
+      if (is(error, "file_incomplete")) resetMessageId();
+      setText(trouble, is(error, "not_reached") ? t("write.again") : error instanceof Error ? error.message : String(error));
+      // Sending continues after the user leaves the page, so report a failure in a global notice.
       if (!element.isConnected) notice(t("write.failed", { who: live.nameOf(patient) }), true);
     }
     hold(false);
@@ -105,10 +106,11 @@ export function writing(patient, ask) {
     progress.hidden = true;
   }
 
-  /** @param {Message[]} messages as they stand now */
+  /** @param {Message[]} messages the conversation's current messages */
   function settle(messages) {
-    say(label, t("write", { who: live.whoIs(patient) }));
-    // Only the answer was lost, if it is among them. What was typed since is another message.
+    setText(label, t("write", { who: live.nameAndRoom(patient) }));
+    // If the draft's id is in the conversation, it was sent and only the response was lost. Text edited since then
+    // gets a new id.
     const sent = !isBusy && messages.find((message) => message.id === id);
     if (sent) (sent.text === text.value.trim() ? clear : choose)();
   }

@@ -1,4 +1,4 @@
-//! The file of a message. A picture is drawn, a document is saved; nothing in either is run.
+//! Serves message attachments: images inline and documents as downloads, both sandboxed so that no script runs.
 
 use axum::{
     extract::Query,
@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::request::{Refusal, Visitor};
 
-/// Whose, and the number of its message.
+/// Query parameters that identify an attachment by patient and message number.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Wanted {

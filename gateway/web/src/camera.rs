@@ -1,4 +1,4 @@
-//! Reads the QR code in a picture of a phone's camera, which most browsers cannot do themselves. No picture is kept.
+//! Decodes QR codes in camera frames, which most browsers cannot do themselves. Frames are not stored.
 
 use std::{sync::Arc, thread};
 
@@ -20,11 +20,11 @@ use tokio::sync::{Mutex, oneshot};
 
 use crate::request::{Refusal, Visitor, read_body};
 
-/// Pixels from edge to edge of a picture, which is square.
+/// Minimum and maximum side length of a square frame, in pixels.
 const SMALLEST: usize = 64;
 const LARGEST: usize = 1_024;
 
-/// One picture is read at a time, however many phones there are: the ward keeps the other processors.
+/// A lock that allows one frame to be decoded at a time, leaving the other CPU cores for monitoring.
 #[derive(Debug, Clone, Default)]
 struct Turn(Arc<Mutex<()>>);
 
@@ -37,30 +37,30 @@ async fn look(
     mut visitor: Visitor,
     body: Body,
 ) -> Result<Json<Value>, Refusal> {
-    // Only who may provision has a job that waits for a code.
+    // This also checks permission: only a user who may provision can have a job that awaits a scan.
     let job = Box::pin(visitor.execute(Request::Provisioning {})).await?;
     if !serde_json::from_value::<JobView>(job).is_ok_and(|job| job.actions.contains(&Offered::Scan)) {
-        let said = "pictures are read only for a technician who waits for a code; start provisioning first";
+        let said = "QR codes can be scanned only during provisioning; start provisioning first";
         return Err(ErrorCode::NotStarted.error(said).into());
     }
     let grey = read_body(body, LARGEST * LARGEST).await.unwrap_or_default();
     let side = grey.len().isqrt();
     if side < SMALLEST || side * side != grey.len() {
         let said = format!(
-            "send a square picture of {SMALLEST} to {LARGEST} pixels a side, a byte of grey for each"
+            "send a square greyscale image of {SMALLEST} to {LARGEST} pixels a side, one byte per pixel"
         );
         return Err(usage(said).into());
     }
     let turn = turn.lock_owned().await;
     let (tell, texts) = oneshot::channel();
-    // Not one of the runtime's: a picture full of codes takes long, and a gateway that stops would wait for it.
+    // Use a detached thread: decoding can be slow, and shutdown would wait for a runtime thread.
     let reader = thread::Builder::new().name("camera".into()).spawn(move || {
-        // To its end, also if the browser goes away.
+        // Hold the lock until decoding ends, even if the browser disconnects.
         let _turn = turn;
         tell.send(read(&grey, side)).ok();
     });
-    reader.map_err(|error| exit::failed(format!("the picture is not read: {error}; type the code")))?;
-    // The library panics at a few odd shapes: then there is no code to be read.
+    reader.map_err(|error| exit::failed(format!("cannot scan the image: {error}; type the code instead")))?;
+    // The decoder panics on some unusual images; treat that as no code found.
     Ok(Json(json!({ "texts": texts.await.unwrap_or_default() })))
 }
 

@@ -1,5 +1,6 @@
-//! The certificate that browsers are shown, and the authority that vouches for it: devices that trust that one once need not be asked again
-//! when this machine has another address. Both are kept: a browser that was told to go on goes on for as long as it sees the same one.
+//! The web interface's TLS certificate and its certificate authority (CA). Devices that trust the CA keep working when
+//! the gateway's address changes. Both are stored, because a browser's exception lasts only while the certificate is
+//! unchanged.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -26,16 +27,16 @@ use tokio_rustls::TlsAcceptor;
 use zeroize::Zeroizing;
 
 const DAY: u64 = 86_400_000;
-/// For how long an authority vouches.
+/// Lifetime of the CA certificate.
 const OF_AUTHORITY: u64 = 20 * 365 * DAY;
-/// For how long a certificate is good, and how long before its end there is another one. Browsers take none that is good for longer than
-/// some 13 months.
+/// Lifetime of the server certificate, which is renewed `SPARE` before it expires. Browsers reject lifetimes over about
+/// 13 months.
 const OF_PAGES: u64 = 390 * DAY;
 const SPARE: u64 = 30 * DAY;
-/// No clock that is right says an earlier time: 1 January 2026.
+/// The earliest plausible time, 1 January 2026, used if the system clock is earlier.
 const EARLIEST: u64 = 1_767_225_600_000;
-/// Where the authority may vouch, besides the names that this machine has: in networks of a house, and on the machine itself. Whoever
-/// steals it can pretend to be no other website to those who trust it.
+/// The loopback, private and link-local networks in the CA's name constraints, which stop a stolen CA key from
+/// impersonating public websites.
 const OF_THE_HOUSE: [(IpAddr, u8); 8] = [
     (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),
     (IpAddr::V4(Ipv4Addr::new(10, 0, 0, 0)), 8),
@@ -57,11 +58,11 @@ fn is_of_the_house(name: &str) -> bool {
     }
 }
 
-/// Under which names and addresses browsers find this machine, in order; `names`: what others call it.
+/// The sorted host names and addresses for the server certificate, including the externally used `names`.
 pub(crate) fn found_at(listen: SocketAddr, names: Vec<String>) -> Vec<String> {
     let mut addresses = vec![IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
     if listen.ip().is_unspecified() {
-        // Addresses in the internet that a provider changes daily would need another authority each time.
+        // Skip public IPv6 addresses: providers may change them daily, and each change would need a new CA.
         let is_lasting = |address: &IpAddr| address.is_ipv4() || is_of_the_house(&address.to_string());
         addresses.extend(nearby::addresses().into_iter().filter(is_lasting));
     } else {
@@ -74,10 +75,10 @@ pub(crate) fn found_at(listen: SocketAddr, names: Vec<String>) -> Vec<String> {
     found
 }
 
-/// What browsers are shown now: the same as before for as long as it is good under these names.
+/// Returns the certificates to serve, reusing the previous ones while they are valid for `names`.
 ///
 /// # Errors
-/// If a certificate cannot be made.
+/// Fails if a certificate cannot be generated.
 pub(crate) fn renewed(
     before: Option<&Certificates>,
     doctor: &DoctorId,
@@ -121,7 +122,7 @@ fn authority_params(doctor: &DoctorId, names: &[String]) -> CertificateParams {
     params
 }
 
-/// Good from some days before on, as other clocks see it; gives that time, too.
+/// Sets and returns a certificate's validity period, backdated two days to allow for clock skew.
 fn last(params: &mut CertificateParams, now: u64, length: u64) -> (u64, u64) {
     let date = |time: u64| {
         let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
@@ -137,7 +138,7 @@ fn new_authority(doctor: &DoctorId, names: Vec<String>, now: u64) -> anyhow::Res
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut params = authority_params(doctor, &names);
     let (since, until) = last(&mut params, now, OF_AUTHORITY);
-    let made = params.self_signed(&key).context("cannot make the authority")?;
+    let made = params.self_signed(&key).context("cannot create the CA certificate")?;
     let (der, key) = (made.der().to_vec(), Zeroizing::new(key.serialize_der()));
     Ok(Certificate { der, key, names, since, until })
 }
@@ -148,7 +149,7 @@ fn new_page(
     names: &[String],
     now: u64,
 ) -> anyhow::Result<Certificate> {
-    let key = KeyPair::try_from(authority.key.as_slice()).context("the authority's key is damaged")?;
+    let key = KeyPair::try_from(authority.key.as_slice()).context("the CA's private key is damaged")?;
     let issuer = rcgen::Issuer::new(authority_params(doctor, &authority.names), key);
     let mut params = named("Vitalward");
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -166,7 +167,7 @@ fn new_page(
     Ok(Certificate { der, key, names: names.to_vec(), since, until })
 }
 
-/// What speaks TLS with browsers.
+/// Builds the TLS acceptor for browser connections.
 pub(crate) fn acceptor(Certificates { authority, page }: &Certificates) -> anyhow::Result<TlsAcceptor> {
     let chain = [page, authority].map(|one| CertificateDer::from(one.der.clone())).to_vec();
     let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
@@ -182,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_browser_was_told_to_trust_stays_until_it_says_something_wrong() {
+    fn certificates_are_reused_until_expiry_or_name_change() {
         let (doctor, names) = ("D001".parse().unwrap(), |names: &[&str]| {
             names.iter().map(ToString::to_string).collect::<Vec<_>>()
         });
@@ -193,14 +194,14 @@ mod tests {
         let same = |a: &Certificates, b: &Certificates| {
             (a.authority.der == b.authority.der, a.page.der == b.page.der)
         };
-        // The machine was switched on with a clock that nobody had set.
+        // The machine starts with an unset clock.
         let first = super::renewed(None, &doctor, &home, UnixMillis(5)).unwrap();
         assert_eq!(same(&first, &renewed(Some(&first), &home, 300)), (true, true));
-        assert_eq!(same(&first, &renewed(Some(&first), &home, 370)), (true, false), "it would end soon");
+        assert_eq!(same(&first, &renewed(Some(&first), &home, 370)), (true, false), "the server certificate is about to expire");
         let moved = renewed(Some(&first), &names(&["192.168.1.7", "localhost"]), 1);
         assert_eq!(same(&first, &moved), (true, false));
         let named = renewed(Some(&moved), &names(&["clinic.example", "localhost"]), 2);
-        assert_eq!(same(&moved, &named), (false, false), "the authority did not vouch for that name");
+        assert_eq!(same(&moved, &named), (false, false), "the name is outside the CA's constraints");
         assert_eq!(same(&named, &renewed(Some(&named), &home, 3)), (true, false));
         acceptor(&named).unwrap();
     }

@@ -12,12 +12,12 @@ use tokio::task::spawn_blocking;
 
 use crate::request::{Refusal, Visitor};
 
-/// Points that are drawn at most: more than a screen shows.
+/// Maximum number of points in a chart.
 const POINTS: u64 = 600;
-/// Alarms that are looked through for those of the time.
+/// Number of past alarms searched for those within the chart's period.
 const ALARMS: u32 = 1_000;
 
-/// What somebody wants to see.
+/// Query parameters for a chart: the patient, period, size and appearance.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Wanted {
@@ -26,7 +26,7 @@ pub(crate) struct Wanted {
     until: u64,
     width: u32,
     height: u32,
-    /// For a light page.
+    /// Whether to use the light colour scheme.
     #[serde(default)]
     light: bool,
     #[serde(default)]
@@ -37,7 +37,7 @@ pub(crate) async fn chart(mut visitor: Visitor, Query(wanted): Query<Wanted>) ->
     let Wanted { patient, since, until, width, height, light, german } = wanted;
 
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
-        return Err(usage("a chart has a time, and a size of 200 x 80 to 4000 x 4000").into());
+        return Err(usage("a chart needs `since` before `until`, and a size of 200 x 80 to 4000 x 4000").into());
     }
     let language = Language::german_if(german);
     let step_ms = ((until - since) / POINTS).max(1_000);

@@ -1,5 +1,5 @@
-//! FHIR R4 under `/fhir`, to be read: addresses, Bundles, ETags, and an OperationOutcome for whatever goes wrong. A read is a search
-//! for one id, and a search is a request of `api`.
+//! The read-only FHIR R4 endpoint at `/fhir`: routing, Bundles, `ETag` headers and `OperationOutcome` errors. A read is
+//! a search by id, and each search is an `api` request.
 
 use std::{fmt::Write, sync::Arc};
 
@@ -28,12 +28,12 @@ use crate::{
 };
 
 const JSON: &str = "application/fhir+json; charset=utf-8";
-/// Bytes of the form of a search.
+/// Maximum size of a POST search body, in bytes.
 const LONGEST: usize = 16 << 10;
 
 type Parameters = Vec<(String, String)>;
 
-/// Why there is no answer: a status, a sentence, and the gateway's code if it has one.
+/// A FHIR error: the HTTP status, a message and, optionally, the gateway's error code.
 pub(crate) struct Failure(pub(crate) StatusCode, pub(crate) String, pub(crate) Option<String>);
 
 fn failure(status: StatusCode, said: impl Into<String>) -> Failure {
@@ -45,7 +45,7 @@ impl From<Refusal> for Failure {
         let (status, code) = refusal.coded();
         let mut said = refusal.0.to_string();
         if status == StatusCode::UNAUTHORIZED {
-            said += "; send Authorization: Bearer with a token of: gateway token create --role nurse --expires 30d";
+            said += "; send Authorization: Bearer with a token from: gateway token create --role nurse --expires 30d";
         }
         Self(if code == "erased" { StatusCode::GONE } else { status }, said, Some(code.into()))
     }
@@ -90,23 +90,23 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     let path: Vec<&str> = path.split('/').skip(2).filter(|name| !name.is_empty()).collect();
     let is_form = parts.method == Method::POST && matches!(path[..], [_, "_search"]);
     if !is_form && !matches!(parts.method, Method::GET | Method::HEAD) {
-        return Err(failure(StatusCode::METHOD_NOT_ALLOWED, "this gateway's FHIR is only read: use GET"));
+        return Err(failure(StatusCode::METHOD_NOT_ALLOWED, "this FHIR endpoint is read-only: use GET"));
     }
-    // `guard` has seen to it that this machine is called so.
+    // The host header is safe to use here, because `guard` has validated it.
     let base = format!("https://{}/fhir", host_of(&parts.uri, &parts.headers));
     let mut parameters = form(parts.uri.query().unwrap_or_default())?;
     let format = parameters.iter().find(|(name, _)| name == "_format").map(|(_, format)| format.as_str());
     let accepted: Vec<&str> =
         format.map_or_else(|| words(&parts.headers, ACCEPT.as_str()).collect(), |one| vec![one]);
     if !accepted.is_empty() && !accepted.iter().any(|one| one.contains("json") || one.contains('*')) {
-        return Err(failure(StatusCode::NOT_ACCEPTABLE, "there is only JSON: accept application/fhir+json"));
+        return Err(failure(StatusCode::NOT_ACCEPTABLE, "only JSON is supported: accept application/fhir+json"));
     }
     if path == ["metadata"] {
         return Ok(capabilities(&base));
     }
     let visitor: Visitor = parts.extract_with_state(api).await?;
     let absent =
-        || failure(StatusCode::NOT_FOUND, "there is no such resource; /fhir/metadata says what there is");
+        || failure(StatusCode::NOT_FOUND, "there is no such resource; /fhir/metadata lists the supported types");
     let kind = path.first().and_then(|name| Kind::named(name)).ok_or_else(absent)?;
     match path[..] {
         [_] | [_, "_search"] => {}
@@ -125,10 +125,10 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     let query = Query::read(kind, &parameters).map_err(usage)?;
     if !query.ignored.is_empty() && words(&parts.headers, "prefer").any(|wish| wish == "handling=strict") {
         let unknown = query.ignored.join(", ");
-        return Err(usage(format!("not supported: {unknown}; /fhir/metadata says what is")));
+        return Err(usage(format!("not supported: {unknown}; /fhir/metadata lists the supported parameters")));
     }
     let found = match search(visitor, kind, &query).await {
-        // Of a patient who never was here, nothing is found.
+        // A search for an unknown patient returns an empty Bundle.
         Err(Failure(StatusCode::NOT_FOUND, ..)) => FhirPage::default(),
         found => found?,
     };
@@ -141,7 +141,7 @@ async fn search(mut visitor: Visitor, kind: Kind, query: &Query) -> Result<FhirP
     serde_json::from_value(found).map_err(usage)
 }
 
-/// Its link to itself has the parameters that counted: by that FHIR tells which were ignored.
+/// Builds a search Bundle. Its `self` link lists the applied parameters, from which FHIR clients detect ignored ones.
 fn bundle(url: &str, query: &Query, FhirPage { resources, next }: FhirPage) -> Value {
     let link = |relation, page: Option<&String>| {
         let kept = query.used.iter().filter(|(name, _)| name != "_page");
@@ -175,10 +175,10 @@ fn escaped(text: &str) -> String {
 
 fn form(text: &str) -> Result<Parameters, Failure> {
     let read = format!("/?{text}").parse().ok().and_then(|uri| Form::try_from_uri(&uri).ok());
-    read.map(|Form(all)| all).ok_or_else(|| usage("write the search as name=value&name=value, escaped"))
+    read.map(|Form(all)| all).ok_or_else(|| usage("write the search as URL-encoded name=value&name=value"))
 }
 
-/// What headers of a name list.
+/// The comma- or semicolon-separated values of all headers with this name.
 fn words<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let lines = headers.get_all(name).into_iter().map(HeaderValue::to_str).filter_map(Result::ok);
     lines.flat_map(|line| line.split([',', ';'])).map(str::trim)

@@ -1,5 +1,5 @@
-//! Who may speak to the port: pages of this gateway alone. A page from elsewhere that a browser on this network has open, also one whose
-//! name was made to mean this machine, is refused before anything is looked at.
+//! Middleware that validates `Host` and `Origin` before routing, to block DNS rebinding and cross-site requests, and
+//! adds security headers.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use tokio::{sync::Mutex, time::timeout};
 
 use crate::Ends;
 
-/// What browsers are told of every answer: only files of this gateway, and nobody's page around it.
+/// Security headers for every response. They allow only same-origin resources and forbid framing.
 const HEADERS: [(HeaderName, &str); 6] = [
     (
         header::CONTENT_SECURITY_POLICY,
@@ -33,7 +33,7 @@ const HEADERS: [(HeaderName, &str); 6] = [
     (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
 ];
 
-/// For how long, and for how many bytes, a stranger's body may still come before the refusal goes out.
+/// Time and size limits for draining an unauthenticated request's body before the 401 is sent.
 const LINGER: Duration = Duration::from_secs(1);
 const DISCARDED: usize = 16 << 10;
 
@@ -50,15 +50,15 @@ pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
     };
     let headers = response.headers_mut();
     for (name, value) in HEADERS {
-        // Beside a stricter one, both hold.
+        // Append rather than replace, so that a handler's stricter policy also applies.
         headers.append(name, HeaderValue::from_static(value));
     }
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     response
 }
 
-/// Throws the body of a request away that was refused unread. HTTP/2 resets a stream that is answered before its end, and curl 7.88 then
-/// shows that instead of the 401.
+/// Runs a request, and drains its body before returning a 401. HTTP/2 resets a stream that is answered early, and curl
+/// 7.88 then reports the reset instead of the 401.
 async fn hear_out(request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     let body = Arc::new(Mutex::new(body.into_data_stream().fuse()));
@@ -78,23 +78,23 @@ async fn hear_out(request: Request, next: Next) -> Response {
 
 fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
     let Some(ends) = request.extensions().get::<Ends>() else {
-        return Some((StatusCode::FORBIDDEN, "nobody knows where this comes from\n".into()));
+        return Some((StatusCode::FORBIDDEN, "cannot determine the request's source address\n".into()));
     };
     let headers = request.headers();
     let host = host_of(request.uri(), headers);
     if !is_ours(host, ends, &api.reached_names()) {
-        let said = format!("this gateway is not called {host:?}; its address stands in: gateway status\n");
+        let said = format!("{host:?} is not a host name of this gateway; to see its address: gateway status\n");
         return Some((StatusCode::MISDIRECTED_REQUEST, said));
     }
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD) || headers.contains_key(UPGRADE);
     let own = format!("https://{host}");
     if changes && text(headers, &ORIGIN).is_some_and(|origin| !origin.eq_ignore_ascii_case(&own)) {
-        return Some((StatusCode::FORBIDDEN, "only this gateway's own pages may ask this\n".into()));
+        return Some((StatusCode::FORBIDDEN, "cross-origin requests are not allowed\n".into()));
     }
     None
 }
 
-/// The host that a request names. HTTP/2 has it in the request's address.
+/// The request's host, from the URI authority (HTTP/2) or the `Host` header.
 pub(crate) fn host_of<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> &'a str {
     uri.authority().map(|host| host.as_str()).or_else(|| text(headers, &HOST)).unwrap_or_default()
 }
@@ -103,7 +103,7 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-/// Whether this machine is called so, as seen from this connection.
+/// Whether `host` is one of the gateway's names or the connection's local address.
 fn is_ours(host: &str, ends: &Ends, names: &[String]) -> bool {
     let bare = parse_address(host).ok();
     let bare = bare.as_deref().and_then(|whole| whole.rsplit_once(':')).map_or(host, |(name, _)| name);
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_was_made_to_mean_this_machine_is_not_its_name() {
+    fn host_check_rejects_dns_rebinding() {
         let names = ["clinic.example".to_owned()];
         let is_ours = |host, local: &str| {
             let ends = Ends {

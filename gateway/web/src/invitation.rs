@@ -15,14 +15,14 @@ use serde_json::{Value, json};
 
 use crate::request::{Refusal, Visitor};
 
-/// Whose. The code is in no address: a browser would remember it.
+/// Query parameters for an invitation. The pairing code stays out of the URL, and so out of the browser's history.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Wanted {
     patient: String,
 }
 
-/// The sheet for the newest code of a patient's computer.
+/// Renders the printable invitation for a patient's newest app pairing code.
 pub(crate) async fn invitation(
     mut visitor: Visitor,
     Query(Wanted { patient }): Query<Wanted>,
@@ -33,8 +33,8 @@ pub(crate) async fn invitation(
         serde_json::from_value(json!([offers, status])).map_err(usage)?;
     let offer = offers.iter().rfind(|offer| offer.kind == "patient");
     let offer =
-        offer.ok_or_else(|| usage("no code is open for this patient's computer; invite them again"))?;
-    // A technician pairs also those whose names are not for them.
+        offer.ok_or_else(|| usage("this patient has no active pairing code for the app; invite them again"))?;
+    // Fall back to the id: a technician may pair patients whose names they cannot see.
     let person = visitor.execute(Request::Person { patient }).await.unwrap_or_default();
     let name = person.get("name").and_then(Value::as_str).unwrap_or(&offer.patient);
     Ok(Html(sheet(name, &status, offer, &line(&status, offer)?, Style::Linked)))

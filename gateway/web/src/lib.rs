@@ -1,20 +1,20 @@
-//! The ward in a browser: pages, values and signals as they come, over HTTPS. What may be asked, and by whom, is `api`'s.
+//! The HTTPS server for the web interface. `api` defines and authorises all operations.
 //!
-//! | for | file |
+//! | purpose | module |
 //! |---|---|
-//! | the port, and who may speak to it | here, `guard` |
-//! | the certificate, and who vouches for it | `certificate` |
-//! | who sits there, and what they ask for | `request` |
-//! | what can be asked, for other programs | `openapi` |
-//! | how everything stands, as it changes | `live` |
-//! | the QR code that a phone sees | `camera` |
-//! | the anomaly score of a program's own values | `predict` |
-//! | FHIR, for other systems | `fhir` |
-//! | the file of a message | `attachment` |
-//! | signals | `signals` |
-//! | charts, and tables for spreadsheets | `chart`, `table` |
-//! | the sheet that a patient takes home | `invitation` |
-//! | the page and its files | `page`, `files/` |
+//! | listener, host and origin checks | this file, `guard` |
+//! | TLS certificate and CA | `certificate` |
+//! | sessions and API requests | `request` |
+//! | API description | `openapi` |
+//! | live ward updates | `live` |
+//! | QR code scanning | `camera` |
+//! | anomaly scoring for external programs | `predict` |
+//! | FHIR | `fhir` |
+//! | message attachments | `attachment` |
+//! | waveforms | `signals` |
+//! | charts and CSV export | `chart`, `table` |
+//! | printable patient invitations | `invitation` |
+//! | HTML and static files | `page`, `files/` |
 
 mod attachment;
 mod camera;
@@ -67,51 +67,51 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt;
 
-/// How long a browser may take to say what it wants.
+/// Timeout for the TLS handshake and for reading a request.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// After so long a connection ends over which nobody has shown who they are. Browsers make another one when they need it.
+/// A connection that has not authenticated is closed after this long. Browsers reconnect when needed.
 const STRANGE: Duration = Duration::from_secs(120);
-/// How often it is looked whether everything is as it should be: this machine's addresses change.
+/// Interval for rechecking the listener and certificate, since the machine's addresses can change.
 const LOOKED: Duration = Duration::from_secs(60);
-/// Largest request: an image of a wearable's firmware, as text.
+/// Maximum request body size, which fits a hex-encoded firmware image.
 const LARGEST: usize = 4 << 20;
 
-/// Both ends of a connection.
+/// A connection's addresses and authentication state.
 #[derive(Debug, Clone)]
 struct Ends {
     source: IpAddr,
     local: SocketAddr,
-    /// Whether somebody has shown over it who they are.
+    /// Whether any request on this connection has authenticated.
     is_known: Arc<AtomicBool>,
 }
 
-/// The port for browsers.
+/// The HTTPS server for the web interface.
 #[derive(Debug)]
 pub struct Pages {
     api: Arc<Api>,
     listener: TcpListener,
-    /// Where it was told to listen.
+    /// The configured listen address.
     home: SocketAddr,
     certificates: Option<Certificates>,
     connections: JoinSet<()>,
 }
 
 impl Pages {
-    /// Listens; `None` if browsers are not to be served.
+    /// Binds the listener; returns `None` if the web interface is disabled.
     ///
     /// # Errors
-    /// The store's; if this machine has no port at all.
+    /// Fails if the store cannot be read or no port can be bound.
     pub async fn open(listen: Option<WebListen>, api: Arc<Api>) -> anyhow::Result<Option<Self>> {
         let wanted = match listen {
             Some(WebListen::Off) => return Ok(None),
             Some(WebListen::At(address)) => address,
             None => SocketAddr::from((Ipv4Addr::LOCALHOST, WEB_PORT)),
         };
-        // Patients are watched over also if browsers find another address, or none.
+        // Fall back to any loopback port: an unavailable web address must not stop monitoring.
         let (listener, is_there) = match TcpListener::bind(wanted).await {
             Ok(listener) => (listener, true),
             Err(_) => {
-                (TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("no port for browsers")?, false)
+                (TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("cannot bind a port for the web interface")?, false)
             }
         };
         let home = if is_there || listen.is_none() { listener.local_addr()? } else { wanted };
@@ -127,7 +127,7 @@ impl Pages {
         Ok(Some(pages))
     }
 
-    /// Serves browsers until this is dropped.
+    /// Serves connections until the future is dropped.
     pub async fn serve(mut self) {
         let routes = routes(Arc::clone(&self.api));
         let count = browsers(descriptor_limit());
@@ -144,7 +144,7 @@ impl Pages {
                     (Ok((stream, source)), Some(tls)) => {
                         let source = network_of(source.ip());
                         sources.retain(|(_, open)| open.strong_count() > 0);
-                        // One host cannot keep all others out.
+                        // Limit each host to half of the connections, so that it cannot lock others out.
                         if sources.iter().filter(|(other, _)| *other == source).count() >= count / 2 {
                             continue;
                         }
@@ -153,7 +153,7 @@ impl Pages {
                         self.connections.spawn(serve_one(stream, is_known, tls.clone(), routes.clone(), place));
                     }
                     (Err(error), _) => {
-                        tracing::warn!(%error, "cannot accept a browser");
+                        tracing::warn!(%error, "cannot accept a web connection");
                         tokio::time::sleep(Duration::from_millis(100)).await;
                     }
                     (Ok(_), None) => {}
@@ -162,17 +162,17 @@ impl Pages {
         }
     }
 
-    /// Sees to it that browsers are served where they should be, and are shown what is good there; gives what speaks TLS if it is new.
+    /// Updates the listen address and the certificate. Returns a new TLS acceptor if the certificate changed.
     async fn look(&mut self) -> Option<TlsAcceptor> {
         self.settle().await;
         let made = self.renew().await;
-        made.inspect_err(|error| tracing::error!(%error, "browsers are shown no new certificate")).ok()?
+        made.inspect_err(|error| tracing::error!(%error, "cannot renew the web certificate")).ok()?
     }
 
     async fn renew(&mut self) -> anyhow::Result<Option<TlsAcceptor>> {
         let names = certificate::found_at(self.listener.local_addr()?, self.api.reached_names());
         let now = self.api.now().wall;
-        // Nothing is shown at the start, and after a rotation.
+        // No certificate is active at start-up or after a key rotation, so load it from the store.
         let is_shown = !self.api.served().borrow().authority.is_empty();
         if !is_shown {
             self.certificates = self.api.web_certificates().await?;
@@ -184,7 +184,7 @@ impl Pages {
         }
         let acceptor = certificate::acceptor(&renewed)?;
         if !is_same && let Err(error) = self.api.save_web_certificates(renewed.clone()).await {
-            tracing::warn!(%error, "after a restart browsers will warn again: their certificate is not kept");
+            tracing::warn!(%error, "cannot save the web certificate, so browsers will warn again after a restart");
         }
         let authority = renewed.authority.der.clone();
         self.api.served().send_if_modified(|served| {
@@ -196,7 +196,8 @@ impl Pages {
         Ok(Some(acceptor))
     }
 
-    /// Listens for the network or for this machine alone, as somebody wants it; where that cannot be, it goes on as before.
+    /// Rebinds the listener to the network or to loopback, as configured. Returns to the previous address if that
+    /// fails.
     async fn settle(&mut self) {
         let Ok(now) = self.listener.local_addr() else { return };
         let wanted = match (self.api.served().borrow().wants_network, self.home.ip().is_loopback()) {
@@ -206,7 +207,7 @@ impl Pages {
         };
         let mut trouble = None;
         if now != wanted {
-            // Two cannot have the port at once.
+            // Release the port before binding it again, using a temporary listener as a placeholder.
             let Ok(meanwhile) = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await else { return };
             drop(std::mem::replace(&mut self.listener, meanwhile));
             for address in [wanted, now] {
@@ -217,7 +218,7 @@ impl Pages {
                     }
                     Err(error) => {
                         let said = format!(
-                            "browsers cannot be served on {address}: {error}; it is tried again, or choose another address with --web"
+                            "the web interface cannot listen on {address}: {error}; wait for the retry, or choose another address with --web"
                         );
                         trouble.get_or_insert(said);
                     }
@@ -234,7 +235,7 @@ impl Pages {
             tracing::error!("{trouble}");
         }
         if listen.is_some_and(|listen| listen.ip().is_loopback()) && !now.ip().is_loopback() {
-            // Who was let in from the network is out. Pages of this machine come back by themselves.
+            // Network access was turned off, so close all connections. Local browsers reconnect automatically.
             self.connections.abort_all();
         }
     }
@@ -257,7 +258,7 @@ async fn serve_one(
 ) {
     let (Ok(local), Ok(source)) = (stream.local_addr(), stream.peer_addr()) else { return };
     stream.set_nodelay(true).ok();
-    // Who only looks whether somebody is there, and who does not trust the certificate yet, hang up here.
+    // Handshake failures are normal for port probes and for browsers that do not trust the certificate yet.
     let Ok(Ok(stream)) = timeout(PATIENCE, tls.accept(stream)).await else { return };
     let ends = Ends { source: source.ip(), local, is_known: Arc::clone(&is_known) };
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {

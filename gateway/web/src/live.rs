@@ -1,4 +1,5 @@
-//! How everything stands, told to a page as it changes, and in any case once a second: a page that hears nothing for longer says so.
+//! Streams ward updates to the browser as server-sent events, at least once a second so that the page can detect an
+//! outage.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -18,10 +19,10 @@ use tokio::{
 
 use crate::request::{Refusal, Visitor, said, signed_out};
 
-/// How often it is looked whether somebody still may see.
+/// Interval for rechecking that the stream's session is still valid.
 const LOOKED: Duration = Duration::from_secs(30);
 
-/// Things that happened before a page was opened and that it is told.
+/// Number of past events sent when a stream opens.
 const LATELY: u32 = 200;
 
 struct Told {
@@ -39,7 +40,7 @@ pub(crate) async fn live(
     let by = visitor.by().ok_or_else(signed_out)?;
     api.is_watched_by(&by);
     let (events, values) = (api.watch_picture(), api.watch_values());
-    // Whoever comes now sees what the others have seen.
+    // Start with recent events, so that a new page shows the same event log as the others.
     let past = api.lately(LATELY, &by).await.unwrap_or_default();
     let past = json!({ "event": "past", "entries": said(past) }).to_string();
     let looks = interval_at(Instant::now() + LOOKED, LOOKED);
@@ -49,7 +50,7 @@ pub(crate) async fn live(
 }
 
 impl Told {
-    /// The next event; `None`: whoever sat there is signed out, or the gateway ends.
+    /// Returns the next event, or `None` when the user is signed out or the gateway stops.
     async fn next(&mut self) -> Option<String> {
         loop {
             let text = tokio::select! {
@@ -59,7 +60,7 @@ impl Told {
                     Err(RecvError::Closed) => return None,
                 },
                 values = self.values.recv() => match values {
-                    // One that was not read in time is over.
+                    // Skip an update that was superseded before it was read.
                     Ok(values) => values.get().map(|values| self.viewer.values(&self.visitor.api, values)).map(|values| json!({ "event": "values", "uptime_ms": values.uptime_ms, "patients": values.patients }).to_string()),
                     Err(RecvError::Lagged(_)) => None,
                     Err(RecvError::Closed) => return None,
@@ -76,7 +77,7 @@ impl Told {
     }
 }
 
-/// An event as its line, with a sentence where something happened. One that is over is none.
+/// Serialises an event as JSON, adding display text to journal events. Returns `None` for a superseded snapshot.
 fn text(event: &WardEvent) -> Option<String> {
     let WardEvent::Happened(happening) = event else { return serde_json::to_string(event).ok() };
     let mut told = serde_json::to_value(event).ok()?;
@@ -84,7 +85,8 @@ fn text(event: &WardEvent) -> Option<String> {
     Some(told.to_string())
 }
 
-/// Adds to what happened how people say it, and how loudly; `care`: as nurses do, if it concerns them.
+/// Adds display fields to a journal event's JSON: `said` (its text), `tone` and, if relevant to nurses, `care` (their
+/// wording).
 pub(crate) fn say(happening: &JournalEvent, told: &mut Value) {
     let (tone, said) = happening.sentence(ToString::to_string);
     let tone = match tone {

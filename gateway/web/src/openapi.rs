@@ -122,7 +122,7 @@ fn post(
     ])
 }
 
-/// An operation's route. The verb is in the path, so the body omits it.
+/// Builds an operation's route. The operation name is in the path, so the body omits the `verb` field.
 fn path(Description { verb, mut request, response, exposure, .. }: Description) -> Option<(String, Value)> {
     let schema = request.as_object_mut()?;
     let properties = schema.get_mut("properties")?.as_object_mut()?;
@@ -149,7 +149,7 @@ fn sign_in() -> Value {
     json!({ "post": post })
 }
 
-/// The one operation whose responses have their own format.
+/// Describes the device pairing route, the only operation with its own response format.
 fn pair() -> Value {
     let text = json!({ "type": "string" });
     let configuration = texts(&[
@@ -174,7 +174,7 @@ fn pair() -> Value {
 mod tests {
     use super::*;
 
-    /// One line for each field's type, each allowed value and each list of required fields.
+    /// Flattens a schema into one line per field type, allowed value and list of required fields.
     fn describe(path: &str, value: &Value, facts: &mut Vec<String>) {
         let Some(object) = value.as_object() else { return };
         if object.contains_key("properties") {

@@ -1,4 +1,5 @@
-//! The page and its files. It is the same for everybody and shows nothing until somebody has signed in.
+//! Serves the HTML shell and static files, which are the same for all users and contain no patient data, and the
+//! handover report.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +17,7 @@ use serde::Deserialize;
 
 use crate::request::{Refusal, Visitor};
 
-/// What the page is made of.
+/// The web interface's embedded static files.
 #[derive(Embed)]
 #[folder = "files"]
 pub(crate) struct Files;
@@ -58,7 +59,7 @@ pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Respon
         "svg" => "image/svg+xml",
         _ => "application/octet-stream",
     };
-    // Whoever has it asks only whether it is still so: a new gateway may come with another one.
+    // Make browsers revalidate cached files, which may change with a gateway upgrade.
     let known = [(header::CACHE_CONTROL, "no-cache".to_owned()), (header::ETAG, tag.clone())];
     if headers.get(header::IF_NONE_MATCH).is_some_and(|held| held.as_bytes() == tag.as_bytes()) {
         return (StatusCode::NOT_MODIFIED, known).into_response();
@@ -66,13 +67,13 @@ pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Respon
     (known, [(header::CONTENT_TYPE, kind)], file.data).into_response()
 }
 
-/// The certificate that other devices are to trust, for them to keep.
+/// Serves the CA certificate for installation on other devices.
 pub(crate) async fn authority(State(api): State<Arc<Api>>) -> Response {
     let certificate = api.served().borrow().authority.clone();
     ([(header::CONTENT_TYPE, "application/x-x509-ca-cert")], certificate).into_response()
 }
 
-/// Since how many hours, and in which language.
+/// Query parameters for the handover report: its period in hours, and its language.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Wanted {
@@ -81,7 +82,7 @@ pub(crate) struct Wanted {
     german: bool,
 }
 
-/// What the next shift has to know, to be printed.
+/// Serves the printable shift handover report.
 pub(crate) async fn handover(
     visitor: Visitor,
     Query(Wanted { hours, german }): Query<Wanted>,

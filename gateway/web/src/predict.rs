@@ -1,4 +1,4 @@
-//! The anomaly score of values that another program has. Nothing of the ward is read for it, and nothing is kept.
+//! Computes the anomaly score for values that an external program submits. It reads no ward data and stores nothing.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -23,11 +23,11 @@ use crate::{
     request::{bearer, read_body},
 };
 
-/// Bytes of a reading, with room for fields that are not read.
+/// Maximum request size in bytes, with allowance for ignored fields.
 const LONGEST: usize = 16 << 10;
-const NO_READING: &str = "send one JSON object of at most 16 KiB; /openapi.json names its values";
+const NO_READING: &str = "send one JSON object of at most 16 KiB; /openapi.json lists its fields";
 
-/// Somebody whose token is good. It is made of the headers: a stranger's body is not read.
+/// A caller with a valid scorer token. It is extracted from the headers, so an unauthenticated body is never read.
 pub(crate) struct Scorer;
 
 impl FromRequestParts<Arc<Api>> for Scorer {
@@ -36,7 +36,7 @@ impl FromRequestParts<Arc<Api>> for Scorer {
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
         if let Err(why) = api.admit_scorer(bearer(parts)) {
             let said =
-                format!("{why}; a token is made with: gateway token create --role scorer --expires 30d");
+                format!("{why}; create a token with: gateway token create --role scorer --expires 30d");
             let refusal = refusal(StatusCode::UNAUTHORIZED, "invalid_token", &said);
             return Err(([(WWW_AUTHENTICATE, "Bearer")], refusal).into_response());
         }
@@ -74,7 +74,7 @@ pub(crate) async fn predict(_: Scorer, body: Body) -> Response {
     .into_response()
 }
 
-/// What the model was trained on.
+/// Serves the anomaly model's simulated training data as CSV.
 pub(crate) async fn training(_: Scorer) -> Response {
     let head = INPUTS.map(|(name, _)| name).join(",") + ",origin\n";
     let rows = score::simulated(score::SEED).into_iter();
@@ -82,7 +82,7 @@ pub(crate) async fn training(_: Scorer) -> Response {
     ([(CONTENT_TYPE, "text/csv")], head + &rows.collect::<String>()).into_response()
 }
 
-/// For the OpenAPI document.
+/// The OpenAPI description of `/predict`.
 pub(crate) fn described() -> Value {
     let number = json!({ "type": ["number", "null"] });
     let content = |properties: Value| json!({ "application/json": { "schema": { "type": "object", "properties": properties } } });
@@ -98,14 +98,14 @@ pub(crate) fn described() -> Value {
     }));
     json!({ "post": {
         "operationId": "predict",
-        "summary": "How unusual a reading is.",
+        "summary": "Computes the anomaly score of a set of readings.",
         "description": NOTICE,
         "security": [{ "scorer": [] }],
         "requestBody": { "required": true, "content": inputs },
         "responses": {
             "200": { "description": "the scores; null if an input is missing", "content": answer },
             "400": { "description": NO_READING },
-            "401": { "description": "there is no good token of a scorer" },
+            "401": { "description": "the scorer token is missing or invalid" },
         },
     } })
 }

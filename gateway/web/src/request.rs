@@ -1,4 +1,4 @@
-//! Who sits before a browser, and what they ask for.
+//! Browser sessions and API request handling.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -27,18 +27,18 @@ use tokio::time::timeout;
 
 use crate::{Ends, PATIENCE, live};
 
-/// Longest way of showing who somebody is.
+/// Maximum size of a sign-in body or bearer token, in bytes.
 const LONGEST_ENTRY: usize = 4_096;
-/// For how long they keep it; what it is worth is decided here.
+/// How long browsers keep the session cookie. The gateway decides separately whether the session is valid.
 const KEPT_SECONDS: u32 = 400 * 24 * 3_600;
 
-/// Longest that an answer is waited for: a page asks again.
+/// Upper limit on a request's `wait_ms`; the page can repeat the request.
 const LONGEST_WAIT_MS: u64 = 60_000;
 
-/// Where a station's own program pairs a device.
+/// The route through which external provisioning software pairs a device.
 pub(crate) const PAIR: &str = "/api/provisioning/pair";
 
-/// Somebody who has shown who they are.
+/// An authenticated HTTPS caller.
 #[derive(Debug, Clone)]
 pub(crate) struct Visitor {
     pub(crate) api: Arc<Api>,
@@ -48,7 +48,7 @@ pub(crate) struct Visitor {
 }
 
 impl Visitor {
-    /// Who they are, if they still are.
+    /// The caller's identity; `None` if the session is no longer valid.
     pub(crate) fn by(&self) -> Option<Actor> {
         self.api.visitor(&self.session, self.ends.source)
     }
@@ -100,7 +100,7 @@ pub(crate) async fn read_body(body: Body, limit: usize) -> Option<Bytes> {
     timeout(PATIENCE, to_bytes(body, limit)).await.ok()?.ok()
 }
 
-/// Why something was not done.
+/// An API error that converts to an HTTP response.
 #[derive(Debug)]
 pub(crate) struct Refusal(pub(crate) Stop);
 
@@ -128,7 +128,8 @@ impl Refusal {
     }
 }
 
-/// Browsers give it back to this machine alone, over HTTPS, and to no script. They do not tell ports apart: each gateway has its own.
+/// The session cookie's name. `__Host-` restricts it to this host and HTTPS. It includes the gateway's id because
+/// cookies are shared across ports.
 pub(crate) fn cookie_name(api: &Api) -> String {
     format!("__Host-vitalward-{}", api.gateway())
 }
@@ -138,7 +139,7 @@ fn cookie(api: &Api, value: &str, seconds: u32) -> [(HeaderName, String); 1] {
     [(SET_COOKIE, format!("{name}={value}; Path=/; Max-Age={seconds}; Secure; HttpOnly; SameSite=Strict"))]
 }
 
-/// Does something to its end, also if the browser goes away meanwhile: what is stored must also be told.
+/// Runs `work` to completion even if the browser disconnects, so that a committed change is always published.
 async fn to_its_end<T: Send + 'static>(
     work: impl Future<Output = Result<T, Stop>> + Send + 'static,
 ) -> Result<T, Stop> {
@@ -150,7 +151,7 @@ pub(crate) async fn enter(
     axum::Extension(ends): axum::Extension<Ends>,
     body: Body,
 ) -> Result<Response, Refusal> {
-    // Nobody knows yet who that is: they get little room, and little time.
+    // The caller is not authenticated yet, so limit the body's size and read time.
     let body = timeout(PATIENCE, to_bytes(body, LONGEST_ENTRY)).await.map_err(usage)?;
     let entry: Entry = serde_json::from_slice(&body.map_err(usage)?).map_err(usage)?;
     let (own, source) = (Arc::clone(&api), ends.source);
@@ -163,7 +164,7 @@ pub(crate) async fn leave(Visitor { api, session, .. }: Visitor) -> Response {
     (cookie(&api, "", 0), StatusCode::NO_CONTENT).into_response()
 }
 
-/// Who is signed in. A page that is open asks now and then, and so stays so.
+/// Returns the signed-in user and renews the cookie. Open pages call this regularly to stay signed in.
 pub(crate) async fn me(visitor: Visitor) -> Response {
     let by = visitor.by();
     let may: Vec<_> = by.iter().flat_map(|by| by.role().rights()).collect();
@@ -171,7 +172,7 @@ pub(crate) async fn me(visitor: Visitor) -> Response {
     visitor.respond(json!({ "name": name, "role": by.map(|by| by.role()), "may": may }))
 }
 
-/// A request of `api`: its verb is in the address, its fields are the body.
+/// Handles an API request: the path names the operation, and the JSON body has its fields.
 pub(crate) async fn ask(
     visitor: Visitor,
     Path(verb): Path<String>,
@@ -181,14 +182,14 @@ pub(crate) async fn ask(
     Ok(visitor.respond(done))
 }
 
-/// [`Request::ProvisionPair`] at [`PAIR`], where each answer says whether it is a `success`.
+/// Handles [`Request::ProvisionPair`] at [`PAIR`], whose responses all have a `success` field.
 pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract::Request) -> Response {
     let paired = async {
-        // A stranger's body is not read.
+        // Authenticate before reading the body.
         let visitor: Visitor = request.extract_parts_with_state(&api).await?;
         let fields = request.extract::<Json<Map<String, Value>>, _>().await;
         let Json(mut fields) = fields.map_err(|error| usage(error.body_text()))?;
-        // All that a QR code says may be sent as it is: its token holds these, too.
+        // Accept a QR code's whole payload, ignoring the fields that its token already contains.
         for repeated in ["deviceSerial", "ipAddress", "expiresAt", "firmwareVersion"] {
             fields.remove(repeated);
         }
@@ -206,13 +207,13 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
     }
 }
 
-/// The answer, and the visitor with the updated session.
+/// Executes an operation, and returns its response and the caller with the updated session.
 async fn carry_out(
     mut visitor: Visitor,
     verb: &str,
     mut fields: Map<String, Value>,
 ) -> Result<(Value, Visitor), Refusal> {
-    // Somebody else may do something once on a screen where another one is signed in.
+    // A `login` field runs this one request as a different user from the one who is signed in.
     let login = fields.remove("login").map(serde_json::from_value::<Entry>).transpose().map_err(usage)?;
     fields.insert("verb".into(), verb.into());
     if let Some(wait) =
@@ -235,7 +236,7 @@ async fn carry_out(
     Ok((if is_journal { said(done) } else { done }, visitor))
 }
 
-/// Rows of the journal, each with its sentence.
+/// Adds display text to each journal entry.
 pub(crate) fn said(mut entries: Value) -> Value {
     for entry in entries.as_array_mut().into_iter().flatten() {
         let Ok(EntryView { happening, .. }) = serde_json::from_value(entry.clone()) else { continue };

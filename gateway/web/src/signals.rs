@@ -1,7 +1,15 @@
-//! Signals of wearables, as they come, to a page that draws them. It says which devices it shows, as a JSON list of ids; each message back
-//! is a piece of one signal in little-endian numbers: the device's place in that list and which signal (a byte each), which list of this
-//! connection that was (u16, from 1 on), samples a second (f32), the number of the first sample (f64), when it was taken in seconds since 1970 (f64; 0: not known), the
-//! samples (f32).
+//! Streams live waveforms over a WebSocket. The page sends a JSON list of device ids. Each reply is a chunk of one
+//! signal, little-endian:
+//!
+//! | type | field |
+//! |---|---|
+//! | u8 | the device's index in the list |
+//! | u8 | the signal's index |
+//! | u16 | the list's number on this connection, from 1 |
+//! | f32 | samples per second |
+//! | f64 | the first sample's number |
+//! | f64 | the first sample's time in Unix seconds; 0 if unknown |
+//! | f32, repeated | the samples |
 
 use std::time::Duration;
 
@@ -26,14 +34,14 @@ use tokio::{
 
 use crate::request::Visitor;
 
-/// For how long devices are asked to send, and how soon they are asked again: who closes the page need not say so.
+/// Duration and renewal interval of waveform requests. They expire, so streaming stops by itself after a page closes.
 const ASKED_SECONDS: u16 = 60;
 const AGAIN: Duration = Duration::from_secs(45);
-/// Devices that are shown at once.
+/// Maximum number of devices streamed per connection.
 const MOST: usize = 64;
-/// Longest list of them.
+/// Maximum size of the device list message, in bytes.
 const LONGEST: usize = 4_096;
-/// What is shown: the ECG, the light that the blood swallows, and in their place an old device's pulse signal.
+/// The streamed signals: ECG and infrared PPG for wearables, and the pulse signal for legacy devices.
 const SHOWN: [Signal; 3] = [Signal::ECG, Signal::PPG_INFRARED, Signal::PULSE];
 
 pub(crate) async fn signals(visitor: Visitor, socket: WebSocketUpgrade) -> Response {
@@ -68,7 +76,7 @@ async fn show(mut socket: WebSocket, visitor: &Visitor) {
                         continue;
                     }
                     let (name, signal) = (device.clone(), signal.to_string());
-                    // Who is not connected now is asked again.
+                    // Ignore errors: the request to an offline device is repeated at the next renewal.
                     api.carry_out(Request::Waveform { name, signal, seconds: ASKED_SECONDS }, &by).await.ok();
                 }
             }
@@ -89,15 +97,15 @@ async fn show(mut socket: WebSocket, visitor: &Visitor) {
     }
 }
 
-/// What stands for a piece of a signal, if it is shown.
-#[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "it is drawn")]
+/// Encodes a waveform event as a binary message; `None` if the page has not subscribed to it.
+#[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the values are only used for drawing")]
 fn piece(event: &WardEvent, shown: &[String], list: u16) -> Option<Vec<u8>> {
     let WardEvent::Waveform { device, signal, first, time, rate_hz, scale, unit, samples, .. } = event else {
         return None;
     };
     let place = u8::try_from(shown.iter().position(|shown| shown == device)?).ok()?;
     let kind = u8::try_from(SHOWN.iter().position(|shown| shown.to_string() == *signal)?).ok()?;
-    // More blood swallows more light: upside down it is the pulse as people know it.
+    // Invert the PPG signal so that pulses point up: more blood absorbs more light.
     let worth = match kind {
         0 => scale * millivolts(unit),
         1 => -scale,

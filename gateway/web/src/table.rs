@@ -1,4 +1,4 @@
-//! What a patient's devices measured, as a table for spreadsheets: sent part by part, however long it is.
+//! Exports a patient's vital signs as CSV, streamed page by page.
 
 use std::io;
 
@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use crate::request::{Refusal, Visitor};
 
-/// Whose, and of which time, in milliseconds since 1970.
+/// Query parameters for the export: the patient, and the period in Unix milliseconds.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Wanted {
@@ -24,7 +24,7 @@ pub(crate) struct Wanted {
     until: u64,
 }
 
-/// Where the next part begins.
+/// The export's pagination state.
 struct Next {
     visitor: Visitor,
     wanted: Wanted,
@@ -35,11 +35,11 @@ struct Next {
 pub(crate) async fn vitals(visitor: Visitor, Query(wanted): Query<Wanted>) -> Result<Response, Refusal> {
     let name = format!("attachment; filename=\"vitals-{}.csv\"", in_a_name(&wanted.patient));
     let mut next = Next { visitor, wanted, before: None, is_first: true };
-    // What is wrong is said before a file begins.
+    // Fetch the first page now, so that an error is returned before the download starts.
     let first = next.part().await?;
     let parts = stream::unfold((Ok(first), next), async |(part, mut next)| {
         let part = part.transpose()?;
-        // A file that lacks something must not look whole: the download fails.
+        // Abort the download on a later error, so that a partial file does not look complete.
         let following = next.part().await.map_err(|Refusal(stop)| io::Error::other(stop.to_string()));
         Some((part, (following, next)))
     });
@@ -47,13 +47,13 @@ pub(crate) async fn vitals(visitor: Visitor, Query(wanted): Query<Wanted>) -> Re
     Ok((head, Body::from_stream(parts)).into_response())
 }
 
-/// What of an id may stand in the name of a file.
+/// Reduces an id to characters that are safe in a file name.
 fn in_a_name(id: &str) -> String {
     id.chars().filter(|letter| letter.is_ascii_alphanumeric() || *letter == '-').take(40).collect()
 }
 
 impl Next {
-    /// The next rows, newest first; `None`: there are no more.
+    /// The next page of CSV rows, newest first; `None` at the end.
     async fn part(&mut self) -> Result<Option<String>, Refusal> {
         let Wanted { patient, since, until } = &self.wanted;
         let request = Request::Vitals {

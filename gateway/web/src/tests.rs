@@ -1,4 +1,4 @@
-//! What the port answers, to whom.
+//! Tests of the HTTPS routes and their authorisation.
 
 mod access;
 mod fhir;
@@ -28,7 +28,7 @@ use super::*;
 const HERE: &str = "127.0.0.1:8443";
 const MESSAGE: &str = "00000000-0000-4000-8000-000000000001";
 
-/// A browser with what it was given to keep.
+/// A simulated browser that stores its session cookie.
 struct Browser {
     routes: Router,
     cookie: String,
@@ -83,7 +83,7 @@ async fn do_it(api: &Api, request: Value) -> Value {
     api.carry_out(request, &Actor::program("a test")).await.unwrap()
 }
 
-/// A ward with a patient and one of each role, all of whom have the PIN 4071; nurses and doctors are on duty.
+/// A ward with one patient and one staff member per role, all with PIN 4071. The nurse and doctor are on duty.
 async fn ward(folder: &Path) -> Arc<Api> {
     let api = Arc::new(api(folder).await);
     do_it(&api, json!({ "verb": "admit", "person": { "name": "A" } })).await;
@@ -108,7 +108,7 @@ fn fields(verb: &str) -> Value {
 }
 
 #[tokio::test]
-async fn every_route_answers_whom_the_table_of_rights_names_and_nobody_else() {
+async fn every_route_enforces_the_permission_table() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
     let mut stranger = Browser::new(&api);
@@ -147,7 +147,7 @@ async fn every_route_answers_whom_the_table_of_rights_names_and_nobody_else() {
                 !(request.is_for_browsers() && role.may(request.right(), Whose::Own)),
                 "{role} {verb}: {status} {said}"
             );
-            // This ward's store has no identity, and refuses some of it.
+            // Other errors are expected, because the test store has no gateway identity.
             let is_told = ![StatusCode::UNAUTHORIZED, StatusCode::INTERNAL_SERVER_ERROR].contains(&status);
             assert!(is_told, "{role} {verb}: {status} {said}");
         }
@@ -155,7 +155,7 @@ async fn every_route_answers_whom_the_table_of_rights_names_and_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_page_from_elsewhere_is_refused_also_under_a_name_that_means_this_machine() {
+async fn foreign_hosts_and_origins_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let mut browser = Browser::new(&ward(folder.path()).await);
     let mut ask =
@@ -170,12 +170,12 @@ async fn a_page_from_elsewhere_is_refused_also_under_a_name_that_means_this_mach
     assert_eq!(
         ask(Method::POST, HERE, "https://127.0.0.1:8443").await,
         StatusCode::BAD_REQUEST,
-        "it came through"
+        "a same-origin request reaches the handler"
     );
 }
 
 #[tokio::test]
-async fn who_signs_out_is_out_and_what_is_too_long_is_not_read() {
+async fn oversized_bodies_and_signed_out_cookies_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
     let mut browser = Browser::new(&api);
@@ -185,11 +185,11 @@ async fn who_signs_out_is_out_and_what_is_too_long_is_not_read() {
     let kept = browser.cookie.clone();
     assert_eq!(browser.post("/leave", &json!({})).await.0, StatusCode::NO_CONTENT);
     browser.cookie = kept;
-    assert_eq!(browser.get("/me").await, StatusCode::UNAUTHORIZED, "a copy of it is worth nothing");
+    assert_eq!(browser.get("/me").await, StatusCode::UNAUTHORIZED, "a copied cookie is invalid after sign-out");
 }
 
 #[tokio::test]
-async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gateway_from_starting() {
+async fn network_setting_persists_and_bind_failure_is_not_fatal() {
     let folder = tempfile::tempdir().unwrap();
     let api = Arc::new(api(folder.path()).await);
     let doctor = "D001".parse().unwrap();
@@ -205,7 +205,7 @@ async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gat
     assert!(is_here());
     for on_network in [true, false] {
         api.served().send_modify(|served| served.wants_network = on_network);
-        assert!(pages.look().await.is_some() || !on_network, "the names are others");
+        assert!(pages.look().await.is_some() || !on_network, "new addresses need a new certificate");
         assert_eq!(is_here(), !on_network);
     }
     drop(pages);
@@ -214,8 +214,8 @@ async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gat
     assert!(!is_here());
     store.write(|ledger| ledger.let_network_in(false)).await.unwrap();
     drop(open("0.0.0.0:0").await);
-    assert!(is_here(), "what somebody said last counts");
-    // TEST-NET-1: no machine has it.
+    assert!(is_here(), "the stored setting overrides the listen address");
+    // The address is in TEST-NET-1, so binding it fails on every machine.
     store.write(|ledger| ledger.let_network_in(true)).await.unwrap();
     let mut pages = open("192.0.2.1:8443").await;
     for _ in 0..2 {

@@ -1,4 +1,4 @@
-//! Who may read whom: the whole matrix, through every door.
+//! Tests the patient access matrix for every role, through every interface.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::StreamExt;
@@ -9,7 +9,8 @@ use tokio::net::UnixStream;
 
 use super::*;
 
-/// `b`: the bed, `f`: all of it as FHIR, `c`: the conversation, `g`: may give access. Each column is one patient, from P001 on.
+/// Expected access by role: `b` bed, `f` FHIR, `c` conversation, `g` may grant access. The columns are patients P001 to
+/// P005.
 const MATRIX: &str = "
                    ward given emergency alarm other
     doctor         bfcg bfcg  bfc       b     -
@@ -19,7 +20,8 @@ const MATRIX: &str = "
     token          bf   bf    -         b     -";
 const ALL: [usize; 5] = [1, 2, 3, 4, 5];
 
-/// Patient `n` is called `NAMEn`, and was written `WORDSn` with the file `FILEn`. Gives a doctor's token, too.
+/// Builds the ward for the access matrix, and a doctor's token. Patient `n` is named `NAMEn`, and has the message
+/// `WORDSn` with the attachment `FILEn`.
 async fn divided_ward(folder: &Path) -> (Arc<Api>, String) {
     let api = Arc::new(api(folder).await);
     let roles = Role::OF_STAFF.map(|role| [role.to_string(), role.to_string()]);
@@ -48,7 +50,7 @@ async fn divided_ward(folder: &Path) -> (Arc<Api>, String) {
         let reason = json!({ "verb": "emergency_access", "patient": "P003", "reason": "found on the floor" });
         at_socket(&api, &json!({ "name": name, "pin": "4071" }), reason).await.unwrap();
     }
-    // P005 has had an alarm, which is over.
+    // Give P005 a past, resolved alarm.
     api.ward.monitoring().take_help(&"P005".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
     do_it(&api, json!({ "verb": "take_alarm", "alarm": 1, "name": "nurse" })).await;
     do_it(&api, json!({ "verb": "discharge", "patient": "P005" })).await;
@@ -68,7 +70,7 @@ async fn at_socket(api: &Api, login: &Value, request: Value) -> Result<Value, ho
     Desk::carry_out(api, asked, &caller).await
 }
 
-/// The first whole picture of a screen in a terminal.
+/// The first ward snapshot that a console with this login receives, as JSON.
 async fn watched(api: &Api, login: &Value) -> String {
     let (asked, caller) = asked(login, json!({ "verb": "watch", "picture": true }));
     let (mut filter, mut events) = (api.may_watch(&asked, &caller).await.unwrap(), api.subscribe(&asked));
@@ -83,7 +85,7 @@ async fn watched(api: &Api, login: &Value) -> String {
 }
 
 impl Browser {
-    /// The body, or a stream up to its first picture; `None`: it is refused.
+    /// Fetches a body, or a stream up to its first snapshot; `None` if access is denied.
     async fn text(&self, path: &str) -> Option<String> {
         let ends = Ends {
             source: "127.0.0.1".parse().unwrap(),
@@ -107,7 +109,7 @@ impl Browser {
 }
 
 #[tokio::test]
-async fn a_file_of_receipts_is_not_for_who_sees_only_some_patients() {
+async fn receipt_proof_requires_access_to_all_patients() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     let proof = json!({ "verb": "proof", "alert": "0190" });
@@ -116,7 +118,7 @@ async fn a_file_of_receipts_is_not_for_who_sees_only_some_patients() {
 }
 
 #[tokio::test]
-async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
+async fn every_interface_enforces_the_access_matrix() {
     let folder = tempfile::tempdir().unwrap();
     let (api, token) = divided_ward(folder.path()).await;
     let pictures = tokio::spawn({
@@ -146,7 +148,7 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
                 assert_eq!(list.contains(&format!("NAME{n}")), bed, "{case}: {list}");
                 assert!(!list.contains("WORDS"), "{list}");
             }
-            assert_eq!(lists[1].contains(&format!("{patient}\",\"")), bed, "{case}: what happened before");
+            assert_eq!(lists[1].contains(&format!("{patient}\",\"")), bed, "{case}: past events");
             for path in ["/chart.svg?width=300&height=300&", "/vitals.csv?"] {
                 assert_eq!(
                     browser.text(&format!("{path}patient={patient}&since=0&until=9000")).await.is_some(),
@@ -189,7 +191,7 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
             ];
             for (verb, is_allowed) in verbs {
                 let mut fields = fields(verb);
-                // However it is typed.
+                // Case and whitespace in the id must not affect the access check.
                 fields["patient"] = format!(" {} ", patient.to_lowercase()).into();
                 let (status, said) = browser.post(&format!("/api/{verb}"), &fields).await;
                 assert_eq!(
@@ -211,7 +213,7 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn no_request_at_all_tells_or_changes_anything_of_somebody_elses_patient() {
+async fn no_operation_reads_or_changes_an_inaccessible_patient() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     let offer =
@@ -221,7 +223,7 @@ async fn no_request_at_all_tells_or_changes_anything_of_somebody_elses_patient()
     for role in Role::OF_STAFF {
         let mut browser = Browser::new(&api);
         browser.post("/enter", &json!({ "name": role.to_string(), "pin": "4071" })).await;
-        // An administrator may give anybody any patient.
+        // Skip `open_access` for administrators, who may grant access to any patient.
         for verb in verbs().into_iter().filter(|verb| verb != "open_access" || role != Role::Administrator) {
             let mut named = fields(&verb);
             named["patient"] = "P005".into();
@@ -249,7 +251,7 @@ async fn no_request_at_all_tells_or_changes_anything_of_somebody_elses_patient()
                 let said = browser.post(&format!("/api/{verb}"), &fields).await.1.to_string();
                 assert!(
                     !role.is_clinical() || !said.contains(&code),
-                    "{role} {verb}: a code makes one the patient"
+                    "{role} {verb}: a leaked pairing code allows impersonating the patient"
                 );
                 assert!(!said.contains("NAME5") && !said.contains("WORDS"), "{role} {verb} {fields}: {said}");
             }
@@ -264,13 +266,13 @@ async fn no_request_at_all_tells_or_changes_anything_of_somebody_elses_patient()
         assert!(journal.as_array().unwrap().iter().any(is_refusal), "{role}");
     }
     let mut after = do_it(&api, json!({ "verb": "person", "patient": "P005" })).await;
-    assert_eq!(after["wearables"].take(), json!(["h_p"]), "a technician needs no more than the id");
+    assert_eq!(after["wearables"].take(), json!(["h_p"]), "a technician may assign a device by patient id alone");
     after["wearables"] = json!([]);
     assert_eq!(after, before);
 }
 
 #[tokio::test]
-async fn a_document_is_only_saved_and_nothing_in_it_is_run() {
+async fn documents_are_served_as_sandboxed_downloads() {
     let folder = tempfile::tempdir().unwrap();
     let mut browser = Browser::new(&divided_ward(folder.path()).await.0);
     browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
@@ -289,7 +291,7 @@ async fn a_document_is_only_saved_and_nothing_in_it_is_run() {
 }
 
 #[tokio::test]
-async fn a_large_ward_comes_whole_without_the_beds_of_others_and_their_samples_do_not_come() {
+async fn large_ward_stream_omits_inaccessible_beds_and_samples() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     for _ in 0..60 {
@@ -324,7 +326,7 @@ async fn a_large_ward_comes_whole_without_the_beds_of_others_and_their_samples_d
 }
 
 #[tokio::test]
-async fn the_signals_of_somebody_elses_patient_can_neither_be_asked_for_nor_overheard() {
+async fn waveforms_require_access_to_the_patient() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     let session = gateway_ward::fixtures::admitted(&api.ward, "ABC-DEF-GH2").await;
@@ -344,7 +346,7 @@ async fn the_signals_of_somebody_elses_patient_can_neither_be_asked_for_nor_over
 }
 
 #[tokio::test]
-async fn the_handover_says_a_score_once_and_who_has_left_to_those_who_may_see_them() {
+async fn handover_lists_scores_once_and_only_accessible_discharges() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     do_it(&api, json!({ "verb": "observe", "patient": "P001", "observation": { "systolic": 85 } })).await;
@@ -355,14 +357,14 @@ async fn the_handover_says_a_score_once_and_who_has_left_to_those_who_may_see_th
     let mut browser = Browser::new(&api);
     browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
     let page = browser.text("/handover?hours=1").await.unwrap();
-    assert!(page.contains("They have not read the clinic") && !page.contains("tablets"), "{page}");
+    assert!(page.contains("The patient has not read the clinic") && !page.contains("tablets"), "{page}");
     let (here, left) = page.split_once("Discharged during this time").unwrap();
-    assert_eq!(here.matches("NEWS2 3").count() + here.matches("NEWS2: 3").count(), 1, "{here}");
+    assert_eq!(here.matches("NEWS2 3").count() + here.matches("NEWS2 at least 3").count(), 1, "{here}");
     assert!(left.contains("NAME2") && !left.contains("NAME1") && !page.contains("NAME5"), "{left}");
 }
 
 #[tokio::test]
-async fn who_has_read_an_alert_is_named_only_to_those_who_may_see_them() {
+async fn receipts_name_only_accessible_patients() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     let mut report = gateway_model::fixtures::report(2, &[]);

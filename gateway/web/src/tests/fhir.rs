@@ -1,4 +1,4 @@
-//! FHIR at the port: pages, tokens, and what goes wrong.
+//! Tests of the FHIR endpoint: paging, tokens and errors.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use super::*;
 
 const NOON: u64 = 1_797_854_400_000;
 
-/// Another system, with its token.
+/// A simulated FHIR client with its bearer token.
 struct Program(Arc<Api>, String);
 
 impl Program {
@@ -55,7 +55,7 @@ impl Program {
         (status, said)
     }
 
-    /// The resources of all pages; `meanwhile` happens after each.
+    /// Collects the resources of all pages, calling `meanwhile` after each page.
     async fn all(&self, path: &str, mut meanwhile: impl AsyncFnMut()) -> Vec<Value> {
         let (mut all, mut next) = (Vec::new(), Some(path.to_owned()));
         while let Some(path) = next {
@@ -83,7 +83,7 @@ async fn worn(api: &Api) -> DeviceId {
     device
 }
 
-/// Two samples in each second after noon, of two signs each; a temperature in every thousandth.
+/// Stores two samples per second from noon, each with heart rate and SpO2, and every thousandth with a temperature.
 async fn send(api: &Api, device: DeviceId, numbers: std::ops::Range<u64>) {
     let sample = |seq| {
         let mut quantities =
@@ -103,7 +103,7 @@ async fn send(api: &Api, device: DeviceId, numbers: std::ops::Range<u64>) {
 }
 
 #[tokio::test]
-async fn pages_lose_and_double_nothing_while_samples_come_and_go_into_files() {
+async fn paging_is_stable_while_samples_arrive_and_are_archived() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
     let (device, nurse) = (worn(&api).await, Program::new(&api, "nurse").await);
@@ -149,7 +149,7 @@ async fn pages_lose_and_double_nothing_while_samples_come_and_go_into_files() {
 }
 
 #[tokio::test]
-async fn the_journal_is_for_who_may_read_it_and_who_was_erased_is_gone() {
+async fn audit_events_need_permission_and_erased_patients_return_410() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
     for _ in 0..4 {
@@ -178,13 +178,13 @@ async fn the_journal_is_for_who_may_read_it_and_who_was_erased_is_gone() {
     let rows = program.all("AuditEvent?_count=3", async || {}).await;
     assert_eq!(rows[0]["id"], rows.len().to_string());
     let read = program.all("AuditEvent?patient=P004&type=read&_count=1", async || {}).await;
-    assert_eq!(read.len(), 1, "who was in a list was read");
+    assert_eq!(read.len(), 1, "listing a patient is audited as a read");
     let erased = program.all("AuditEvent?patient=P002&type=patient_erased&date=ge2020", async || {}).await;
     assert_eq!((erased.len(), &erased[0]["agent"][0]["who"]["display"]), (1, &json!("a test")));
 }
 
 #[tokio::test]
-async fn what_is_unknown_is_ignored_or_refused_as_fhir_says_and_what_is_known_is_not_sent_again() {
+async fn fhir_returns_standard_statuses_and_honours_etags() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
     let (nurse, stranger) = (Program::new(&api, "nurse").await, Program(Arc::clone(&api), "Bearer x".into()));
@@ -224,7 +224,7 @@ async fn what_is_unknown_is_ignored_or_refused_as_fhir_says_and_what_is_known_is
 }
 
 #[tokio::test]
-async fn a_device_does_not_say_who_wears_it_to_who_may_not_see_them() {
+async fn device_resource_hides_an_inaccessible_patient() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
     let (path, nurse) = (format!("Device/{}", worn(&api).await), Program::new(&api, "nurse").await);

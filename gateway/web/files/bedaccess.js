@@ -1,4 +1,4 @@
-// Before a bed: it is shown to who may see it, and the others read why not. Beds come and go with grants and with alarms.
+// Shows a bed page to users who have access, and an explanation to others. Access changes with grants and alarms.
 
 import { isMine, refusal, watchAccess } from "./access.js";
 import { bedPage } from "./bedpage.js";
@@ -6,15 +6,15 @@ import { fill, h } from "./dom.js";
 import * as live from "./live.js";
 
 /** @param {HTMLElement} main @param {string} id */
-export function door(main, id) {
-  /** `null`: it is not known yet. @type {import("./types.js").Access[] | null} */
+export function guardedBedPage(main, id) {
+  /** The access list; `null` until loaded. @type {import("./types.js").Access[] | null} */
   let all = null;
   /** @type {(() => void) | null} */
   let leave = null;
   let shown = "";
   const draw = () => {
     const isHere = live.patients.has(id);
-    // Should the bed go, it is not known why.
+    // Discard the access list while the bed is visible: it would be stale by the time the bed disappears.
     if (isHere) all = null;
     const closed = all?.find((one) => one.patient === id && !isMine(one));
     const now = isHere || (all && !closed) ? "bed" : JSON.stringify(closed ?? null);
