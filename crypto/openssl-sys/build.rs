@@ -1,4 +1,4 @@
-//! Gives SQLCipher AWS-LC's headers, with the few calls of OpenSSL 3 that AWS-LC does not have.
+//! Provides AWS-LC's headers to SQLCipher, adding the few OpenSSL 3 functions that AWS-LC lacks.
 
 use std::{
     env,
@@ -10,12 +10,12 @@ use std::{
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=include/evp_mac.h");
-    // The variable's name has AWS-LC's version in it.
+    // Match by prefix and suffix, because the variable's name contains AWS-LC's version.
     let aws_lc = env::vars_os()
         .find(|(name, _)| {
             name.to_str().is_some_and(|name| name.starts_with("DEP_AWS_LC_") && name.ends_with("_INCLUDE"))
         })
-        .ok_or("aws-lc-sys did not say where its headers are")?;
+        .ok_or("aws-lc-sys did not export its include directory")?;
     let include = PathBuf::from(env::var_os("OUT_DIR").ok_or("no OUT_DIR")?).join("include");
     let headers = include.join("openssl");
     fs::create_dir_all(&headers)?;

@@ -1,4 +1,4 @@
-/* SQLCipher computes its HMACs by OpenSSL 3's EVP_MAC. These are the calls that it makes, on AWS-LC's HMAC. */
+/* Implements the OpenSSL 3 EVP_MAC functions that SQLCipher uses on top of AWS-LC's HMAC. */
 #ifndef VITALWARD_EVP_MAC_H
 #define VITALWARD_EVP_MAC_H
 
@@ -48,7 +48,7 @@ static inline int EVP_MAC_update(EVP_MAC_CTX *ctx, const unsigned char *data, si
   return HMAC_Update(ctx, data, len);
 }
 
-/* Without `out`, only the length is told. */
+/* If `out` is null, returns only the length of the MAC. */
 static inline int EVP_MAC_final(EVP_MAC_CTX *ctx, unsigned char *out, size_t *out_len, size_t out_size) {
   unsigned len = (unsigned)HMAC_size(ctx);
   *out_len = len;

@@ -1,3 +1,3 @@
-//! Links AWS-LC to whatever asks for OpenSSL; the headers come from `build.rs`.
+//! Links AWS-LC into crates that depend on OpenSSL. `build.rs` provides the headers.
 
 extern crate aws_lc_sys as _;
