@@ -1,6 +1,6 @@
-//! Authenticated encryption: AES-256-GCM (NIST SP 800-38D) and, with feature `ascon`, Ascon-AEAD128 (NIST SP
-//! 800-232). Seals and opens bytes under a nonce that the caller must never repeat for a key. Sequence numbers and
-//! associated data are the protocol's business.
+//! Authenticated encryption: AES-256-GCM (NIST SP 800-38D) and, with feature `ascon`, Ascon-AEAD128 (NIST SP 800-232).
+//! The caller must never reuse a nonce with the same key. The protocol layer defines sequence numbers and associated
+//! data.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -23,23 +23,23 @@ mod aws_lc;
 #[cfg(any(test, not(feature = "aws-lc")))]
 mod portable;
 
-/// Bytes that sealing adds, with either cipher.
+/// Length of the authentication tag in bytes, for both ciphers.
 pub const TAG_LEN: usize = 16;
-/// Bytes of the longest nonce.
+/// Maximum nonce length in bytes.
 pub const MAX_NONCE_LEN: usize = 16;
 
-/// Which cipher.
+/// An authenticated encryption algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Aead {
-    /// 32-byte keys, 12-byte nonces.
+    /// AES-256-GCM, with 32-byte keys and 12-byte nonces.
     Aes256Gcm,
-    /// 16-byte keys, 16-byte nonces.
+    /// Ascon-AEAD128, with 16-byte keys and 16-byte nonces.
     #[cfg(feature = "ascon")]
     AsconAead128,
 }
 
 impl Aead {
-    /// Expands a key of this cipher's length under `label`.
+    /// Derives a key for this cipher from `prk`, bound to `label` and `context`.
     #[must_use]
     pub fn expand<P: Purpose>(self, prk: &Prk, label: &str, context: &[&[u8]]) -> AeadKey {
         match self {
@@ -50,7 +50,7 @@ impl Aead {
     }
 }
 
-/// A key ready to seal and open; wiped when it is dropped.
+/// A key for authenticated encryption and decryption, wiped on drop.
 pub struct AeadKey(Cipher);
 
 enum Cipher {
@@ -60,20 +60,20 @@ enum Cipher {
 }
 
 impl AeadKey {
-    /// A key of AES-256-GCM.
+    /// Creates an AES-256-GCM key.
     #[must_use]
     pub fn new<P: Purpose>(key: &Secret<P>) -> Self {
         Self(Cipher::Aes256Gcm(aes_gcm::Cipher::new(key.expose())))
     }
 
-    /// A key of Ascon-AEAD128.
+    /// Creates an Ascon-AEAD128 key.
     #[cfg(feature = "ascon")]
     #[must_use]
     pub fn ascon<P: Purpose>(key: &Secret<P, 16>) -> Self {
         Self(Cipher::AsconAead128(ascon::Cipher::new(key.expose())))
     }
 
-    /// The nonce of a key that seals only one message: zeros, as many as the cipher wants.
+    /// Returns an all-zero nonce of the cipher's length. Use it only with a key that encrypts a single message.
     #[must_use]
     pub const fn only_nonce(&self) -> &'static [u8] {
         match self.0 {
@@ -83,11 +83,11 @@ impl AeadKey {
         }
     }
 
-    /// Encrypts and authenticates `plaintext`, and authenticates `aad`: the ciphertext, then the tag.
+    /// Encrypts `plaintext` and authenticates it together with `aad`. Returns the ciphertext followed by the tag.
     ///
     /// # Errors
-    /// [`SealFailed`] for a nonce of another length than [`Self::only_nonce`] has, and beyond the 64 GiB that GCM
-    /// allows.
+    /// [`SealFailed`] if the nonce's length differs from that of [`Self::only_nonce`], or the plaintext exceeds GCM's
+    /// limit of 64 GiB.
     pub fn seal(&self, nonce: &[u8], aad: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, SealFailed> {
         let mut buffer = Vec::with_capacity(plaintext.len() + TAG_LEN);
         buffer.extend_from_slice(plaintext);
@@ -95,11 +95,11 @@ impl AeadKey {
         Ok(buffer)
     }
 
-    /// Encrypts `buffer[from..]` where it stands and appends the tag, so that a frame's clear head and its
-    /// sealed body share one buffer.
+    /// Encrypts `buffer[from..]` in place and appends the tag, so that a frame's plaintext header and encrypted body
+    /// share one buffer.
     ///
     /// # Errors
-    /// As [`Self::seal`], and [`SealFailed`] if `from` is beyond the end. The buffer must then not be sent.
+    /// As [`Self::seal`], and [`SealFailed`] if `from` is out of bounds. Do not send the buffer after an error.
     pub fn seal_in_place(
         &self,
         nonce: &[u8],
@@ -119,10 +119,10 @@ impl AeadKey {
         Ok(())
     }
 
-    /// Decrypts, if the tag is right.
+    /// Verifies the authentication tag and returns the plaintext.
     ///
     /// # Errors
-    /// [`OpenFailed`] if anything differs from what was sealed; no plaintext comes out then.
+    /// [`OpenFailed`] if authentication fails. No plaintext is released.
     pub fn open(&self, nonce: &[u8], aad: &[u8], ciphertext: &[u8]) -> Result<Vec<u8>, OpenFailed> {
         match &self.0 {
             Cipher::Aes256Gcm(cipher) => {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn sealing_in_place_leaves_the_head_alone() {
+    fn seal_in_place_preserves_the_header() {
         for key in keys() {
             let nonce = key.only_nonce();
             let mut frame = b"head body".to_vec();
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_beyond_the_end_a_short_ciphertext_and_a_foreign_nonce_are_refused() {
+    fn bad_offset_ciphertext_and_nonce_lengths_are_rejected() {
         for key in keys() {
             let nonce = key.only_nonce();
             assert_eq!(key.seal_in_place(nonce, b"", &mut b"ab".to_vec(), 3), Err(SealFailed));

@@ -1,24 +1,25 @@
-//! The crate's errors. Each says what was refused and never why: a reason would be an oracle for whoever
-//! sent the input. It owns no context; the caller knows which peer and which message it was.
+//! Cryptographic errors. They deliberately omit the cause, which could give an attacker an oracle. Callers add context
+//! such as the peer and the message.
 
 use thiserror::Error;
 
-/// A signature or a MAC does not belong to this key and input, or it is malformed.
+/// A signature or MAC is malformed, or does not match the key and message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("verification failed")]
 pub struct VerificationFailed;
 
-/// A ciphertext did not open: wrong key, nonce or associated data, or changed bytes.
+/// Decryption failed: the key, nonce or associated data is wrong, or the ciphertext was modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("ciphertext does not open")]
+#[error("decryption failed")]
 pub struct OpenFailed;
 
-/// A plaintext could not be sealed: it is longer than AES-GCM allows, or starts beyond its buffer.
+/// Encryption failed: the nonce has the wrong length, the plaintext is too long for AES-GCM, or its offset is out of
+/// bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("plaintext cannot be sealed")]
+#[error("encryption failed")]
 pub struct SealFailed;
 
-/// Bytes that are no acceptable key of this kind.
+/// The bytes are not a valid key for the algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("invalid key")]
 pub struct InvalidKey;
@@ -28,8 +29,8 @@ pub struct InvalidKey;
 #[error("invalid key-exchange share")]
 pub struct InvalidShare;
 
-/// A peer's PAKE message that is malformed or comes from the wrong side. A wrong password is *not* seen here;
-/// it only shows when the two keys differ.
+/// A peer's PAKE message is malformed or comes from the wrong side. A wrong password does *not* cause this error; it
+/// results in different keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("pairing message refused")]
 pub struct PakeFailed;

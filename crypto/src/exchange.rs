@@ -1,5 +1,5 @@
-//! X25519 (RFC 7748) with a fresh key for each exchange: the suites without ElGamal, and every resumption. A
-//! share authenticates nobody; the login signs it.
+//! Ephemeral X25519 key exchange (RFC 7748), used by the cipher suites without ElGamal and for every session
+//! resumption. Key shares are unauthenticated, so the login protocol signs them.
 
 use alloc::boxed::Box;
 use core::fmt;
@@ -12,14 +12,14 @@ use crate::{
     secret::{Secret, purpose::SharedSecret},
 };
 
-/// One side of one exchange: used once, then wiped.
+/// One party's ephemeral key for a key exchange. It is used once, then wiped.
 pub struct Ephemeral {
     secret: Box<ReusableSecret>,
     public: PublicKey,
 }
 
 impl Ephemeral {
-    /// A new key from 32 random bytes.
+    /// Generates a key from 32 random bytes.
     #[must_use]
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         let secret = Box::new(ReusableSecret::random_from_rng(rng));
@@ -27,18 +27,18 @@ impl Ephemeral {
         Self { secret, public }
     }
 
-    /// The 32-byte share for the peer.
+    /// Returns the 32-byte public key share to send to the peer.
     #[must_use]
     pub fn public(&self) -> [u8; 32] {
         self.public.to_bytes()
     }
 
-    /// The 32-byte secret that both sides now have. It is not uniform: derive keys from it with a
+    /// Computes the 32-byte shared secret. It is not uniformly random, so derive keys from it with a
     /// [`Prk`](crate::Prk).
     ///
     /// # Errors
-    /// [`InvalidShare`] for another length, or for a point of small order, whose secret would be all zero
-    /// (RFC 7748, 6.1).
+    /// [`InvalidShare`] if the length is wrong, or the point has small order and would give an all-zero secret (RFC
+    /// 7748, 6.1).
     pub fn agree(self, peer: &[u8]) -> Result<Secret<SharedSecret>, InvalidShare> {
         let peer: [u8; 32] = peer.try_into().map_err(|_| InvalidShare)?;
         let shared = self.secret.diffie_hellman(&peer.into());

@@ -1,17 +1,16 @@
-//! The one encoding of every signed, MACed, hashed or derived-from input: a purpose, then its parts, each with
-//! its length in front. So no two lists of parts share an encoding and no input of one purpose passes as
-//! another's. It does not know any purpose by name.
+//! Encodes the input of every signature, MAC, hash and key derivation: a purpose string followed by its parts, each
+//! with a length prefix. The encoding is unambiguous, so input for one purpose is never valid for another.
 
 use alloc::vec::Vec;
 
-/// In front of every purpose: the project and the version of its cryptographic design.
+/// The domain separation prefix of every purpose: the project name and the version of its cryptographic design.
 const DOMAIN: &str = "vitalward/1/";
 
-/// `lp("vitalward/1/" + purpose)`, then `lp(part)` for each part, where `lp` puts the length in bytes in front,
-/// as a big-endian `u32`.
+/// Encodes `"vitalward/1/" + purpose` followed by the parts, each prefixed with its length in bytes as a big-endian
+/// `u32`.
 ///
 /// # Panics
-/// If a part is 4 GiB or longer; frames are bounded far below that before anything is framed.
+/// If a part is 4 GiB or longer. Network frames are limited to far less before they get here.
 #[must_use]
 pub fn framed(purpose: &str, parts: &[&[u8]]) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -19,7 +18,7 @@ pub fn framed(purpose: &str, parts: &[&[u8]]) -> Vec<u8> {
     bytes
 }
 
-/// [`framed`] within `buffer`, where nothing may be allocated; `None` if it is too long for it.
+/// Like [`framed`], but writes into `buffer` without allocating. Returns `None` if the buffer is too small.
 pub(crate) fn framed_within<'a>(buffer: &'a mut [u8], purpose: &str, parts: &[&[u8]]) -> Option<&'a [u8]> {
     let mut end = 0;
     feed(purpose, parts, |piece| {
@@ -32,7 +31,7 @@ pub(crate) fn framed_within<'a>(buffer: &'a mut [u8], purpose: &str, parts: &[&[
     buffer.get(..end)
 }
 
-/// Gives the pieces of [`framed`] one by one to a hash or MAC, without building the whole.
+/// Streams the [`framed`] encoding to a hash or MAC without building it in memory.
 pub(crate) fn feed(purpose: &str, parts: &[&[u8]], mut absorb: impl FnMut(&[u8])) {
     absorb(&length(DOMAIN.len() + purpose.len()));
     absorb(DOMAIN.as_bytes());
@@ -40,7 +39,7 @@ pub(crate) fn feed(purpose: &str, parts: &[&[u8]], mut absorb: impl FnMut(&[u8])
     feed_parts(parts, absorb);
 }
 
-/// The parts alone, each with its length in front.
+/// Streams the length-prefixed parts without a purpose string.
 pub(crate) fn feed_parts(parts: &[&[u8]], mut absorb: impl FnMut(&[u8])) {
     for part in parts {
         absorb(&length(part.len()));
@@ -50,7 +49,7 @@ pub(crate) fn feed_parts(parts: &[&[u8]], mut absorb: impl FnMut(&[u8])) {
 
 #[expect(
     clippy::expect_used,
-    reason = "a part of 4 GiB cannot come off the wire, and cutting its length would be worse"
+    reason = "network input cannot reach 4 GiB, and truncating the length would be insecure"
 )]
 fn length(bytes: usize) -> [u8; 4] {
     u32::try_from(bytes).expect("parts are shorter than 4 GiB").to_be_bytes()
@@ -66,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn within_a_buffer_it_is_the_same_or_nothing() {
+    fn framed_within_matches_framed_if_the_buffer_fits() {
         let whole = framed("t", &[b"ab", b""]);
         let mut buffer = [0xff; 64];
         assert_eq!(framed_within(&mut buffer, "t", &[b"ab", b""]), Some(whole.as_slice()));

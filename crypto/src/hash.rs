@@ -1,10 +1,11 @@
-//! SHA-256 over framed input: transcripts, fingerprints, token hashes. No bare hash leaves this module.
+//! SHA-256 for transcripts, fingerprints and token hashes. The input is always length-prefixed and tagged with a
+//! purpose.
 
 use sha2::{Digest, Sha256};
 
 use crate::framing;
 
-/// SHA-256 (FIPS 180-4) of `framed(purpose, parts)`, streamed.
+/// Computes SHA-256 (FIPS 180-4) of `framed(purpose, parts)` without allocating.
 #[must_use]
 pub fn sha256(purpose: &str, parts: &[&[u8]]) -> [u8; 32] {
     let mut hash = Sha256::new();
@@ -12,7 +13,8 @@ pub fn sha256(purpose: &str, parts: &[&[u8]]) -> [u8; 32] {
     hash.finalize().into()
 }
 
-/// [`sha256`] of one part of known length whose bytes come in pieces: a firmware image off a flash. Allocates nothing.
+/// Computes [`sha256`] incrementally over a single part of known length, such as a firmware image in flash. Does not
+/// allocate.
 #[derive(Debug, Clone)]
 pub struct PartHash {
     hash: Sha256,
@@ -20,7 +22,7 @@ pub struct PartHash {
 }
 
 impl PartHash {
-    /// Before the first byte of a part of `length` bytes.
+    /// Starts hashing a part of `length` bytes.
     #[must_use]
     pub fn new(purpose: &str, length: u32) -> Self {
         let mut hash = Sha256::new();
@@ -29,14 +31,14 @@ impl PartHash {
         Self { hash, missing: Some(length) }
     }
 
-    /// Takes the next bytes.
+    /// Adds the next bytes to the hash.
     pub fn update(&mut self, piece: &[u8]) {
         self.hash.update(piece);
         let taken = u32::try_from(piece.len()).ok();
         self.missing = self.missing.and_then(|missing| missing.checked_sub(taken?));
     }
 
-    /// The hash; `None` if it was not exactly that many bytes.
+    /// Returns the hash, or `None` if the input's length differs from the declared length.
     #[must_use]
     pub fn finish(self) -> Option<[u8; 32]> {
         (self.missing == Some(0)).then(|| self.hash.finalize().into())
@@ -48,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn in_pieces_it_is_the_same() {
+    fn incremental_hash_matches_one_shot_hash() {
         let mut hash = PartHash::new("t", 5);
         for piece in [&b"ab"[..], b"", b"cde"] {
             assert_eq!(hash.clone().finish(), None);
@@ -60,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn it_hashes_the_framed_input() {
+    fn sha256_hashes_the_framed_input() {
         let plain: [u8; 32] = Sha256::digest(framing::framed("t", &[b"a", b"bc"])).into();
         assert_eq!(sha256("t", &[b"a", b"bc"]), plain);
     }

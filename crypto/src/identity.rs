@@ -1,6 +1,5 @@
-//! Ed25519 signatures (RFC 8032) over framed input: wearables' logins, alerts, receipts, possession at pairing.
-//! Verification is strict, so a signature has one meaning everywhere and no key of small order passes. It does
-//! not know whose key it is.
+//! Ed25519 signatures (RFC 8032) over framed input, for wearable logins, alerts, receipts and proof of key possession
+//! during pairing. Verification is strict, so all verifiers agree on a signature and small-order keys are rejected.
 
 use alloc::boxed::Box;
 use core::fmt;
@@ -18,25 +17,25 @@ use crate::{
 pub struct SigningKey(Box<ed25519_dalek::SigningKey>);
 
 impl SigningKey {
-    /// A new key from 32 random bytes.
+    /// Generates a key from 32 random bytes.
     #[must_use]
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         Self::from_secret(&Secret::generate(rng))
     }
 
-    /// The key of this 32-byte seed.
+    /// Derives the signing key from a 32-byte seed.
     #[must_use]
     pub fn from_secret(seed: &Secret<Ed25519Key>) -> Self {
         Self(Box::new(ed25519_dalek::SigningKey::from_bytes(seed.expose())))
     }
 
-    /// The 32-byte seed, for the key store.
+    /// Returns the private key's 32-byte seed, for storage.
     #[must_use]
     pub fn to_secret(&self) -> Secret<Ed25519Key> {
         Secret::filled(|seed| seed.copy_from_slice(self.0.as_bytes()))
     }
 
-    /// The public half.
+    /// Returns the public key.
     #[must_use]
     pub fn verifying_key(&self) -> VerifyingKey {
         VerifyingKey(self.0.verifying_key())
@@ -48,7 +47,7 @@ impl SigningKey {
         self.sign_bare(&framed(purpose, parts))
     }
 
-    /// Signs a message as it is.
+    /// Signs a raw message, without framing.
     pub(crate) fn sign_bare(&self, message: &[u8]) -> Signature {
         Signature(self.0.sign(message))
     }
@@ -65,11 +64,11 @@ impl fmt::Debug for SigningKey {
 pub struct VerifyingKey(ed25519_dalek::VerifyingKey);
 
 impl VerifyingKey {
-    /// Reads the 32-byte encoding.
+    /// Parses a 32-byte public key.
     ///
     /// # Errors
-    /// [`InvalidKey`] for another length, no point, a point of small order, or an encoding that is not the
-    /// canonical one (it would give one key two names).
+    /// [`InvalidKey`] for a wrong length, an invalid or small-order point, or a non-canonical encoding (which would
+    /// give one key two representations).
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, InvalidKey> {
         let bytes = bytes.try_into().map_err(|_| InvalidKey)?;
         let key = ed25519_dalek::VerifyingKey::from_bytes(bytes).map_err(|_| InvalidKey)?;
@@ -79,17 +78,17 @@ impl VerifyingKey {
         Ok(Self(key))
     }
 
-    /// The 32-byte encoding.
+    /// Encodes the public key as 32 bytes.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; 32] {
         self.0.to_bytes()
     }
 
-    /// Checks a signature over `framed(purpose, parts)`, strictly: canonical encodings, no small order. Nothing is
-    /// allocated for up to 256 framed bytes: a bootloader has no heap.
+    /// Verifies a signature over `framed(purpose, parts)`, rejecting non-canonical encodings and small-order points.
+    /// Does not allocate for up to 256 framed bytes, because the bootloader has no heap.
     ///
     /// # Errors
-    /// [`VerificationFailed`], whatever the reason.
+    /// [`VerificationFailed`] for any invalid signature.
     pub fn verify(
         &self,
         purpose: &str,
@@ -102,7 +101,7 @@ impl VerifyingKey {
         }
     }
 
-    /// Checks a signature over a message as it is, as strictly.
+    /// Strictly verifies a signature over a raw message, without framing.
     pub(crate) fn verify_bare(
         &self,
         message: &[u8],
@@ -118,20 +117,20 @@ impl fmt::Debug for VerifyingKey {
     }
 }
 
-/// A signature of 64 bytes.
+/// A 64-byte Ed25519 signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature(ed25519_dalek::Signature);
 
 impl Signature {
-    /// Reads the 64-byte encoding; its value is only judged by [`VerifyingKey::verify`].
+    /// Parses a 64-byte signature. Only [`VerifyingKey::verify`] validates its contents.
     ///
     /// # Errors
-    /// [`VerificationFailed`] for another length.
+    /// [`VerificationFailed`] if the length is wrong.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, VerificationFailed> {
         ed25519_dalek::Signature::from_slice(bytes).map(Self).map_err(|_| VerificationFailed)
     }
 
-    /// The 64-byte encoding.
+    /// Encodes the signature as 64 bytes.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; 64] {
         self.0.to_bytes()

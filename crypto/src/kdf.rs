@@ -1,5 +1,5 @@
-//! HKDF-SHA256 (RFC 5869): one [`Prk`] per exchange, from which every key is expanded under its own label. It
-//! does not know which labels the protocol has.
+//! HKDF-SHA256 (RFC 5869). Each key exchange yields one [`Prk`], from which every key is derived under its own label.
+//! The protocol layer defines the labels.
 
 use core::fmt;
 
@@ -12,7 +12,7 @@ use crate::{
     secret::{Purpose, Secret},
 };
 
-/// A pseudorandom key to expand further keys from.
+/// An HKDF pseudorandom key, from which other keys are derived.
 pub struct Prk(pub(crate) Secret<Self>);
 
 impl Purpose for Prk {
@@ -20,14 +20,14 @@ impl Purpose for Prk {
 }
 
 impl Prk {
-    /// HKDF-Extract over the parts of `ikm`, each with its length in front as in [`framed`], so that neighbours
-    /// cannot trade bytes.
+    /// Runs HKDF-Extract over the parts of `ikm`. Each is length-prefixed as in [`framed`], so that their boundaries
+    /// are unambiguous.
     #[must_use]
     pub fn extract(salt: &[u8], ikm: &[&[u8]]) -> Self {
         Self::extract_bare(salt, |absorb| framing::feed_parts(ikm, absorb))
     }
 
-    /// HKDF-Extract over the pieces that `feed` gives, without any framing.
+    /// Runs HKDF-Extract over the raw bytes that `feed` supplies, without framing.
     pub(crate) fn extract_bare(salt: &[u8], feed: impl FnOnce(&mut dyn FnMut(&[u8]))) -> Self {
         let mut extract = HkdfExtract::<Sha256>::new(Some(salt));
         feed(&mut |piece| extract.input_ikm(piece));
@@ -37,7 +37,7 @@ impl Prk {
         Self(secret)
     }
 
-    /// HKDF-Extract with this key as the only input: binds what is already agreed to a longer transcript.
+    /// Runs HKDF-Extract on this key with a new salt, to bind the agreed secret to a longer transcript.
     #[must_use]
     pub fn chain(&self, salt: &[u8]) -> Self {
         Self::extract(salt, &[self.0.expose()])
@@ -49,19 +49,19 @@ impl Prk {
         Self(Secret::filled(|bytes| bytes.copy_from_slice(secret.expose())))
     }
 
-    /// HKDF-Expand with `framed(label, context)` as its info.
+    /// Derives a key by HKDF-Expand, with `framed(label, context)` as the `info` parameter.
     #[must_use]
     #[expect(clippy::expect_used, clippy::missing_panics_doc, reason = "the length is fixed at compile time")]
     pub fn expand<P: Purpose, const N: usize>(&self, label: &str, context: &[&[u8]]) -> Secret<P, N> {
-        const { assert!(N <= 255 * 32, "RFC 5869 ends at 255 blocks") };
+        const { assert!(N <= 255 * 32, "HKDF limit is 255 blocks") };
         let info = framed(label, context);
         Secret::filled(|bytes| self.expand_bare(&info, bytes).expect("N is at most 255 blocks"))
     }
 
-    /// HKDF-Expand with `info` as it is; fails beyond 255 blocks.
+    /// Runs HKDF-Expand with unframed `info`. Fails if the output exceeds 255 blocks.
     #[expect(clippy::expect_used, reason = "the length is fixed at compile time")]
     pub(crate) fn expand_bare(&self, info: &[u8], okm: &mut [u8]) -> Result<(), InvalidLength> {
-        Hkdf::<Sha256>::from_prk(self.0.expose()).expect("32 bytes are one hash length").expand(info, okm)
+        Hkdf::<Sha256>::from_prk(self.0.expose()).expect("the PRK is one hash long").expand(info, okm)
     }
 }
 
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn every_input_separates() {
+    fn every_input_affects_the_derived_key() {
         let prk = Prk::extract(b"salt", &[b"ab", b"c"]);
         let key = expand(&prk, "c2g", &[b"th"]);
         assert_eq!(key, expand(&prk, "c2g", &[b"th"]));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ratchet_step_uses_the_key_itself() {
+    fn ratchet_step_derives_a_different_key() {
         let key = expand(&Prk::extract(b"salt", &[b"ikm"]), "group", &[]);
         assert_ne!(key, expand(&Prk::from_secret(&key), "group", &[]));
     }

@@ -1,21 +1,21 @@
-//! Vitalward's cryptographic primitives. It knows primitives only: no opcode, clock, socket or storage, and it
-//! draws no randomness of its own; every generator is the caller's.
+//! Vitalward's cryptographic primitives. The crate has no protocol logic, clock or I/O, and callers supply all
+//! randomness.
 //!
-//! | for | use | which is |
+//! | purpose | API | algorithm |
 //! |---|---|---|
-//! | a patient's login | `elgamal` (feature `elgamal`) | ElGamal signatures, 3072-bit p, 256-bit q |
-//! | a patient's session key | `elgamal::kem` (feature `elgamal`) | ElGamal KEM in ffdhe3072, ephemeral on both sides |
-//! | a wearable's login, alerts, receipts | `identity` | Ed25519, strict |
-//! | a wearable's session key, resumption | `exchange` | X25519, ephemeral |
-//! | a wearable's session key, hybrid | `ml_kem` (feature `ml-kem`) | ML-KEM-768 beside X25519, ephemeral |
-//! | a pairing code | `pake` (feature `pake`) | SPAKE2 over the Ed25519 group |
-//! | keys from a secret | [`Prk`] | HKDF-SHA256 |
+//! | patient login | `elgamal` (feature `elgamal`) | ElGamal signatures, 3072-bit p, 256-bit q |
+//! | patient session key | `elgamal::kem` (feature `elgamal`) | ElGamal KEM in ffdhe3072, ephemeral on both sides |
+//! | wearable login, alerts, receipts | `identity` | Ed25519, strict |
+//! | wearable session key, resumption | `exchange` | X25519, ephemeral |
+//! | hybrid wearable session key | `ml_kem` (feature `ml-kem`) | ML-KEM-768 with X25519, ephemeral |
+//! | pairing code | `pake` (feature `pake`) | SPAKE2 over the Ed25519 group |
+//! | key derivation | [`Prk`] | HKDF-SHA256 |
 //! | records, broadcasts, wrapped keys | [`AeadKey`] | AES-256-GCM, or Ascon-AEAD128 (feature `ascon`) |
 //! | proof of a shared key | [`mac()`], [`verify_mac`] | HMAC-SHA256 |
 //! | transcripts, fingerprints | [`sha256`] | SHA-256 |
 //!
-//! Everything signed, MACed, hashed or expanded goes through [`framed`], so it starts with its purpose. Every
-//! secret is a [`Secret`], whose type says what it is for.
+//! The input of every signature, MAC, hash and key expansion is encoded by [`framed`], which prefixes its purpose.
+//! Every secret is a [`Secret`], whose type identifies its purpose.
 #![no_std]
 #![warn(missing_docs)]
 extern crate alloc;

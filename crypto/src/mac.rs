@@ -9,16 +9,16 @@ use crate::{
     secret::{Purpose, Secret},
 };
 
-/// The 32-byte tag over `framed(purpose, parts)`.
+/// Computes the 32-byte HMAC tag of `framed(purpose, parts)`.
 #[must_use]
 pub fn mac<P: Purpose>(key: &Secret<P>, purpose: &str, parts: &[&[u8]]) -> [u8; 32] {
     public_mac(key.expose(), purpose, parts)
 }
 
-/// Checks a tag of exactly 32 bytes, in constant time.
+/// Verifies a 32-byte HMAC tag in constant time.
 ///
 /// # Errors
-/// [`VerificationFailed`] if the tag has another length or value.
+/// [`VerificationFailed`] if the tag's length or value is wrong.
 pub fn verify_mac<P: Purpose>(
     key: &Secret<P>,
     purpose: &str,
@@ -40,7 +40,7 @@ fn started(key: &[u8], purpose: &str, parts: &[&[u8]]) -> Hmac<Sha256> {
     mac
 }
 
-/// HMAC-SHA256 that has absorbed nothing yet, framing included.
+/// Creates an HMAC-SHA256 instance with no input or framing yet.
 #[expect(clippy::expect_used, reason = "HMAC takes keys of any length")]
 pub(crate) fn bare(key: &[u8]) -> Hmac<Sha256> {
     Hmac::new_from_slice(key).expect("HMAC takes keys of any length")
@@ -52,7 +52,7 @@ mod tests {
     use crate::secret::purpose::MacKey;
 
     #[test]
-    fn only_the_whole_right_tag_passes() {
+    fn only_the_complete_correct_tag_verifies() {
         let key = Secret::<MacKey>::new([9; 32]);
         let tag = mac(&key, "t", &[b"a", b"b"]);
         assert_eq!(verify_mac(&key, "t", &[b"a", b"b"], &tag), Ok(()));

@@ -1,5 +1,6 @@
-//! ML-KEM-768 (FIPS 203) with a fresh key for each exchange, by the crate `ml-kem`: one side sends an encapsulation key,
-//! the other a ciphertext. It is used beside X25519, never alone, and authenticates nobody; the login signs both halves.
+//! Ephemeral ML-KEM-768 (FIPS 203), using the `ml-kem` crate. One side sends an encapsulation key and the other returns
+//! a ciphertext. It is always combined with X25519. The exchange is unauthenticated, so the login protocol signs both
+//! messages.
 
 use core::fmt;
 
@@ -19,17 +20,17 @@ use crate::{
     },
 };
 
-/// Bytes of an encapsulation key.
+/// Length of an encapsulation key in bytes.
 pub const ENCAPSULATION_KEY_LEN: usize = 1184;
-/// Bytes of a ciphertext.
+/// Length of a ciphertext in bytes.
 pub const CIPHERTEXT_LEN: usize = 1088;
 
-/// The decapsulating side of one exchange: used once, then wiped. Kept as its seed and expanded twice (64 bytes instead of
-/// about 7 KiB while the peer answers).
+/// An ephemeral decapsulation key, used once and then wiped. It is stored as a 64-byte seed and expanded on each use,
+/// to avoid holding about 7 KiB while waiting for the peer.
 pub struct Ephemeral(Secret<KemSeed, 64>);
 
 impl Ephemeral {
-    /// A new key from 64 random bytes: the seed (d, z) of FIPS 203.
+    /// Generates a key from 64 random bytes, the seed (d, z) of FIPS 203.
     #[must_use]
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         Self(Secret::generate(rng))
@@ -45,11 +46,11 @@ impl Ephemeral {
         self.expand().encapsulation_key().to_bytes().into()
     }
 
-    /// The secret in the peer's ciphertext. A ciphertext that was altered gives another secret, not an error (FIPS
-    /// 203, implicit rejection).
+    /// Recovers the shared secret from the peer's ciphertext. A modified ciphertext yields a different secret rather
+    /// than an error (FIPS 203, implicit rejection).
     ///
     /// # Errors
-    /// [`InvalidShare`] for another length.
+    /// [`InvalidShare`] if the length is wrong.
     pub fn decapsulate(self, ciphertext: &[u8]) -> Result<Secret<SharedSecret>, InvalidShare> {
         let ciphertext = ciphertext.try_into().map_err(|_| InvalidShare)?;
         let mut shared = self.expand().decapsulate(ciphertext);
@@ -63,10 +64,10 @@ impl fmt::Debug for Ephemeral {
     }
 }
 
-/// The encapsulating side: the ciphertext for the holder of `peer`, and the secret in it.
+/// Encapsulates a new shared secret to the public key `peer`. Returns the ciphertext and the secret.
 ///
 /// # Errors
-/// [`InvalidShare`] for another length, or for a key that is not in reduced form (FIPS 203, 7.2).
+/// [`InvalidShare`] if the key has the wrong length or is not in reduced form (FIPS 203, 7.2).
 pub fn encapsulate(
     peer: &[u8],
     rng: &mut (impl CryptoRng + ?Sized),

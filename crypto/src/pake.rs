@@ -1,9 +1,8 @@
-//! SPAKE2 over the Ed25519 group: turns the short pairing code into a strong key, giving an active attacker one
-//! guess per run and a passive one none. It knows neither codes nor tries; counting guesses and confirming the
-//! key are the protocol's business.
+//! SPAKE2 over the Ed25519 group, which derives a strong key from the short pairing code. An active attacker gets one
+//! guess per exchange, and a passive one gets none. The protocol layer limits attempts and confirms the key.
 //!
-//! The crate `spake2` stays behind this one file. It is unaudited, older than RFC 9382 and not its protocol,
-//! "probably not constant-time" by its own word, and does not wipe its scalar and its copy of the password.
+//! Only this file uses the `spake2` crate. That crate is unaudited, predates and differs from RFC 9382, describes
+//! itself as "probably not constant-time", and does not wipe its scalar or its copy of the password.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -17,11 +16,11 @@ use crate::{
     secret::{Secret, purpose::PakeKey},
 };
 
-/// One side of one run.
+/// One party's state in a SPAKE2 exchange.
 pub struct Pake(Spake2<Ed25519Group>);
 
 impl Pake {
-    /// Starts as side A; the bytes are the message for side B. Both sides must name the same two identities.
+    /// Starts an exchange as side A, and returns the message for side B. Both sides must use the same two identities.
     #[must_use]
     pub fn start_a(
         rng: &mut (impl CryptoRng + ?Sized),
@@ -34,7 +33,7 @@ impl Pake {
         (Self(state), message)
     }
 
-    /// Starts as side B; the bytes are the message for side A.
+    /// Starts an exchange as side B, and returns the message for side A.
     #[must_use]
     pub fn start_b(
         rng: &mut (impl CryptoRng + ?Sized),
@@ -47,7 +46,8 @@ impl Pake {
         (Self(state), message)
     }
 
-    /// The key, equal on both sides only if password and identities were; confirm it before trusting it.
+    /// Derives the shared key. The two sides' keys match only if their password and identities did, so confirm the key
+    /// before trusting it.
     ///
     /// # Errors
     /// [`PakeFailed`] if the message is malformed or from the wrong side.

@@ -1,6 +1,6 @@
-//! Secret bytes and what they are for. A [`Secret`] lives on the heap, so that moving it leaves no copy behind,
-//! is wiped when it is dropped, compares in constant time and never shows its bytes in `Debug`. Its purpose is
-//! a type, so a key for one thing does not compile where another is wanted. It knows no algorithm.
+//! Secret bytes tagged with their purpose. A [`Secret`] is stored on the heap, so moving it leaves no copy. It is wiped
+//! on drop, compared in constant time and redacted in `Debug`. Its purpose is a type parameter, so using a key for the
+//! wrong purpose is a compile error.
 
 use alloc::boxed::Box;
 use core::{fmt, marker::PhantomData};
@@ -9,7 +9,7 @@ use rand_core::CryptoRng;
 use subtle::ConstantTimeEq;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-/// What a secret is for.
+/// A marker type that identifies the purpose of a secret.
 pub trait Purpose {
     /// The name that `Debug` prints.
     const NAME: &'static str;
@@ -17,7 +17,7 @@ pub trait Purpose {
 
 /// `N` secret bytes with one purpose.
 ///
-/// A key for one thing does not pass as a key for another:
+/// Using a key for a different purpose does not compile:
 /// ```compile_fail,E0308
 /// use vitalward_crypto::{Secret, identity::SigningKey, purpose::GroupKey};
 /// let key = Secret::<GroupKey>::new([7; 32]);
@@ -29,7 +29,7 @@ pub struct Secret<P, const N: usize = 32> {
 }
 
 impl<P: Purpose, const N: usize> Secret<P, N> {
-    /// Takes over the bytes; the argument's own copy is wiped.
+    /// Copies `bytes` into a new secret and wipes the argument.
     #[must_use]
     pub fn new(mut bytes: [u8; N]) -> Self {
         let secret = Self::filled(|secret| secret.copy_from_slice(&bytes));
@@ -37,26 +37,27 @@ impl<P: Purpose, const N: usize> Secret<P, N> {
         secret
     }
 
-    /// `N` bytes from the generator.
+    /// Generates a secret of `N` random bytes.
     #[must_use]
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         Self::filled(|secret| rng.fill_bytes(secret))
     }
 
-    /// Lets `fill` write the bytes where they will stay.
+    /// Creates a secret by letting `fill` write directly into its heap allocation.
     pub(crate) fn filled(fill: impl FnOnce(&mut [u8; N])) -> Self {
         let mut bytes = Box::new([0; N]);
         fill(&mut bytes);
         Self { bytes, purpose: PhantomData }
     }
 
-    /// The bytes themselves: for a primitive, a sealed message or the key store, never for a log.
+    /// Returns the raw secret bytes, for a cryptographic operation, an encrypted message or key storage. Never log
+    /// them.
     #[must_use]
     pub fn expose(&self) -> &[u8; N] {
         &self.bytes
     }
 
-    /// A second copy, by name, because `Clone` would make copies too easy to overlook.
+    /// Copies the secret explicitly. `Clone` is not implemented, because its copies are easy to overlook.
     #[must_use]
     pub fn duplicate(&self) -> Self {
         Self::filled(|secret| secret.copy_from_slice(self.expose()))
@@ -85,7 +86,7 @@ impl<P: Purpose, const N: usize> fmt::Debug for Secret<P, N> {
     }
 }
 
-/// The purposes: one key for each thing.
+/// Marker types for key purposes. Each key has exactly one purpose.
 pub mod purpose {
     use super::Purpose;
 
@@ -102,23 +103,23 @@ pub mod purpose {
     }
 
     purposes! {
-        /// Seals records in one direction of a session.
+        /// Encrypts the records sent in one direction of a session.
         TrafficKey,
         /// Authenticates one side's identity during login.
         MacKey,
-        /// Seals broadcasts to all members of one epoch.
+        /// Encrypts broadcasts to all group members during one key epoch.
         GroupKey,
-        /// Wraps group keys for one member.
+        /// Encrypts group keys for delivery to one member.
         WrapKey,
-        /// Proves the earlier session when it is resumed.
+        /// Authenticates the resumption of an earlier session.
         ResumeKey,
         /// Confirms that the other side derived the same keys.
         ConfirmKey,
-        /// What a key exchange gives, before any derivation.
+        /// The raw output of a key exchange, before key derivation.
         SharedSecret,
-        /// Makes the key pair of a key encapsulation.
+        /// The seed from which a KEM key pair is derived.
         KemSeed,
-        /// What the pairing code's PAKE gives, before any derivation.
+        /// The raw output of the pairing code's PAKE, before key derivation.
         PakeKey,
         /// A patient's private ElGamal exponent.
         ElGamalKey,
@@ -126,13 +127,13 @@ pub mod purpose {
         Ed25519Key,
         /// Encrypts the database at rest.
         DatabaseKey,
-        /// Seals a patient's samples in their files.
+        /// Encrypts a patient's sample files.
         SampleKey,
-        /// What a person keeps on paper: the key of the backup's database comes from it.
+        /// The recovery key, stored on paper, from which the backup database's key is derived.
         RecoveryKey,
-        /// Encrypts a wearable's configuration at rest; its board keeps it.
+        /// Encrypts a wearable's configuration at rest. The board stores this key.
         StorageKey,
-        /// By which two machines of one gateway know each other.
+        /// Authenticates a gateway's primary and replica to each other.
         PartnerKey,
     }
 }
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn equality_is_over_all_bytes() {
+    fn equality_compares_all_bytes() {
         let secret = Secret::<purpose::MacKey, 4>::new([1, 2, 3, 4]);
         assert_eq!(secret, secret.duplicate());
         assert_ne!(secret, Secret::new([1, 2, 3, 5]));

@@ -1,20 +1,20 @@
-//! The attacks that work on plain ElGamal, run against verifiers with our defences taken out one by one, and
-//! against the real thing. [`stopped_by`] says which defences stop an attack alone, with every other one off.
+//! Runs the known attacks on textbook ElGamal against weakened verifiers and against the production code.
+//! [`stopped_by`] lists the defences that stop an attack when all others are disabled.
 //!
 //! | attack | test | defences that stop it alone |
 //! |---|---|---|
-//! | (1) g = 2, r = (p-1)/2 signs for everyone | `attack_1_a_smooth_generator_signs_for_everyone` | ranges; r recomputed |
-//! | (2) r beyond p, by Chinese remainders | `attack_2_an_r_beyond_p_turns_one_signature_into_any` | ranges; r recomputed; r hashed |
-//! | (3) s + q | `attack_3_s_plus_q_is_a_second_signature` | ranges |
-//! | (4) short x and k, by a lattice | `attack_4_*`, `vectors/lattice.py` | x and k uniform in [1, q-1] |
-//! | y = 1, y = p-1 | `a_public_key_of_small_order_needs_no_private_one` | key checked |
-//! | key substitution, related key | `a_related_key_takes_over_a_signature` | y hashed |
-//! | key substitution, y times a small root of 1 | `a_key_outside_the_subgroup_takes_over_a_signature` | key checked; y hashed |
-//! | r outside the subgroup | `a_commitment_outside_the_subgroup_is_accepted` | r recomputed |
+//! | (1) g = 2, r = (p-1)/2 forges for any key | `attack_1_smooth_generator_forgery_is_rejected` | ranges; r recomputed |
+//! | (2) r > p, by the Chinese remainder theorem | `attack_2_oversized_r_forgery_is_rejected` | ranges; r recomputed; r hashed |
+//! | (3) s + q | `attack_3_s_plus_q_is_rejected` | ranges |
+//! | (4) short x and k, by lattice reduction | `attack_4_*`, `vectors/lattice.py` | x and k uniform in [1, q-1] |
+//! | y = 1, y = p-1 | `small_order_public_keys_are_rejected` | key checked |
+//! | key substitution, related key | `related_key_substitution_is_rejected` | y hashed |
+//! | key substitution, y times a small root of 1 | `key_substitution_outside_the_subgroup_is_rejected` | key checked; y hashed |
+//! | r outside the subgroup | `commitment_outside_the_subgroup_is_rejected` | r recomputed |
 //! | shares of small order, static exponent | `elements::small_order_shares_*` | safe prime with range; fresh exponent |
-//! | X25519, Ed25519 points of small order | `elements::*` | refused by value |
+//! | X25519, Ed25519 points of small order | `elements::*` | rejected by value |
 #![cfg(feature = "elgamal")]
-#![expect(clippy::unwrap_used, reason = "a test's own values")]
+#![expect(clippy::unwrap_used, reason = "a panic on bad test data fails the test")]
 
 #[path = "attacks/elements.rs"]
 mod elements;
@@ -32,18 +32,18 @@ use vitalward_crypto::{
     framed,
 };
 
-/// A verifier with some of our defences. With all of them it is ours, written a second time.
+/// A signature verifier with selectable defences. With all enabled, it reimplements the production verifier.
 #[derive(Clone, Copy)]
 struct Verifier {
-    /// 1 < r < p - 1, r mod q is not 0, 0 < s < q.
+    /// Requires 1 < r < p - 1, r mod q != 0, and 0 < s < q.
     ranges: bool,
-    /// r = g^(h/s) y^(-rho/s), where plain ElGamal has g^h = y^rho r^s.
+    /// Checks r = g^(h/s) y^(-rho/s) instead of textbook ElGamal's g^h = y^rho r^s.
     recomputes: bool,
-    /// The hash covers r.
+    /// Includes the commitment r in the signed hash.
     hashes_r: bool,
-    /// The hash covers y.
+    /// Includes the public key y in the signed hash.
     hashes_y: bool,
-    /// 1 < y < p - 1 and y^q = 1.
+    /// Validates the public key: 1 < y < p - 1 and y^q = 1.
     checks_key: bool,
 }
 
@@ -51,7 +51,7 @@ const NONE: Verifier =
     Verifier { ranges: false, recomputes: false, hashes_r: false, hashes_y: false, checks_key: false };
 const ALL: Verifier =
     Verifier { ranges: true, recomputes: true, hashes_r: true, hashes_y: true, checks_key: true };
-/// Each defence with the others switched off.
+/// One verifier per defence, with only that defence enabled.
 const ALONE: [(&str, Verifier); 5] = [
     ("ranges", Verifier { ranges: true, ..NONE }),
     ("recomputes", Verifier { recomputes: true, ..NONE }),
@@ -62,7 +62,7 @@ const ALONE: [(&str, Verifier); 5] = [
 
 const ROLE: &str = "test";
 
-/// The defences that stop an attack alone, of one that works without any and fails with all.
+/// Returns the defences that each stop an attack alone. Asserts that the attack succeeds with none and fails with all.
 fn stopped_by(works: impl Fn(Verifier) -> bool) -> Vec<&'static str> {
     assert!(works(NONE) && !works(ALL));
     ALONE.into_iter().filter(|(_, verifier)| !works(*verifier)).map(|(name, _)| name).collect()
@@ -126,13 +126,13 @@ impl Group {
         Self { p: number(params::P), q: number(params::Q), g: number(params::G) }
     }
 
-    /// What a lab would take: a well-known safe prime and g = 2.
+    /// The typical textbook group: a well-known safe prime and g = 2.
     fn safe_prime() -> Self {
         let p = number(params::FFDHE3072);
         Self { q: &p >> 1, p, g: BigUint::from(2u32) }
     }
 
-    /// An element whose order is this prime factor of p - 1.
+    /// Returns an element of the given order, which must be a prime factor of p - 1.
     fn root_of_one(&self, order: u32) -> BigUint {
         let exponent = (&self.p - 1u32) / order;
         (2u32..).map(|n| BigUint::from(n).modpow(&exponent, &self.p)).find(|root| *root != one()).unwrap()
@@ -140,7 +140,7 @@ impl Group {
 }
 
 #[test]
-fn the_verifier_here_with_all_defences_is_ours() {
+fn verifier_with_all_defences_matches_production() {
     let (group, key) = (Group::ours(), key());
     let signature = key.sign(ROLE, b"", b"message", &mut rng());
     let pair = pair(&signature);
@@ -152,10 +152,10 @@ fn the_verifier_here_with_all_defences_is_ours() {
     assert_eq!(key.verifying_key().verify(ROLE, b"", b"message", &read(&made_here).unwrap()), Ok(()));
 }
 
-/// Bleichenbacher 1996: 2^-1 = -(p-1)/2, so r = (p-1)/2 has a known logarithm (but for its sign), and r is 0
-/// modulo the order, so y drops out. It verifies for any key and any message.
+/// Bleichenbacher's 1996 forgery works for any key and message. Since 2^-1 = -(p-1)/2, the discrete logarithm of r =
+/// (p-1)/2 is known up to sign. And r is 0 modulo the order, so the public key drops out of the equation.
 #[test]
-fn attack_1_a_smooth_generator_signs_for_everyone() {
+fn attack_1_smooth_generator_forgery_is_rejected() {
     let group = Group::safe_prime();
     let victim = group.g.modpow(&private(&key()), &group.p);
     for message in [b"one".as_slice(), b"two", b"three"] {
@@ -167,14 +167,14 @@ fn attack_1_a_smooth_generator_signs_for_everyone() {
         };
         assert_eq!(stopped_by(works), ["ranges", "recomputes"]);
     }
-    // Our group has no such generator, and the r that would make y drop out there is refused.
+    // The production group has no smooth generator, and rejects r = q, which would cancel the public key.
     assert_eq!(read(&(number(params::Q), one())), Err(VerificationFailed));
 }
 
-/// With r beyond p, r mod p and r mod q are chosen apart (Chinese remainders), which scales a seen signature to
-/// the hash of any other message.
+/// If r may exceed p, an attacker can choose r mod p and r mod q independently (Chinese remainder theorem), and so
+/// rescale an observed signature to any other message.
 #[test]
-fn attack_2_an_r_beyond_p_turns_one_signature_into_any() {
+fn attack_2_oversized_r_forgery_is_rejected() {
     let (group, key) = (Group::ours(), key());
     let Group { p, q, g } = &group;
     let y = g.modpow(&private(&key), p);
@@ -189,14 +189,14 @@ fn attack_2_an_r_beyond_p_turns_one_signature_into_any() {
     };
     let works = |verifier: Verifier| verifier.accepts(&group, &y, b"forged", &forge(verifier));
     assert_eq!(stopped_by(works), ["ranges", "recomputes", "hashes r"]);
-    // Beyond 384 bytes it has no encoding of ours; just beyond p it is refused.
+    // The forged r does not fit the 384-byte encoding, and an r just above p is rejected.
     assert!(forge(ALL).0.bits() > 3072);
     assert_eq!(read(&(p + 2u32, one())), Err(VerificationFailed));
 }
 
-/// s and s + q do the same, so without the bound one signature gives a second one that nobody made.
+/// s and s + q are equivalent, so without a range check an attacker can derive a second valid signature.
 #[test]
-fn attack_3_s_plus_q_is_a_second_signature() {
+fn attack_3_s_plus_q_is_rejected() {
     let (group, key) = (Group::ours(), key());
     let y = group.g.modpow(&private(&key), &group.p);
     let twin = |verifier: Verifier| {
@@ -215,10 +215,10 @@ fn attack_3_s_plus_q_is_a_second_signature() {
     assert_eq!(key.verifying_key().verify(ROLE, b"", b"message", &read(&(r, s)).unwrap()), Ok(()));
 }
 
-/// For y = 1 everyone knows x = 0, and so for y = p - 1 with every second nonce. Every other check passes, so the
-/// keys must not exist.
+/// Anyone can sign for the public key y = 1 using x = 0, and for y = p - 1 with half of all nonces. Only key validation
+/// prevents this.
 #[test]
-fn a_public_key_of_small_order_needs_no_private_one() {
+fn small_order_public_keys_are_rejected() {
     let group = Group::ours();
     for y in [one(), &group.p - 1u32] {
         let works = |verifier: Verifier| {
@@ -235,10 +235,10 @@ fn a_public_key_of_small_order_needs_no_private_one() {
     }
 }
 
-/// y' = y g^d, with d made for it, verifies a seen signature as one over the attacker's own message. Nobody knows
-/// the private half, so only a message that proves possession of it stops this elsewhere.
+/// With a suitable d, the key y' = y g^d makes an observed signature valid for the attacker's message. The attacker
+/// does not know its private key, so schemes that do not hash y need a proof of possession to prevent this.
 #[test]
-fn a_related_key_takes_over_a_signature() {
+fn related_key_substitution_is_rejected() {
     let (group, key) = (Group::ours(), key());
     let Group { p, q, g } = &group;
     let y = g.modpow(&private(&key), p);
@@ -261,10 +261,10 @@ fn a_related_key_takes_over_a_signature() {
     }
 }
 
-/// y times a third root of 1 behaves as y wherever its exponent is a multiple of 3: every third signature is also
-/// one of a second key.
+/// The public key times a cube root of 1 behaves like the original when its exponent is a multiple of 3. A third of all
+/// signatures would therefore verify under that second key.
 #[test]
-fn a_key_outside_the_subgroup_takes_over_a_signature() {
+fn key_substitution_outside_the_subgroup_is_rejected() {
     let (group, key) = (Group::ours(), key());
     let y = group.g.modpow(&private(&key), &group.p);
     let second = &y * group.root_of_one(3) % &group.p;
@@ -280,7 +280,7 @@ fn a_key_outside_the_subgroup_takes_over_a_signature() {
 
 /// A signer whose r is -g^k makes signatures that some implementations accept and others do not.
 #[test]
-fn a_commitment_outside_the_subgroup_is_accepted() {
+fn commitment_outside_the_subgroup_is_rejected() {
     let (group, key) = (Group::ours(), key());
     let x = private(&key);
     let y = group.g.modpow(&x, &group.p);
@@ -312,7 +312,7 @@ fn private(key: &SigningKey) -> BigUint {
     BigUint::from_bytes_be(key.to_secret().expose())
 }
 
-/// Our decoder on (r, s), however long they are.
+/// Encodes (r, s), even if r is oversized, and parses it with the production decoder.
 fn read((r, s): &(BigUint, BigUint)) -> Result<Signature, VerificationFailed> {
     Signature::from_bytes(&[wire(r), scalar(s).to_vec()].concat())
 }
@@ -323,7 +323,7 @@ fn pair(signature: &Signature) -> (BigUint, BigUint) {
     (BigUint::from_bytes_be(r), BigUint::from_bytes_be(s))
 }
 
-/// Big-endian, filled to 384 bytes.
+/// Encodes a number as big-endian bytes, zero-padded to 384.
 fn wire(value: &BigUint) -> Vec<u8> {
     let bytes = value.to_bytes_be();
     [vec![0; 384usize.saturating_sub(bytes.len())], bytes].concat()

@@ -1,4 +1,5 @@
-//! Makes both groups again from what `params` says about them, with other code, and that code against NIST's vectors.
+//! Derives both ElGamal groups from their documented inputs with independent code, and checks that code against NIST's
+//! vectors.
 #![cfg(feature = "elgamal")]
 #![expect(clippy::unwrap_used, reason = "a broken vector file must fail the test")]
 
@@ -13,7 +14,7 @@ use records::{Record, records};
 use vitalward_crypto::{elgamal::params, sha256};
 
 #[test]
-fn the_shipped_group_is_what_its_round_and_counter_give() {
+fn shipped_group_matches_its_round_and_counter() {
     let seed = seed(params::ROUND);
     assert_eq!(hex::encode(seed), params::SEED);
     let (p, q, g) = (number(params::P), number(params::Q), number(params::G));
@@ -26,7 +27,7 @@ fn the_shipped_group_is_what_its_round_and_counter_give() {
 
 #[test]
 #[ignore = "slow; .ci/release runs it with -- --ignored"]
-fn the_sentence_gives_the_shipped_group_and_no_earlier_one() {
+fn shipped_group_is_the_first_from_the_seed_phrase() {
     let found = (0..).find_map(|round| {
         let seed = seed(round);
         let q = Some(order(&seed)).filter(is_prime)?;
@@ -36,7 +37,7 @@ fn the_sentence_gives_the_shipped_group_and_no_earlier_one() {
 }
 
 #[test]
-fn ffdhe3072_is_the_prime_of_its_formula() {
+fn ffdhe3072_matches_the_rfc_formula() {
     let p = ffdhe(3072, 2_625_351);
     assert_eq!(number(params::FFDHE3072), p);
     assert!(is_prime(&p) && is_prime(&(&p >> 1)));
@@ -45,7 +46,7 @@ fn ffdhe3072_is_the_prime_of_its_formula() {
 }
 
 #[test]
-fn nist_primes_come_out_at_their_counter() {
+fn prime_derivation_matches_nist_vectors() {
     for case in records(include_str!("vectors/pqg_primes.rsp")) {
         let (seed, q) = (bytes(&case, "domain_parameter_seed"), number(case["Q"]));
         assert_eq!(order(&seed), q);
@@ -56,7 +57,7 @@ fn nist_primes_come_out_at_their_counter() {
 
 #[test]
 #[ignore = "slow; .ci/release runs it with -- --ignored"]
-fn nist_primes_are_the_first_of_their_seed() {
+fn prime_search_stops_at_the_nist_counter() {
     for case in records(include_str!("vectors/pqg_primes.rsp")) {
         let first = first_prime(&bytes(&case, "domain_parameter_seed"), &number(case["Q"]));
         assert_eq!(first, Some((case["counter"].parse().unwrap(), number(case["P"]))));
@@ -64,7 +65,7 @@ fn nist_primes_are_the_first_of_their_seed() {
 }
 
 #[test]
-fn nist_verdicts_on_primes_are_ours() {
+fn prime_validation_matches_nist_vectors() {
     for case in records(include_str!("vectors/pqg_verify.rsp")) {
         let (seed, p, q) = (bytes(&case, "Seed"), number(case["P"]), number(case["Q"]));
         let candidate = prime_candidate(&seed, &q, case["c"].parse().unwrap());
@@ -74,9 +75,9 @@ fn nist_verdicts_on_primes_are_ours() {
 }
 
 #[test]
-fn nist_generators_come_out() {
+fn generator_derivation_matches_nist_vectors() {
     for case in records(include_str!("vectors/pqg_generator.rsp")) {
-        // Primes made the other way (Shawe-Taylor) have three seeds, which stand one after the other.
+        // Shawe-Taylor primes have three seeds, which are concatenated.
         let names = ["domain_parameter_seed", "firstseed", "pseed", "qseed"];
         let seeds: Vec<_> = names.iter().filter_map(|name| case.get(name)).copied().collect();
         let seed = hex::decode(seeds.concat()).unwrap();

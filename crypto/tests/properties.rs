@@ -1,4 +1,4 @@
-//! What holds for every input: what is made is accepted, and what is changed anywhere is not.
+//! Property tests: each primitive accepts its own output and rejects any modification of it.
 #![cfg(all(feature = "ascon", feature = "elgamal", feature = "ml-kem", feature = "pake"))]
 
 use proptest::{collection::vec, prelude::*, sample::Index};
@@ -22,7 +22,7 @@ proptest! {
     }
 
     #[test]
-    fn aead_opens_what_it_sealed_and_nothing_else(
+    fn aead_round_trips_and_rejects_tampering(
         key: [u8; 32], nonce: [u8; 16], aad in short(), plaintext in short(), at: Index, bit in 0..8u8
     ) {
         let half = Secret::<TrafficKey, 16>::new(*key.first_chunk().unwrap());
@@ -38,7 +38,7 @@ proptest! {
     }
 
     #[test]
-    fn ml_kem_agrees_only_over_what_was_sent(a: u64, b: u64, at: Index, bit in 0..8u8) {
+    fn ml_kem_secrets_match_only_without_tampering(a: u64, b: u64, at: Index, bit in 0..8u8) {
         let ours = || ml_kem::Ephemeral::generate(&mut rng(a));
         let (ciphertext, shared) = ml_kem::encapsulate(&ours().public(), &mut rng(b)).unwrap();
         prop_assert_eq!(&ours().decapsulate(&ciphertext).unwrap(), &shared);
@@ -49,7 +49,7 @@ proptest! {
     }
 
     #[test]
-    fn ed25519_accepts_its_own_and_nothing_else(seed: u64, part in short(), other in short(), at: Index, bit in 0..8u8) {
+    fn ed25519_verifies_only_genuine_signatures(seed: u64, part in short(), other in short(), at: Index, bit in 0..8u8) {
         let key = identity::SigningKey::generate(&mut rng(seed));
         let verifying = identity::VerifyingKey::from_bytes(&key.verifying_key().to_bytes()).unwrap();
         let signature = key.sign("p", &[&part, &other]);
@@ -63,7 +63,7 @@ proptest! {
     }
 
     #[test]
-    fn x25519_agrees(a: u64, b: u64) {
+    fn x25519_parties_derive_the_same_secret(a: u64, b: u64) {
         let (a, b) = (exchange::Ephemeral::generate(&mut rng(a)), exchange::Ephemeral::generate(&mut rng(b)));
         let shares = (a.public(), b.public());
         prop_assert_eq!(a.agree(&shares.1), b.agree(&shares.0));
@@ -85,7 +85,7 @@ proptest! {
     }
 
     #[test]
-    fn pake_refuses_what_is_no_message_of_the_other_side(seed: u64, garbage in vec(any::<u8>(), 0..40)) {
+    fn pake_rejects_reflected_and_malformed_messages(seed: u64, garbage in vec(any::<u8>(), 0..40)) {
         let start = || Pake::start_a(&mut rng(seed), b"code", b"a", b"b");
         let own = start().1;
         prop_assert_eq!(start().0.finish(&own), Err(PakeFailed));
@@ -97,11 +97,11 @@ proptest! {
 }
 
 proptest! {
-    // Each case costs several exponentiations.
+    // Run fewer cases, because each costs several exponentiations.
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(24) })]
 
     #[test]
-    fn elgamal_accepts_its_own_and_nothing_else(
+    fn elgamal_verifies_only_genuine_signatures(
         seed: u64, role in "[a-z]{0,8}", ids in short(), message in short(), at: Index, bit in 0..8u8
     ) {
         let key = elgamal::SigningKey::generate(&mut rng(seed));
@@ -117,18 +117,18 @@ proptest! {
         prop_assert!(verifying.verify("Other", &ids, &message, &signature).is_err());
         let changed = elgamal::Signature::from_bytes(&flip(&signature.to_bytes(), at, bit));
         prop_assert!(changed.and_then(|changed| verifying.verify(&role, &ids, &message, &changed)).is_err());
-        prop_assert_ne!(key.sign(&role, &ids, &message, dynamic), signature, "the nonce is hedged");
+        prop_assert_ne!(key.sign(&role, &ids, &message, dynamic), signature, "each signature must use a fresh nonce");
     }
 
     #[test]
-    fn elgamal_keys_survive_the_store(seed: u64) {
+    fn elgamal_keys_round_trip_through_their_secret(seed: u64) {
         let key = elgamal::SigningKey::generate(&mut rng(seed));
         let again = elgamal::SigningKey::from_secret(&key.to_secret()).unwrap();
         prop_assert_eq!(again.verifying_key(), key.verifying_key());
     }
 
     #[test]
-    fn elgamal_kem_agrees(a: u64, b: u64) {
+    fn elgamal_kem_parties_derive_the_same_secret(a: u64, b: u64) {
         let [a, b] = [a, b].map(|seed| elgamal::kem::Ephemeral::generate(&mut rng(seed)));
         let shares = (a.public(), b.public());
         prop_assert_eq!(a.agree(&shares.1), b.agree(&shares.0));

@@ -1,6 +1,6 @@
-//! No secret shows in `Debug`, in an error or in a panic: each is formatted and searched for the secret's bytes.
+//! Tests that `Debug` output, errors and panic messages never contain a secret's bytes.
 #![cfg(all(feature = "ascon", feature = "elgamal", feature = "ml-kem", feature = "pake"))]
-#![expect(clippy::unwrap_used, reason = "a test's own values")]
+#![expect(clippy::unwrap_used, reason = "a panic on bad test data fails the test")]
 
 #[path = "common/fixed.rs"]
 mod fixed;
@@ -16,11 +16,12 @@ use vitalward_crypto::{
     AeadKey, Prk, Purpose, Secret, elgamal, exchange, identity, ml_kem, pake::Pake, purpose::*, verify_mac,
 };
 
-/// Any three neighbours of these in the text are a leak, whether as text, hexadecimal or a list of numbers.
+/// The test secret. Any three consecutive bytes of it in the output count as a leak, whether as text, hexadecimal or a
+/// list of numbers.
 const BYTES: [u8; 64] = *b"q7#vz!m2@k9$xw4%jf8^hb3&gd6*yc1(zu5)pn0_rt2+ls7=oe4-ai9~qx3;jv8?";
 
 #[test]
-fn no_secret_shows_its_bytes() {
+fn debug_output_redacts_secrets() {
     clean(&secret::<TrafficKey>());
     clean(&secret::<MacKey>());
     clean(&secret::<GroupKey>());
@@ -45,7 +46,7 @@ fn no_secret_shows_its_bytes() {
 }
 
 #[test]
-fn no_error_shows_what_was_refused() {
+fn errors_do_not_reveal_rejected_input() {
     let key = AeadKey::new(&secret::<TrafficKey>());
     let signing = identity::SigningKey::from_secret(&secret());
     let signature = identity::Signature::from_bytes(&BYTES).unwrap();
@@ -67,12 +68,12 @@ fn no_error_shows_what_was_refused() {
     for error in errors {
         clean(&error);
         assert!(!leaks(&error.to_string()), "{error}");
-        assert!(error.source().is_none(), "{error:?} says why, which would be an oracle");
+        assert!(error.source().is_none(), "{error:?} reveals its cause, which could give an attacker an oracle");
     }
 }
 
 #[test]
-fn no_panic_shows_a_secret() {
+fn panic_messages_redact_secrets() {
     let zero = Secret::<MacKey>::new([0; 32]);
     let signing = || elgamal::SigningKey::from_secret(&secret());
     for panic in [
@@ -84,11 +85,11 @@ fn no_panic_shows_a_secret() {
         assert!(panic.contains("..)"), "{panic}");
         assert!(!leaks(&panic), "{panic}");
     }
-    assert!(leaks(&panic_of(|| assert_eq!(BYTES, [0; 64]))), "the search works on panics");
+    assert!(leaks(&panic_of(|| assert_eq!(BYTES, [0; 64]))), "leaks in panic messages must be detectable");
 }
 
 #[test]
-fn the_search_finds_bytes_however_they_are_printed() {
+fn leak_detector_finds_bytes_in_every_format() {
     assert!(leaks(&format!("{BYTES:?}")) && leaks(&format!("{BYTES:#?}")));
     assert!(leaks(&format!("{BYTES:x?}")) && leaks(&format!("{BYTES:02X?}")));
     assert!(leaks(&hex::encode(BYTES)) && leaks(&hex::encode_upper(&BYTES[20..24])));

@@ -1,12 +1,13 @@
-//! The self-test: every suite passes with exactly these counts, so that none shrinks unseen, and every suite notices
-//! wrong answers.
+//! Tests that every self-test suite passes and detects wrong answers. The vector counts are pinned, so that no suite
+//! can shrink unnoticed.
 #![cfg(feature = "selftest")]
 
 use std::collections::BTreeMap;
 
 use vitalward_crypto::selftest::{SUITES, Suite};
 
-/// Name, origin, vectors run, vectors skipped by reason, and what stands before each answer in the vectors.
+/// A suite's name, origin, number of vectors run, numbers skipped by reason, and the prefix of each expected answer in
+/// its vector file.
 type Row = (&'static str, &'static str, usize, &'static [(&'static str, usize)], &'static str);
 
 const EXPECTED: [Row; 32] = [
@@ -51,7 +52,7 @@ const EXPECTED: [Row; 32] = [
 ];
 
 #[test]
-fn every_suite_passes_with_these_counts() {
+fn every_suite_passes_with_the_expected_vector_count() {
     let found: Vec<_> = SUITES
         .iter()
         .map(|suite| {
@@ -66,7 +67,7 @@ fn every_suite_passes_with_these_counts() {
 }
 
 #[test]
-fn every_suite_notices_a_wrong_answer() {
+fn every_suite_detects_a_wrong_answer() {
     for (suite, (name, .., answer)) in SUITES.iter().zip(EXPECTED) {
         let wrong = first_digit_changed(suite.vectors(), answer);
         assert_ne!(wrong, suite.vectors(), "{name} has no {answer}");
@@ -77,18 +78,18 @@ fn every_suite_notices_a_wrong_answer() {
 }
 
 #[test]
-fn no_vector_run_is_a_failure() {
+fn suite_fails_if_vectors_are_missing() {
     let failed = |suite: &Suite, vectors| suite.with_vectors(vectors).run().unwrap_err().to_string();
     let gcm = SUITES.iter().find(|suite| suite.name == "AES-256-GCM").unwrap();
     let none = r#"{"numberOfTests": 0, "testGroups": []}"#;
-    assert_eq!(failed(gcm, none), "AES-256-GCM (Wycheproof), all vectors: none was run");
+    assert_eq!(failed(gcm, none), "AES-256-GCM (Wycheproof), all vectors: no vector was run");
     let other = r#"{"numberOfTests": 1, "testGroups": [{"keySize": 128, "tests": [{"tcId": 1}]}]}"#;
-    assert_eq!(failed(gcm, other), "AES-256-GCM (Wycheproof), all vectors: none was run");
+    assert_eq!(failed(gcm, other), "AES-256-GCM (Wycheproof), all vectors: no vector was run");
     let fewer = r#"{"numberOfTests": 2, "testGroups": [{"keySize": 128, "tests": [{"tcId": 1}]}]}"#;
-    assert!(failed(gcm, fewer).ends_with("not as many tests as the file announces"));
+    assert!(failed(gcm, fewer).ends_with("the number of tests differs from numberOfTests"));
 }
 
-/// The vectors with the first hexadecimal digit after each `answer` replaced by another.
+/// Corrupts the vectors by changing the first hexadecimal digit after each occurrence of `answer`.
 fn first_digit_changed(vectors: &str, answer: &str) -> String {
     let mut pieces = vectors.split(answer);
     let mut changed = pieces.next().unwrap_or_default().to_owned();

@@ -1,9 +1,9 @@
-//! Secrets are wiped before their memory is given back. This program has its own `free` and `realloc`, which search
-//! every block for eight neighbouring bytes of the secret at hand, in the order in which they were given or backwards
-//! (the little-endian limbs of a number). So they see the heap of Rust and that of the C library behind `aws-lc`.
+//! Tests that secrets are wiped before their memory is freed. This binary replaces `free` and `realloc` to search each
+//! block for eight consecutive bytes of the secret, forwards or reversed (as in little-endian limbs). That covers both
+//! Rust's and AWS-LC's allocations.
 //!
-//! They do not see the stack and registers, where values lie for moments and a move leaves a copy; secrets in another
-//! shape (multiplied, in limbs of 51 bits, or derived, except what is named here); swap and core dumps.
+//! Not covered: temporary copies on the stack and in registers; transformed secrets (multiplied, in 51-bit limbs, or
+//! derived, unless a test names them); swap and core dumps.
 #![cfg(all(
     feature = "ascon",
     feature = "elgamal",
@@ -12,7 +12,7 @@
     target_os = "linux",
     target_env = "gnu"
 ))]
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's own values")]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a panic on bad test data fails the test")]
 
 #[path = "common/fixed.rs"]
 mod fixed;
@@ -35,43 +35,43 @@ use vitalward_crypto::{
     verify_mac,
 };
 
-/// A secret without patterns; as a number its first half is less than q.
+/// A random-looking test secret. Its first half is less than q, so it is a valid ElGamal key.
 const SECRET: [u8; 64] = *b"q7#vz!m2@k9$xw4%jf8^hb3&gd6*yc1(zu5)pn0_rt2+ls7=oe4-ai9~qx3;jv8?";
 const HALF: [u8; 32] = *SECRET.first_chunk().unwrap();
 
 #[track_caller]
 fn wiped(secret: &[u8], work: impl FnOnce()) {
     let freed = freed(secret, work);
-    assert!(freed.blocks > 0, "nothing was given back");
-    assert_eq!(freed.with_secret, 0, "a secret was given back in {freed:?}");
+    assert!(freed.blocks > 0, "no memory was freed");
+    assert_eq!(freed.with_secret, 0, "freed memory still contained the secret: {freed:?}");
 }
 
 #[test]
-fn a_secret_that_is_not_wiped_is_found() {
+fn unwiped_secret_is_detected() {
     let found = |bytes: Vec<u8>| freed(&SECRET, || drop(black_box(bytes))).with_secret;
     assert_eq!(found(SECRET.to_vec()), 1);
-    assert_eq!(found([&[0; 100], &SECRET[20..28]].concat()), 1, "a part");
-    assert_eq!(found(SECRET.iter().rev().copied().collect()), 1, "a number's limbs");
-    assert_eq!(found([&SECRET[20..27], &SECRET[28..35]].concat()), 0, "too little to tell");
+    assert_eq!(found([&[0; 100], &SECRET[20..28]].concat()), 1, "part of a secret is detected");
+    assert_eq!(found(SECRET.iter().rev().copied().collect()), 1, "reversed bytes are detected");
+    assert_eq!(found([&SECRET[20..27], &SECRET[28..35]].concat()), 0, "seven consecutive bytes are not a leak");
     let grown = freed(&SECRET, || {
         let mut bytes = SECRET.to_vec();
         black_box(&mut bytes).reserve(10_000);
         bytes.fill(0);
         drop(black_box(bytes));
     });
-    assert_eq!(grown.with_secret, 1, "what a growing vector leaves behind");
+    assert_eq!(grown.with_secret, 1, "a copy left by reallocation is detected");
 }
 
 #[cfg(feature = "aws-lc")]
 #[test]
-fn the_heap_of_c_is_searched_too() {
+fn c_allocations_are_searched_too() {
     let key = aws_lc_rs::aead::UnboundKey::new(&aws_lc_rs::aead::AES_256_GCM, &HALF).unwrap();
     let freed = freed(&HALF, || drop(key));
     assert_eq!((freed.blocks > 0, freed.with_secret), (true, 0), "AWS-LC wipes what it frees");
 }
 
 #[test]
-fn secrets_are_wiped_wherever_they_were_moved() {
+fn moved_secrets_are_wiped() {
     wiped(&SECRET, || {
         let secret = Secret::<GroupKey, 64>::new(SECRET);
         let many: Vec<_> = (0..9).map(|_| secret.duplicate()).collect();
@@ -85,7 +85,7 @@ fn secrets_are_wiped_wherever_they_were_moved() {
 }
 
 #[test]
-fn keys_are_wiped_from_extraction_to_expansion() {
+fn hkdf_inputs_and_outputs_are_wiped() {
     let with_length = [&32_u32.to_be_bytes(), &HALF[..]].concat();
     let (prk, _) = Hkdf::<Sha256>::extract(Some(b"salt"), &with_length);
     let derive = || Prk::extract(b"salt", &[&HALF]).expand::<TrafficKey, 64>("label", &[b"context"]);
@@ -109,7 +109,7 @@ fn mac_keys_are_wiped() {
     });
 }
 
-/// The first round keys of AES are the key itself.
+/// This also covers the AES key schedule, whose first round keys are the key itself.
 #[test]
 fn aead_keys_are_wiped() {
     wiped(&HALF, || {
@@ -134,7 +134,7 @@ fn ascon_keys_are_wiped() {
 }
 
 #[test]
-fn ml_kem_seeds_and_what_they_agree_on_are_wiped() {
+fn ml_kem_seeds_and_shared_secrets_are_wiped() {
     let ours = || ml_kem::Ephemeral::generate(&mut Fixed(&SECRET));
     let public = ours().public();
     let encapsulate = || ml_kem::encapsulate(&public, &mut Fixed(&HALF)).unwrap();
@@ -163,7 +163,7 @@ fn ed25519_keys_are_wiped() {
 }
 
 #[test]
-fn x25519_keys_and_what_they_agree_on_are_wiped() {
+fn x25519_keys_and_shared_secrets_are_wiped() {
     let peer = exchange::Ephemeral::generate(&mut Fixed(&SECRET[32..])).public();
     let agree = || exchange::Ephemeral::generate(&mut Fixed(&HALF)).agree(&peer);
     let shared = *agree().unwrap().expose();
@@ -181,7 +181,7 @@ fn elgamal_keys_and_nonces_are_wiped() {
     let hedge = &SECRET[32..];
     let key = || elgamal::SigningKey::from_secret(&Secret::new(HALF)).unwrap();
     let signature = key().sign(role, ids, message, &mut Fixed(hedge)).to_bytes();
-    // k = (h - x rho) / s mod q
+    // Recover the nonce from the signature: k = (h - x rho) / s mod q.
     let number = |hex: &str| BigUint::parse_bytes(hex.as_bytes(), 16).unwrap();
     let q = number(params::Q);
     let (r, s) = signature.split_at(384);
@@ -203,7 +203,7 @@ fn elgamal_keys_and_nonces_are_wiped() {
 }
 
 #[test]
-fn kem_exponents_and_what_they_agree_on_are_wiped() {
+fn kem_exponents_and_shared_secrets_are_wiped() {
     let mut exponent: [u8; 40] = *SECRET.first_chunk().unwrap();
     exponent[0] |= 0x80;
     let peer = kem::Ephemeral::generate(&mut Fixed(&SECRET[24..])).public();
@@ -218,17 +218,17 @@ fn kem_exponents_and_what_they_agree_on_are_wiped() {
 }
 
 #[test]
-fn a_pairings_key_is_wiped() {
+fn pairing_key_is_wiped() {
     let start_a = || Pake::start_a(&mut Fixed(&SECRET), &HALF, b"a", b"b");
     let (b, message_b) = Pake::start_b(&mut Fixed(&SECRET), &HALF, b"a", b"b");
     let key = *b.finish(&start_a().1).unwrap().expose();
     wiped(&key, || drop(start_a().0.finish(&message_b)));
 }
 
-/// The one known exception. When this fails, `spake2` has learnt to wipe: then say so in `pake.rs` and
-/// docs/security.md, and let the test above look for the password, too.
+/// The only known unwiped secret is `spake2`'s copy of the password. If this test fails, the crate has been fixed:
+/// update `pake.rs` and docs/security.md, and make `pairing_key_is_wiped` search for the password too.
 #[test]
-fn a_pairings_password_is_not_wiped() {
+fn pairing_password_is_not_wiped() {
     let freed = freed(&HALF, || drop(Pake::start_a(&mut Fixed(&SECRET), &HALF, b"a", b"b")));
     assert!(freed.with_secret > 0);
 }

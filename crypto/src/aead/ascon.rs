@@ -1,5 +1,5 @@
-//! Ascon-AEAD128 by the crate `ascon-aead`. Its own key type is not wiped (its feature `zeroize` does not compile), so the
-//! key stays in a [`Secret`] and its cipher lives for one call.
+//! Ascon-AEAD128 using the `ascon-aead` crate. That crate does not wipe keys (its `zeroize` feature does not compile),
+//! so the key is held in a [`Secret`] and a cipher is created for each call.
 
 use alloc::vec::Vec;
 

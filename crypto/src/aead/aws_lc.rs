@@ -1,4 +1,4 @@
-//! AES-256-GCM by AWS-LC.
+//! AES-256-GCM using AWS-LC.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,7 @@ use crate::error::{OpenFailed, SealFailed};
 pub(super) struct Cipher(LessSafeKey);
 
 impl Cipher {
-    #[expect(clippy::expect_used, reason = "the key has the length that the algorithm asks for")]
+    #[expect(clippy::expect_used, reason = "the key always has the required length")]
     pub(super) fn new(key: &[u8; 32]) -> Self {
         Self(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("32 bytes are an AES-256 key")))
     }

@@ -1,4 +1,4 @@
-//! AES-256-GCM by the crate `aes-gcm`.
+//! AES-256-GCM using the `aes-gcm` crate.
 
 use alloc::{boxed::Box, vec::Vec};
 

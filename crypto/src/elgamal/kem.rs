@@ -1,7 +1,7 @@
-//! The ElGamal KEM with a fresh key on both sides: ephemeral Diffie-Hellman in ElGamal's form, in RFC 7919's
-//! group ffdhe3072. A share authenticates nobody; the login signs it.
+//! The ElGamal KEM with a fresh key on both sides, which is ephemeral Diffie-Hellman in RFC 7919's group ffdhe3072. Key
+//! shares are unauthenticated, so the login protocol signs them.
 //!
-//! The exponents have 320 bits, which is safe because p is a safe prime and each is used once.
+//! Exponents of 320 bits are sufficient because p is a safe prime and each exponent is used once.
 
 use core::fmt;
 
@@ -17,7 +17,7 @@ use crate::{
 
 const EXPONENT_LEN: usize = 40;
 
-/// One side of one exchange: used once, then wiped.
+/// One party's ephemeral key for a key exchange. It is used once, then wiped.
 pub struct Ephemeral {
     exponent: Secret<Self, EXPONENT_LEN>,
     share: U3072,
@@ -28,7 +28,7 @@ impl Purpose for Ephemeral {
 }
 
 impl Ephemeral {
-    /// A new exponent of 320 random bits, of which the top one is set.
+    /// Generates a key from a random 320-bit exponent whose top bit is set.
     #[must_use]
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         let exponent = Secret::filled(|bytes: &mut [u8; EXPONENT_LEN]| {
@@ -40,17 +40,18 @@ impl Ephemeral {
         Self { exponent, share }
     }
 
-    /// The 384-byte share for the peer, big-endian, leading zeros kept.
+    /// Returns the public key share for the peer: 384 bytes, big-endian and zero-padded.
     #[must_use]
     pub fn public(&self) -> [u8; ELEMENT_LEN] {
         self.share.to_be_bytes().into()
     }
 
-    /// The secret that both sides now have, always 384 bytes. It is not uniform: derive keys from it with a
+    /// Computes the 384-byte shared secret. It is not uniformly random, so derive keys from it with a
     /// [`Prk`](crate::Prk).
     ///
     /// # Errors
-    /// [`InvalidShare`] unless the length is exact and 1 < c < p - 1; the group has no other small subgroup.
+    /// [`InvalidShare`] unless the peer's share c has the exact length and 1 < c < p - 1. That range excludes the only
+    /// small subgroups.
     pub fn agree(self, peer: &[u8]) -> Result<Secret<SharedSecret, ELEMENT_LEN>, InvalidShare> {
         let group = KemGroup::get();
         let peer = group.element(peer).ok_or(InvalidShare)?;

@@ -1,13 +1,13 @@
-//! ElGamal, the patients' scheme: signatures at login, and the KEM that gives the session secret. It knows no
-//! message of the login; the caller names the role and the keys that a signature binds.
+//! ElGamal signatures and key encapsulation (KEM), used for patient logins. The module is independent of the login
+//! messages: the caller supplies the role and the keys that a signature binds.
 //!
-//! The signature is ElGamal's equation in a DSA group (short exponents are safe there and only there), with the
-//! key, the role and the commitment inside the hash. [`VerifyingKey`] and [`Signature`] cannot be made without
-//! the checks that keep the known attacks out; `tests/attacks.rs` runs those attacks against weaker variants.
-//! Neither signatures nor KEM resist a quantum computer.
+//! Signatures use ElGamal's equation in a DSA group, which short exponents require to be safe. The hash covers the key,
+//! the role and the commitment. Constructing a [`VerifyingKey`] or [`Signature`] enforces the checks that prevent the
+//! known attacks; `tests/attacks.rs` runs those attacks against weaker variants. Neither the signatures nor the KEM are
+//! quantum-resistant.
 //!
-//! Exponents, nonces and their inverses pass through constant-time code only and are wiped; crypto-bigint's
-//! temporaries on the stack are not.
+//! Exponents, nonces and their inverses are handled in constant time and wiped. The stack temporaries of crypto-bigint
+//! are not wiped.
 
 pub(crate) mod group;
 pub mod kem;

@@ -1,8 +1,7 @@
-//! Multiplication and exponentiation modulo a prime of 3072 bits, by two backends that give the same numbers. They
-//! know no group and no scheme.
+//! Multiplication and exponentiation modulo a 3072-bit prime, with two interchangeable backends.
 //!
-//! `AwsLc` is the faster one, where there is a C compiler (feature `aws-lc`); `Portable` is Rust, without std.
-//! Both keep Montgomery form with R = 2^3072, so tables made by one serve the other.
+//! `AwsLc` (feature `aws-lc`) is faster but needs a C compiler; `Portable` is `no_std` Rust. Both use Montgomery form
+//! with R = 2^3072, so their precomputed tables are compatible.
 
 use crypto_bigint::{Odd, U3072, Uint};
 
@@ -18,8 +17,8 @@ pub(super) use portable::Portable as Backend;
 
 const LIMBS: usize = U3072::LIMBS;
 
-/// Arithmetic modulo one odd number of exactly 3072 bits. Constant time but for the modulus, unless a name says
-/// otherwise.
+/// Arithmetic modulo an odd number of exactly 3072 bits. Operations are constant-time in all inputs except the modulus,
+/// unless their name indicates otherwise.
 pub(super) trait Modulus: Sized {
     fn new(modulus: &Odd<U3072>) -> Self;
 
@@ -31,8 +30,8 @@ pub(super) trait Modulus: Sized {
         self.mul(a, a)
     }
 
-    /// `base ^ exponent` of an ordinary number below the modulus, as an ordinary number. The exponent's type, not its
-    /// value, sets the time.
+    /// Computes `base ^ exponent` for a base below the modulus. Neither the base nor the result is in Montgomery form.
+    /// The running time depends on the exponent's type, not its value.
     fn pow<const E: usize>(&self, base: &U3072, exponent: &Uint<E>) -> U3072;
 
     fn to_montgomery(&self, ordinary: &U3072) -> U3072;
@@ -56,7 +55,7 @@ mod tests {
         powers::{FixedBase, OddPowers, public_product},
     };
 
-    /// Everything that a backend does and that is built on it, with numbers below p.
+    /// Returns the result of each backend operation and table-based exponentiation, for inputs below p.
     fn answers<M: Modulus>(p: &Odd<U3072>, [a, b]: [&U3072; 2], e: &U256, f: &U320) -> [U3072; 6] {
         let modulus = M::new(p);
         let (x, y) = (modulus.to_montgomery(a), modulus.to_montgomery(b));
@@ -71,7 +70,7 @@ mod tests {
         ]
     }
 
-    /// The same by num-bigint, which shares no code with either.
+    /// Computes the expected results with num-bigint, which shares no code with either backend.
     fn expected(p: &Odd<U3072>, [a, b]: [&U3072; 2], e: &U256, f: &U320) -> [U3072; 6] {
         fn big<const N: usize>(number: &Uint<N>) -> BigUint {
             BigUint::from_bytes_be(&number.to_be_bytes())
@@ -99,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_backends_agree_at_the_edges() {
+    fn backends_agree_on_boundary_values() {
         for p in [params::P, params::FFDHE3072] {
             for number in
                 [U3072::ZERO, U3072::ONE, U3072::from_u8(2), U3072::from_be_hex(p).wrapping_sub(&U3072::ONE)]

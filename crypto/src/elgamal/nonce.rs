@@ -1,6 +1,6 @@
-//! Nonces for signatures: the HMAC-DRBG of RFC 6979 with SHA-256, fed with the private key, the message's digest
-//! and fresh randomness (its variant 3.6). A broken generator then costs nothing, and neither does a fault
-//! attack that wants the same nonce twice. It does not know what the digest covers.
+//! Generates signature nonces with RFC 6979's HMAC-DRBG (SHA-256), seeded with the private key, the message digest and
+//! fresh randomness (section 3.6). This protects against both a broken random generator and fault attacks that need a
+//! repeated nonce.
 
 use crypto_bigint::{NonZero, U256};
 use hmac::{Hmac, KeyInit, Mac};
@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 type Block = Zeroizing<[u8; 32]>;
 
-/// The generator's state, K and V in RFC 6979's letters.
+/// The nonce generator's state, called K and V in RFC 6979.
 pub(crate) struct Nonces {
     k: Block,
     v: Block,
@@ -17,9 +17,10 @@ pub(crate) struct Nonces {
 }
 
 impl Nonces {
-    /// Steps b to g, with `fresh` as k': 32 random bytes, or none for RFC 6979's deterministic nonces.
+    /// Seeds the generator (RFC 6979, steps b to g). `fresh` is the RFC's k': 32 random bytes, or empty for
+    /// deterministic nonces.
     pub(crate) fn new(order: &NonZero<U256>, private: &[u8; 32], digest: &[u8; 32], fresh: &[u8]) -> Self {
-        let octets = U256::from_be_slice(digest).rem(order).to_be_bytes(); // bits2octets
+        let octets = U256::from_be_slice(digest).rem(order).to_be_bytes(); // RFC 6979's bits2octets.
         let mut nonces = Self { k: Zeroizing::new([0; 32]), v: Zeroizing::new([1; 32]), order: *order };
         for separator in [0, 1] {
             nonces.update(&[&[separator], private, octets.as_slice(), fresh]);
@@ -27,7 +28,7 @@ impl Nonces {
         nonces
     }
 
-    /// The next k with 0 < k < q, uniform because others are rejected, not reduced (step h).
+    /// Returns the next nonce k with 0 < k < q (RFC 6979, step h). Rejection sampling keeps it uniform.
     pub(crate) fn draw(&mut self) -> Zeroizing<U256> {
         loop {
             self.v = hmac(&self.k, &[self.v.as_slice()]);
@@ -39,14 +40,14 @@ impl Nonces {
         }
     }
 
-    /// K = HMAC_K(V || parts), then V = HMAC_K(V).
+    /// Updates the state: `K = HMAC_K(V || parts)`, then `V = HMAC_K(V)`.
     fn update(&mut self, parts: &[&[u8]]) {
         self.k = hmac(&self.k, &[&[self.v.as_slice()], parts].concat());
         self.v = hmac(&self.k, &[self.v.as_slice()]);
     }
 }
 
-/// Bare HMAC-SHA256 without this crate's framing, as the RFC wants it.
+/// HMAC-SHA256 without this crate's length-prefix framing, as RFC 6979 requires.
 #[expect(clippy::expect_used, reason = "HMAC takes keys of any length")]
 fn hmac(key: &Block, parts: &[&[u8]]) -> Block {
     let mut mac = Hmac::<Sha256>::new_from_slice(key.as_slice()).expect("HMAC takes keys of any length");
@@ -64,7 +65,7 @@ mod tests {
 
     /// RFC 6979, A.2.5: the nonces for P-256 with SHA-256 do not depend on the curve, only on its order.
     #[test]
-    fn without_fresh_bytes_these_are_the_nonces_of_rfc_6979() {
+    fn deterministic_nonces_match_rfc_6979() {
         let order =
             NonZero::<U256>::from_be_hex("FFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551");
         let private = U256::from_be_hex("C9AFA9D845BA75166B5C215767B1D6934E50C3DB36E89B127B8A622B120F6721");
@@ -78,9 +79,9 @@ mod tests {
         }
     }
 
-    /// The order decides what is taken and nothing else: the same draws, those out of range left out, none reduced.
+    /// The group order only filters the sequence of nonce candidates: those out of range are skipped, never reduced.
     #[test]
-    fn a_nonce_is_at_most_the_order_less_one_and_others_are_drawn_again() {
+    fn out_of_range_nonces_are_skipped_not_reduced() {
         let draws = |order: U256, count| -> Vec<U256> {
             let order = NonZero::new(order).unwrap();
             let mut nonces = Nonces::new(&order, &[1; 32], &[0; 32], &[3; 32]);
@@ -88,9 +89,9 @@ mod tests {
         };
         let all = draws(U256::MAX, 64);
         let largest = *all.iter().max().unwrap();
-        assert_eq!(draws(largest.wrapping_add(&U256::ONE), 64), all, "the order less one is taken");
+        assert_eq!(draws(largest.wrapping_add(&U256::ONE), 64), all, "a nonce of q - 1 is accepted");
         let below: Vec<U256> = all.iter().copied().filter(|k| *k < largest).collect();
-        assert_eq!(draws(largest, 63), below, "the order is not");
+        assert_eq!(draws(largest, 63), below, "a nonce equal to q is skipped");
         assert!(below.iter().any(|k| k.bit_vartime(255)), "the top bit is used");
     }
 

@@ -1,27 +1,28 @@
-//! The two groups' numbers, in hexadecimal, and where each comes from, so that anyone can make them again.
+//! The parameters of the signature and KEM groups in hexadecimal, with the information needed to reproduce them.
 //!
-//! The signature group is ours: FIPS 186-4 A.1.1.2 with SHA-256, L = 3072, N = 256, from a seed with nothing up
-//! its sleeve: for i = 0, 1, .. the seed is [`sha256`](crate::sha256)`("elgamal/group", [SENTENCE, be32(i)])`;
-//! the first i whose q is prime and whose 4L counters hold a prime p is [`ROUND`]. Then g by A.2.3 with index 1.
-//! FIPS 186-4 is withdrawn; DSA's group is the lab protocol's, and is kept on purpose. `tests/groups.rs`
-//! checks every number at the given round and counter, and derives them anew from the sentence.
+//! The signature group was generated for Vitalward by FIPS 186-4 A.1.1.2 with SHA-256, L = 3072 and N = 256, from a
+//! nothing-up-my-sleeve seed. For i = 0, 1, .. the seed is
+//! [`sha256`](crate::sha256)`("elgamal/group", [SENTENCE, be32(i)])`. [`ROUND`] is the first i that yields a prime q
+//! and, within 4L counter values, a prime p. The generator g follows A.2.3 with index 1. Although FIPS 186-4 is
+//! withdrawn, the DSA group is deliberately retained from the laboratory protocol (Vitalward's predecessor).
+//! `tests/groups.rs` checks every number at the given round and counter, and repeats the full derivation.
 //!
-//! The KEM's group is RFC 7919's.
+//! The KEM group is ffdhe3072 from RFC 7919.
 
-/// The sentence that every seed is hashed from.
+/// The public phrase from which the signature group's seeds are hashed.
 pub const SENTENCE: &str =
     "Vitalward carries a doctor's alert to the people who wait for it, and brings their answer back.";
 
-/// The round i that gave the group.
+/// The index of the first seed that produced a valid signature group.
 pub const ROUND: u32 = 155;
 
-/// `domain_parameter_seed` of that round.
+/// The FIPS 186-4 `domain_parameter_seed` that produced the signature group.
 pub const SEED: &str = "df360b8d8adfd88c428270ad2f74b8859e2fbac02d454c195c830088f32e2e76";
 
-/// The counter at which p was found, of 4L = 12 288.
+/// The FIPS 186-4 counter at which the prime p was found, out of 4L = 12 288 candidates.
 pub const COUNTER: u32 = 583;
 
-/// The prime of 3072 bits.
+/// The signature group's 3072-bit prime modulus.
 pub const P: &str = "\
     d8909c9951f6835aaae52776c54cc3bcbb606f9ce198687f698298706e9566814ff06d8fc08188e0e67fa6c3a674f977\
     caba09b7d85620f835f7726d01e24140ca111b24aa08b25681843758d34070ddd851d6ff509f2ecf74e80fdfe067c89e\
@@ -32,7 +33,7 @@ pub const P: &str = "\
     188a6fca32045f31015335a4c8ce90ec746c212215de9a3094b4540c543616d0bf5c5ef7aafa6e3f30349ca86522c8b2\
     09c473043b24cb0a632f1fd8f94614ed35bc3d81cbbdcbd9349946d8c26a60c2ea02a7255fd42625010e2525fd940653";
 
-/// The prime order of 256 bits; it divides p - 1.
+/// The signature group's 256-bit prime order, which divides p - 1.
 pub const Q: &str = "\
     be7b8ca82c57900510576c19894ee660d3a19a21d963440ba3f0a1d67036e6c9";
 

@@ -1,5 +1,5 @@
-//! Powers of a base that is known beforehand, from tables, and products of powers of public numbers. It knows no
-//! group and no scheme.
+//! Table-based modular exponentiation: fixed-base powers for secret exponents, and multi-exponentiation for public
+//! ones.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::array;
@@ -9,18 +9,18 @@ use subtle::ConstantTimeEq;
 
 use super::modulus::Modulus;
 
-/// Bits of the exponent that one multiplication takes care of.
+/// Exponent bits processed per multiplication.
 const WINDOW: u32 = 5;
 const ROW: usize = 1 << WINDOW;
 
-/// Every power `base ^ (d * 32^i)` with d < 32, in Montgomery form: raising the base to a secret costs one
-/// multiplication for 5 bits and no squaring. One row of 12 KiB for each 5 bits of the exponent.
+/// A table of `base ^ (d * 32^i)` for all d < 32, in Montgomery form. Every 5 bits of a secret exponent need one 12 KiB
+/// row and cost one multiplication, with no squaring.
 pub(super) struct FixedBase {
     rows: Box<[[U3072; ROW]]>,
 }
 
 impl FixedBase {
-    /// The table of `base`, an ordinary number, for exponents of as many bits.
+    /// Builds the table for `base` (not in Montgomery form) and exponents of up to `exponent_bits` bits.
     pub(super) fn new(modulus: &impl Modulus, base: &U3072, exponent_bits: u32) -> Self {
         let one = modulus.to_montgomery(&U3072::ONE);
         let mut base = modulus.to_montgomery(base);
@@ -37,7 +37,7 @@ impl FixedBase {
         Self { rows: (0..exponent_bits.div_ceil(WINDOW)).map(row).collect() }
     }
 
-    /// `base ^ exponent` as an ordinary number, in constant time: every entry of every row is read.
+    /// Computes `base ^ exponent` in constant time by reading every table entry. The result is not in Montgomery form.
     pub(super) fn pow<const E: usize>(&self, modulus: &impl Modulus, exponent: &Uint<E>) -> U3072 {
         let mut shift = 0;
         let factors = self.rows.iter().map(|row| {
@@ -50,7 +50,7 @@ impl FixedBase {
     }
 }
 
-/// `row[digit]`, without the digit deciding on a branch or an address.
+/// Returns `row[digit]` in constant time: no branch or memory address depends on `digit`.
 fn select(row: &[U3072; ROW], digit: Word) -> U3072 {
     let mut selected = U3072::ZERO;
     for (index, entry) in (0..).zip(row) {
@@ -62,14 +62,14 @@ fn select(row: &[U3072; ROW], digit: Word) -> U3072 {
     selected
 }
 
-/// The odd powers `base ^ 1, 3, 5, ..` below 2^window, in Montgomery form. For public exponents only.
+/// A table of the powers of a base for all odd exponents below 2^window, in Montgomery form. For public exponents only.
 pub(super) struct OddPowers {
     powers: Vec<U3072>,
     window: u32,
 }
 
 impl OddPowers {
-    /// The 2^(window - 1) powers of `base`, an ordinary number.
+    /// Precomputes the 2^(window - 1) odd powers of `base`, which is not in Montgomery form.
     pub(super) fn new(modulus: &impl Modulus, base: &U3072, window: u32) -> Self {
         let base = modulus.to_montgomery(base);
         let square = modulus.square(&base);
@@ -78,8 +78,8 @@ impl OddPowers {
     }
 }
 
-/// The product of all `base ^ exponent` in one pass of squarings (Straus), as an ordinary number. For public numbers
-/// only: time and addresses follow the exponents.
+/// Computes the product of all `base ^ exponent` with shared squarings (Straus's method). The result is not in
+/// Montgomery form. For public inputs only: timing and memory accesses depend on the exponents.
 pub(super) fn public_product<const N: usize>(
     modulus: &impl Modulus,
     factors: [(&OddPowers, &U256); N],
@@ -95,7 +95,8 @@ pub(super) fn public_product<const N: usize>(
     product.map_or(U3072::ONE, |product| modulus.to_ordinary(&product))
 }
 
-/// What to multiply by at each bit of the exponent, so that each window ends in a one.
+/// Splits `exponent` into odd-valued sliding windows. Returns the table entry, if any, to multiply by at each bit
+/// position.
 fn sliding_windows<'a>(base: &'a OddPowers, exponent: &U256) -> Vec<Option<&'a U3072>> {
     let mut steps = alloc::vec![None; U256::BITS as usize];
     let mut position = 0;

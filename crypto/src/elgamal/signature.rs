@@ -1,6 +1,6 @@
-//! ElGamal signatures: r = g^k, s = (h - x rho) / k mod q, where rho = r mod q and h hashes role, key ids, public
-//! key, r and message. Accepted iff r = g^(h/s) y^(-rho/s): recomputing r forces it into the subgroup, where
-//! plain ElGamal takes it as it comes.
+//! ElGamal signatures: r = g^k and s = (h - x rho) / k mod q, where rho = r mod q and h is the hash of the role, key
+//! ids, public key, r and message. A signature is valid if and only if r = g^(h/s) y^(-rho/s). Recomputing r ensures
+//! that it is in the subgroup, which textbook ElGamal does not check.
 
 use core::fmt;
 
@@ -20,14 +20,14 @@ use crate::{
     secret::{Secret, purpose::ElGamalKey},
 };
 
-/// A private key x, 1 <= x < q, with its public half; wiped when it is dropped.
+/// A private key x (1 <= x < q) and its public key. The private key is wiped on drop.
 pub struct SigningKey {
     x: Secret<ElGamalKey>,
     verifying: VerifyingKey,
 }
 
 impl SigningKey {
-    /// A new key, uniform because numbers outside the range are drawn again.
+    /// Generates a uniformly random key by rejection sampling.
     #[must_use]
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         loop {
@@ -37,7 +37,7 @@ impl SigningKey {
         }
     }
 
-    /// The key of this big-endian x.
+    /// Creates a signing key from the big-endian private exponent x.
     ///
     /// # Errors
     /// [`InvalidKey`] unless 1 <= x < q.
@@ -50,20 +50,20 @@ impl SigningKey {
         Ok(Self { x: x.duplicate(), verifying })
     }
 
-    /// x, big-endian, for the key store.
+    /// Returns the private exponent x, big-endian, for storage.
     #[must_use]
     pub fn to_secret(&self) -> Secret<ElGamalKey> {
         self.x.duplicate()
     }
 
-    /// The public half.
+    /// Returns the public key.
     #[must_use]
     pub fn verifying_key(&self) -> &VerifyingKey {
         &self.verifying
     }
 
-    /// Signs a message in a role and between the keys that `key_ids` names. The 32 bytes drawn from `rng` hedge
-    /// the nonce; the signature stays safe if they are predictable.
+    /// Signs `message`, binding it to the signer's `role` and the parties' `key_ids`. The nonce also mixes in 32 bytes
+    /// from `rng`, but stays secure if they are predictable.
     #[must_use]
     pub fn sign(
         &self,
@@ -83,7 +83,8 @@ impl SigningKey {
             let r = SignatureGroup::get().pow_generator(&k);
             let rho = Scalar::new(&r.rem(Q));
             let h = self.verifying.challenge(role, key_ids, &r, message);
-            // k is a unit, so the default is never taken; s = 0 would only mean the next k.
+            // k is always invertible, so the fallback is unreachable. It would give s = 0 and a retry with the next
+            // nonce.
             let inverse = Zeroizing::new(Scalar::new(&k).invert().unwrap_or(Scalar::ZERO));
             let s = (*inverse * (h - *x * rho)).retrieve();
             if rho != Scalar::ZERO && s != U256::ZERO {
@@ -99,15 +100,14 @@ impl fmt::Debug for SigningKey {
     }
 }
 
-/// A public key y that lies in the subgroup of order q and is not its neutral element: [`Self::from_bytes`] reads
-/// no other.
+/// An ElGamal public key y. [`Self::from_bytes`] ensures that it is in the subgroup of order q and is not the identity.
 #[derive(Clone, PartialEq, Eq)]
 pub struct VerifyingKey {
     y: U3072,
 }
 
 impl VerifyingKey {
-    /// Reads the 384-byte big-endian encoding; costs one exponentiation.
+    /// Parses and validates a 384-byte big-endian public key, at the cost of one exponentiation.
     ///
     /// # Errors
     /// [`InvalidKey`] unless the length is exact, 1 < y < p - 1 and y^q = 1.
@@ -117,8 +117,8 @@ impl VerifyingKey {
         Ok(Self { y })
     }
 
-    /// Reads back what [`Self::to_bytes`] gave and was kept where nobody else can change it, without the exponentiation. Never
-    /// for bytes from a peer.
+    /// Parses the output of [`Self::to_bytes`] from trusted storage, skipping the expensive subgroup check. Never use
+    /// this for bytes from a peer.
     ///
     /// # Errors
     /// [`InvalidKey`] unless the length is exact and 1 < y < p - 1.
@@ -126,16 +126,16 @@ impl VerifyingKey {
         Ok(Self { y: SignatureGroup::get().element(bytes).ok_or(InvalidKey)? })
     }
 
-    /// The 384-byte big-endian encoding.
+    /// Encodes the public key as 384 big-endian bytes.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; ELEMENT_LEN] {
         self.y.to_be_bytes().into()
     }
 
-    /// Checks a signature over a message in a role and between the keys that `key_ids` names.
+    /// Verifies a signature over `message`, the signer's `role` and the parties' `key_ids`.
     ///
     /// # Errors
-    /// [`VerificationFailed`], whatever the reason.
+    /// [`VerificationFailed`] for any invalid signature.
     pub fn verify(
         &self,
         role: &str,
@@ -155,7 +155,7 @@ impl VerifyingKey {
         }
     }
 
-    /// h = SHA-512 of everything the signature binds, modulo q.
+    /// Computes the challenge h: SHA-512 of all signed fields, modulo q.
     fn challenge(&self, role: &str, key_ids: &[u8], r: &U3072, message: &[u8]) -> Scalar {
         let (y, r) = (self.to_bytes(), r.to_be_bytes());
         let mut hash = Sha512::new();
@@ -172,8 +172,8 @@ impl fmt::Debug for VerifyingKey {
     }
 }
 
-/// A signature whose numbers are in range: 1 < r < p - 1, r mod q is not 0, 1 <= s < q. Without those bounds one
-/// signature gives others, and some r verify for any key.
+/// A range-checked signature: 1 < r < p - 1, r mod q is not 0, and 1 <= s < q. Without these bounds, an attacker could
+/// derive new signatures from an existing one, and some values of r would verify under any key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signature {
     r: U3072,
@@ -181,10 +181,10 @@ pub struct Signature {
 }
 
 impl Signature {
-    /// Reads r (384 bytes) and s (32 bytes), both big-endian.
+    /// Parses a signature: r (384 bytes) followed by s (32 bytes), both big-endian.
     ///
     /// # Errors
-    /// [`VerificationFailed`] for another length or a number out of range.
+    /// [`VerificationFailed`] if the length is wrong or a number is out of range.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, VerificationFailed> {
         let (r, s) = bytes.split_at_checked(ELEMENT_LEN).ok_or(VerificationFailed)?;
         let s: &[u8; SCALAR_LEN] = s.try_into().map_err(|_| VerificationFailed)?;
@@ -196,7 +196,7 @@ impl Signature {
         Ok(Self { r, s })
     }
 
-    /// r (384 bytes), then s (32 bytes), both big-endian.
+    /// Encodes the signature: r (384 bytes) followed by s (32 bytes), both big-endian.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; ELEMENT_LEN + SCALAR_LEN] {
         let mut bytes = [0; ELEMENT_LEN + SCALAR_LEN];

@@ -1,4 +1,4 @@
-//! AES-256-GCM, Ascon-AEAD128 and Ascon-128 v1.2: sealing gives the known bytes, opening takes only those.
+//! Known-answer tests for encryption and decryption with AES-256-GCM, Ascon-AEAD128 and Ascon-128 v1.2.
 
 use alloc::vec::Vec;
 
@@ -7,18 +7,18 @@ use ascon_v1::{Ascon128, aead::AeadInPlace};
 use super::case::{Case, Outcome, Verdict, Wrong, ensure};
 use crate::{AeadKey, Secret, purpose::TrafficKey};
 
-/// The part of a cipher that vectors ask for.
+/// The cipher operations that test vectors exercise.
 trait Cipher: Sized {
     const KEY_BITS: usize;
     const NONCE_BITS: usize;
 
-    /// The cipher under a key, unless the key has another length.
+    /// Creates the cipher, or returns `None` if the key has the wrong length.
     fn new(key: &[u8]) -> Option<Self>;
     fn seal(&self, nonce: &[u8], aad: &[u8], plaintext: &[u8]) -> Option<Vec<u8>>;
     fn open(&self, nonce: &[u8], aad: &[u8], ciphertext: &[u8]) -> Option<Vec<u8>>;
 }
 
-/// Our keys, by the length that tells their cipher.
+/// The production cipher, selected by key size: 256 bits for AES-GCM, 128 for Ascon.
 struct Ours<const KEY_BITS: usize>(AeadKey);
 
 type AesGcm = Ours<256>;
@@ -108,19 +108,19 @@ fn known<C: Cipher>(case: &Case) -> Result<Outcome, Wrong> {
 
 fn judge<C: Cipher>(case: &Case, names: [&str; 6], valid: bool) -> Result<Outcome, Wrong> {
     let [key, nonce, aad, plaintext, body, tag] = names;
-    let cipher = C::new(&case.bytes(key)?).ok_or_else(|| Wrong::new("the key is refused"))?;
+    let cipher = C::new(&case.bytes(key)?).ok_or_else(|| Wrong::new("a valid key was rejected"))?;
     let (nonce, aad, plaintext) = (case.bytes(nonce)?, case.bytes(aad)?, case.bytes(plaintext)?);
     let ciphertext = [case.bytes(body)?, case.bytes(tag)?].concat();
-    let sealed = cipher.seal(&nonce, &aad, &plaintext).ok_or_else(|| Wrong::new("sealing is refused"))?;
+    let sealed = cipher.seal(&nonce, &aad, &plaintext).ok_or_else(|| Wrong::new("encryption failed"))?;
     let opened = cipher.open(&nonce, &aad, &ciphertext);
     if valid {
-        ensure(sealed == ciphertext, "sealing gives another ciphertext")?;
-        ensure(opened == Some(plaintext), "it does not open to its plaintext")?;
+        ensure(sealed == ciphertext, "ciphertext mismatch")?;
+        ensure(opened == Some(plaintext), "decryption did not return the expected plaintext")?;
         let cut = ciphertext.split_last().map_or(&[][..], |(_, cut)| cut);
-        ensure(cipher.open(&nonce, &aad, cut).is_none(), "it opens with a byte missing")?;
+        ensure(cipher.open(&nonce, &aad, cut).is_none(), "a truncated ciphertext was accepted")?;
     } else {
-        ensure(sealed != ciphertext, "sealing gives an invalid ciphertext")?;
-        ensure(opened.is_none(), "an invalid ciphertext opens")?;
+        ensure(sealed != ciphertext, "encryption produced a ciphertext marked as invalid")?;
+        ensure(opened.is_none(), "an invalid ciphertext was accepted")?;
     }
     Ok(Outcome::Right)
 }

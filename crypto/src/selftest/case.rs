@@ -1,4 +1,4 @@
-//! One vector as its fields by name, and the readers that make them of a file. It knows no primitive.
+//! Test vectors as named fields, and parsers for the vector file formats.
 
 use alloc::{
     format,
@@ -12,15 +12,15 @@ use crypto_bigint::Uint;
 use rand_core::{TryCryptoRng, TryRng};
 use serde_json::Value;
 
-/// What a vector showed, if it showed nothing wrong.
+/// The result of a test vector that did not fail.
 pub(super) enum Outcome {
-    /// The answer is the known one.
+    /// The output matches the expected value.
     Right,
-    /// The product does not speak this; the reason.
+    /// The vector needs a feature that Vitalward does not support, as the string explains.
     Skipped(&'static str),
 }
 
-/// What is wrong with an answer or with a file.
+/// Describes an incorrect result or a malformed vector file.
 pub(super) struct Wrong(pub(super) String);
 
 impl Wrong {
@@ -29,14 +29,14 @@ impl Wrong {
     }
 }
 
-/// Says what is wrong unless something holds.
+/// Returns an error with the message `otherwise` unless the condition holds.
 pub(super) fn ensure(holds: bool, otherwise: &str) -> Result<(), Wrong> {
     if holds { Ok(()) } else { Err(Wrong::new(otherwise)) }
 }
 
-/// One vector.
+/// One test vector.
 pub(super) struct Case {
-    /// Its number and its author's comment.
+    /// The vector's number and its author's comment.
     pub(super) name: String,
     fields: Value,
 }
@@ -46,22 +46,22 @@ impl Case {
         self.fields.pointer(&format!("/{path}"))
     }
 
-    /// A text; `/` leads into objects and lists.
+    /// Reads a string field. In `path`, `/` descends into nested objects and arrays.
     pub(super) fn text(&self, path: &str) -> Result<&str, Wrong> {
-        self.field(path).and_then(Value::as_str).ok_or_else(|| Wrong(format!("no text {path}")))
+        self.field(path).and_then(Value::as_str).ok_or_else(|| Wrong(format!("missing text field {path}")))
     }
 
-    /// A hexadecimal string.
+    /// Reads a hexadecimal field as bytes.
     pub(super) fn bytes(&self, path: &str) -> Result<Vec<u8>, Wrong> {
         hex::decode(self.text(path)?).map_err(|_| Wrong(format!("{path} is not hexadecimal")))
     }
 
-    /// A hexadecimal string of `N` bytes.
+    /// Reads a hexadecimal field of exactly `N` bytes.
     pub(super) fn array<const N: usize>(&self, path: &str) -> Result<[u8; N], Wrong> {
         self.bytes(path)?.try_into().map_err(|_| Wrong(format!("{path} is not {N} bytes")))
     }
 
-    /// A hexadecimal number, with or without leading zeros.
+    /// Reads a hexadecimal integer field, with or without leading zeros.
     pub(super) fn integer<const LIMBS: usize>(&self, path: &str) -> Result<Uint<LIMBS>, Wrong> {
         let digits: Vec<u8> = self.bytes(path)?.into_iter().skip_while(|&digit| digit == 0).collect();
         let zeros = Uint::<LIMBS>::BYTES.checked_sub(digits.len());
@@ -69,24 +69,24 @@ impl Case {
         Ok(Uint::from_be_slice(&[vec![0; zeros], digits].concat()))
     }
 
-    /// A list of hexadecimal strings.
+    /// Reads an array of hexadecimal strings.
     pub(super) fn list(&self, path: &str) -> Result<Vec<Vec<u8>>, Wrong> {
         let list =
-            self.field(path).and_then(Value::as_array).ok_or_else(|| Wrong(format!("no list {path}")))?;
+            self.field(path).and_then(Value::as_array).ok_or_else(|| Wrong(format!("missing list field {path}")))?;
         (0..list.len()).map(|index| self.bytes(&format!("{path}/{index}"))).collect()
     }
 
-    /// A number, written as one or as a text.
+    /// Reads a numeric field, written as a JSON number or string.
     pub(super) fn number(&self, path: &str) -> Result<usize, Wrong> {
         let number = match self.field(path) {
             Some(Value::String(text)) => text.parse().ok(),
             Some(value) => value.as_u64().and_then(|number| usize::try_from(number).ok()),
             None => None,
         };
-        number.ok_or_else(|| Wrong(format!("no number {path}")))
+        number.ok_or_else(|| Wrong(format!("missing numeric field {path}")))
     }
 
-    /// Wycheproof's verdict.
+    /// Reads the result that Wycheproof expects for this vector.
     pub(super) fn verdict(&self) -> Result<Verdict, Wrong> {
         match self.text("result")? {
             "valid" => Ok(Verdict::Valid),
@@ -97,16 +97,16 @@ impl Case {
     }
 }
 
-/// What Wycheproof wants of an implementation.
+/// Whether Wycheproof expects an implementation to accept a vector.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Valid,
-    /// Right, but a strict implementation may refuse it.
+    /// The vector is valid, but a strict implementation may reject it.
     Acceptable,
     Invalid,
 }
 
-/// A Wycheproof file. Each test also has the fields of its group.
+/// Parses a Wycheproof file. Each test inherits the fields of its group.
 pub(super) fn wycheproof(json: &str) -> Result<Vec<Case>, Wrong> {
     let file = parse(json)?;
     let list =
@@ -114,7 +114,7 @@ pub(super) fn wycheproof(json: &str) -> Result<Vec<Case>, Wrong> {
     let mut cases = Vec::new();
     for mut group in list(&file, "testGroups") {
         let tests = list(&group, "tests");
-        let shared = group.as_object_mut().ok_or_else(|| Wrong::new("a group is no object"))?;
+        let shared = group.as_object_mut().ok_or_else(|| Wrong::new("a test group is not a JSON object"))?;
         shared.remove("tests");
         for test in tests {
             let number = test.get("tcId").map(Value::to_string).unwrap_or_default();
@@ -126,20 +126,20 @@ pub(super) fn wycheproof(json: &str) -> Result<Vec<Case>, Wrong> {
         }
     }
     let announced = file.get("numberOfTests").and_then(Value::as_u64);
-    ensure(announced == u64::try_from(cases.len()).ok(), "not as many tests as the file announces")?;
+    ensure(announced == u64::try_from(cases.len()).ok(), "the number of tests differs from numberOfTests")?;
     Ok(cases)
 }
 
-/// A JSON list of objects, which stands at a JSON pointer.
+/// Parses test vectors from the array of objects at a JSON pointer.
 pub(super) fn objects(json: &str, pointer: &str) -> Result<Vec<Case>, Wrong> {
     let mut file = parse(json)?;
     match file.pointer_mut(pointer).map(Value::take) {
         Some(Value::Array(list)) => Ok(numbered(list)),
-        _ => Err(Wrong::new("no list of vectors")),
+        _ => Err(Wrong::new("the file contains no array of test vectors")),
     }
 }
 
-/// Lines of columns that end in a colon.
+/// Parses one test vector per line, with colon-terminated columns.
 pub(super) fn columns(text: &str, names: &[&str]) -> Result<Vec<Case>, Wrong> {
     let line = |line: &str| {
         let columns = names.iter().zip(line.split(':')).map(|(&name, value)| (name.into(), value.into()));
@@ -148,7 +148,8 @@ pub(super) fn columns(text: &str, names: &[&str]) -> Result<Vec<Case>, Wrong> {
     Ok(numbered(text.lines().map(line).collect()))
 }
 
-/// `NAME = value` lines. A name that comes again starts the next vector, which keeps what stood before that name.
+/// Parses `NAME = value` lines. A repeated name starts the next vector, which inherits the fields that preceded that
+/// name.
 pub(super) fn records(text: &str) -> Result<Vec<Case>, Wrong> {
     let object = |fields: &[(&str, &str)]| {
         Value::Object(fields.iter().map(|&(name, value)| (name.into(), value.into())).collect())
@@ -177,7 +178,7 @@ fn numbered(vectors: Vec<Value>) -> Vec<Case> {
     vectors.into_iter().enumerate().map(case).collect()
 }
 
-/// A generator that gives a vector's own random bytes, and zeros when it has given all.
+/// A fake random generator that returns a test vector's bytes, followed by zeros.
 pub(super) struct Given<'a>(pub(super) &'a [u8]);
 
 impl TryRng for Given<'_> {

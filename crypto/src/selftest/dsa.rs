@@ -1,6 +1,6 @@
-//! The arithmetic of ElGamal signatures against vectors for DSA, which differs in one equation: DSA keeps only
-//! r = g^k mod p mod q, and s = (h + x r) / k. Powers in a group of 3072 bits, the nonces of RFC 6979 and the range
-//! checks are the product's own; DSA's equation is here only.
+//! Tests the arithmetic of ElGamal signatures with DSA vectors. DSA differs only in its equation: r = g^k mod p mod q,
+//! and s = (h + x r) / k. The 3072-bit exponentiation and RFC 6979 nonces are production code; DSA's equation and range
+//! checks are implemented here.
 
 use crypto_bigint::{
     NonZero, Odd, U256, U3072, Uint,
@@ -13,53 +13,53 @@ use crate::elgamal::{group::SignatureGroup, nonce::Nonces};
 
 type Scalar = FixedMontyForm<{ U256::LIMBS }>;
 
-/// NIST's names of p and g.
+/// The field names of p and g in NIST's vector files.
 const NIST: [&str; 2] = ["P", "G"];
 
-/// y = g^x.
+/// Checks public key derivation, y = g^x.
 pub(super) fn key_pair(case: &Case) -> Result<Outcome, Wrong> {
     ensure(
         group(case, NIST)?.pow_generator(&case.integer("X")?) == case.integer("Y")?,
-        "another public key",
+        "public key mismatch",
     )?;
     Ok(Outcome::Right)
 }
 
-/// Signatures with given nonces.
+/// Checks signing with the nonce given in the vector.
 pub(super) fn signature(case: &Case) -> Result<Outcome, Wrong> {
     let (group, order) = (group(case, NIST)?, Order::read(case, "Q")?);
     let (k, digest) = (case.integer("K")?, digest(case, "Msg")?);
     let [r, s] = [case.integer("R")?, case.integer("S")?];
-    ensure(group.pow_generator(&k).rem(order.q()) == r, "another r")?;
-    ensure(order.s(&case.integer("X")?, &k, &r, &digest) == Some(s), "another s")?;
-    ensure(verify(&group, &order, &case.integer("Y")?, &digest, [r, s]), "its signature is refused")?;
+    ensure(group.pow_generator(&k).rem(order.q()) == r, "signature component r mismatch")?;
+    ensure(order.s(&case.integer("X")?, &k, &r, &digest) == Some(s), "signature component s mismatch")?;
+    ensure(verify(&group, &order, &case.integer("Y")?, &digest, [r, s]), "a valid signature was rejected")?;
     Ok(Outcome::Right)
 }
 
-/// Nonces without fresh randomness, and the signatures they give. The RFC's p has 2048 bits, which the product's
-/// arithmetic does not do, so crypto-bigint raises g here.
+/// Checks RFC 6979's deterministic nonces and the resulting signatures. The production arithmetic does not support the
+/// RFC's 2048-bit p, so crypto-bigint computes g^k here.
 pub(super) fn rfc_6979(case: &Case) -> Result<Outcome, Wrong> {
     let (order, digest) = (Order::read(case, "Q")?, digest(case, "Msg")?);
     let k = *Nonces::new(order.q(), &case.array("X")?, &digest, &[]).draw();
-    ensure(k == case.integer("K")?, "another nonce")?;
+    ensure(k == case.integer("K")?, "nonce mismatch")?;
     let p = FixedMontyParams::new_vartime(odd(case, "P")?);
     let r =
         FixedMontyForm::new(&case.integer::<{ U3072::LIMBS }>("G")?, &p).pow(&k).retrieve().rem(order.q());
-    ensure(r == case.integer("R")?, "another r")?;
-    ensure(order.s(&case.integer("X")?, &k, &r, &digest) == Some(case.integer("S")?), "another s")?;
+    ensure(r == case.integer("R")?, "signature component r mismatch")?;
+    ensure(order.s(&case.integer("X")?, &k, &r, &digest) == Some(case.integer("S")?), "signature component s mismatch")?;
     Ok(Outcome::Right)
 }
 
-/// NIST's verdicts on signatures.
+/// Checks signature verification against NIST's expected results.
 pub(super) fn verdict(case: &Case) -> Result<Outcome, Wrong> {
     let signature = [case.integer("R")?, case.integer("S")?];
     let (order, y, digest) = (Order::read(case, "Q")?, case.integer("Y")?, digest(case, "Msg")?);
     let accepted = verify(&group(case, NIST)?, &order, &y, &digest, signature);
-    ensure(accepted == case.text("Result")?.starts_with('P'), "another verdict")?;
+    ensure(accepted == case.text("Result")?.starts_with('P'), "validation result mismatch")?;
     Ok(Outcome::Right)
 }
 
-/// Wycheproof's verdicts on signatures of 64 bytes.
+/// Checks verification of 64-byte signatures against Wycheproof's expected results.
 pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
     let (group, order) = (group(case, ["publicKey/p", "publicKey/g"])?, Order::read(case, "publicKey/q")?);
     let (y, digest) = (case.integer("publicKey/y")?, digest(case, "msg")?);
@@ -67,11 +67,11 @@ pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
         let (r, s) = signature.split_at(32);
         verify(&group, &order, &y, &digest, [U256::from_be_slice(r), U256::from_be_slice(s)])
     });
-    ensure(accepted == (case.verdict()? == Verdict::Valid), "another verdict")?;
+    ensure(accepted == (case.verdict()? == Verdict::Valid), "validation result mismatch")?;
     Ok(Outcome::Right)
 }
 
-/// g^(h/s) y^(r/s) = r, after the range checks.
+/// Verifies a DSA signature: r and s are in range, and g^(h/s) y^(r/s) = r.
 fn verify(group: &SignatureGroup, order: &Order, y: &U3072, digest: &[u8; 32], [r, s]: [U256; 2]) -> bool {
     let in_range = |number: &U256| *number != U256::ZERO && number < order.q().as_ref();
     let Some(w) = order.scalar(&s).invert_vartime().into_option() else { return false };
@@ -79,7 +79,7 @@ fn verify(group: &SignatureGroup, order: &Order, y: &U3072, digest: &[u8; 32], [
     in_range(&r) && in_range(&s) && group.public_product(&e, (y, &f)).rem(order.q()) == r
 }
 
-/// Scalars modulo q.
+/// Arithmetic modulo the group order q.
 struct Order(FixedMontyParams<{ U256::LIMBS }>);
 
 impl Order {
@@ -107,7 +107,7 @@ impl Order {
 
 fn group(case: &Case, [p, g]: [&str; 2]) -> Result<SignatureGroup, Wrong> {
     let p = odd(case, p)?;
-    ensure(p.bits() == U3072::BITS, "p has not 3072 bits")?;
+    ensure(p.bits() == U3072::BITS, "p is not 3072 bits long")?;
     Ok(SignatureGroup::new(&p, &case.integer(g)?))
 }
 

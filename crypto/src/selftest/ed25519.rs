@@ -1,5 +1,5 @@
-//! Ed25519 below the framing. Verification is strict: every signature that Wycheproof calls valid is accepted, and
-//! nothing else.
+//! Known-answer tests for unframed Ed25519. Verification must accept exactly the signatures that Wycheproof marks as
+//! valid.
 
 use alloc::vec::Vec;
 
@@ -11,25 +11,25 @@ use crate::{
 
 pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
     let accepted = accepts(&case.bytes("publicKey/pk")?, &case.bytes("msg")?, &case.bytes("sig")?);
-    ensure(accepted == (case.verdict()? == Verdict::Valid), "another verdict")?;
+    ensure(accepted == (case.verdict()? == Verdict::Valid), "validation result mismatch")?;
     Ok(Outcome::Right)
 }
 
-/// The format of ed25519.cr.yp.to's `sign.input`.
+/// Parses vectors in the format of ed25519.cr.yp.to's `sign.input`.
 pub(super) fn lines(text: &str) -> Result<Vec<Case>, Wrong> {
     columns(text, &["pair", "public", "message", "signed"])
 }
 
 pub(super) fn rfc_8032(case: &Case) -> Result<Outcome, Wrong> {
-    // The seed stands before its public key, the signature before its message.
+    // `pair` is the seed followed by the public key; `signed` is the signature followed by the message.
     let (pair, public, message) = (case.bytes("pair")?, case.bytes("public")?, case.bytes("message")?);
     let signed = case.bytes("signed")?;
     let (seed, signature) = (pair.first_chunk().copied(), signed.first_chunk::<64>());
     let (seed, signature) = seed.zip(signature).ok_or_else(|| Wrong::new("a column is too short"))?;
     let key = SigningKey::from_secret(&Secret::new(seed));
-    ensure(key.verifying_key().to_bytes().as_slice() == public, "another public key")?;
-    ensure(key.sign_bare(&message).to_bytes() == *signature, "another signature")?;
-    ensure(accepts(&public, &message, signature), "its signature is refused")?;
+    ensure(key.verifying_key().to_bytes().as_slice() == public, "public key mismatch")?;
+    ensure(key.sign_bare(&message).to_bytes() == *signature, "signature mismatch")?;
+    ensure(accepts(&public, &message, signature), "a valid signature was rejected")?;
     Ok(Outcome::Right)
 }
 

@@ -1,7 +1,7 @@
-//! How the signature group was made (FIPS 186-4, L = 3072, N = 256, SHA-256), against NIST's vectors: primes from a
-//! seed (A.1.1.2), the verdict on such primes (A.1.1.3), a generator from a seed (A.2.3). And the primality test in it,
-//! Baillie-PSW, against numbers that were built to pass weaker ones. `tests/groups.rs` makes the shipped group with
-//! other code.
+//! Tests the method that generated the signature group (FIPS 186-4, L = 3072, N = 256, SHA-256) against NIST's vectors:
+//! prime generation (A.1.1.2), prime validation (A.1.1.3) and generator derivation (A.2.3). Also tests the Baillie-PSW
+//! primality test on numbers designed to fool weaker tests. `tests/groups.rs` derives the shipped group with
+//! independent code.
 
 use alloc::vec::Vec;
 
@@ -16,9 +16,9 @@ use super::case::{Case, Outcome, Verdict, Wrong, ensure};
 
 pub(super) fn primes(case: &Case) -> Result<Outcome, Wrong> {
     let (p, q) = primes_of(&case.integer("domain_parameter_seed")?, case.number("counter")?);
-    ensure(q == case.integer("Q")?, "another q")?;
-    ensure(p == case.integer("P")?, "another p")?;
-    ensure(is_prime(Flavor::Any, &q) && is_prime(Flavor::Any, &p), "no primes")?;
+    ensure(q == case.integer("Q")?, "prime q mismatch")?;
+    ensure(p == case.integer("P")?, "prime p mismatch")?;
+    ensure(is_prime(Flavor::Any, &q) && is_prime(Flavor::Any, &p), "p or q is not prime")?;
     Ok(Outcome::Right)
 }
 
@@ -26,14 +26,14 @@ pub(super) fn verdict(case: &Case) -> Result<Outcome, Wrong> {
     let (p, q) = (case.integer("P")?, case.integer("Q")?);
     let derived = primes_of(&case.integer("Seed")?, case.number("c")?) == (p, q);
     let accepted = derived && is_prime(Flavor::Any, &q) && is_prime(Flavor::Any, &p);
-    ensure(accepted == case.text("Result")?.starts_with('P'), "another verdict")?;
+    ensure(accepted == case.text("Result")?.starts_with('P'), "validation result mismatch")?;
     Ok(Outcome::Right)
 }
 
 pub(super) fn generator(case: &Case) -> Result<Outcome, Wrong> {
     let seed = match case.bytes("domain_parameter_seed") {
         Ok(seed) => seed,
-        // Primes made the other way (Shawe-Taylor) have three seeds, which stand one after the other.
+        // Shawe-Taylor primes have three seeds, which are concatenated.
         Err(_) => [case.bytes("firstseed")?, case.bytes("pseed")?, case.bytes("qseed")?].concat(),
     };
     let (p, q) = (case.integer("P")?, case.integer::<{ U256::LIMBS }>("Q")?);
@@ -47,34 +47,36 @@ pub(super) fn generator(case: &Case) -> Result<Outcome, Wrong> {
         FixedMontyForm::new(&U256::from_be_slice(&digest).resize(), &p).pow(&cofactor).retrieve()
     };
     let generator = (1..).map(power).find(|power| *power > U3072::ONE);
-    ensure(generator == Some(case.integer("G")?), "another generator")?;
+    ensure(generator == Some(case.integer("G")?), "generator mismatch")?;
     Ok(Outcome::Right)
 }
 
 pub(super) fn primality(case: &Case) -> Result<Outcome, Wrong> {
-    // Two's complement.
+    // Values are in two's complement, so a set top bit means negative.
     if case.bytes("value")?.first().is_some_and(|byte| byte & 0x80 != 0) {
         return Ok(Outcome::Skipped("negative number"));
     }
     const Q: usize = U256::LIMBS;
     let widths = [in_width::<Q>, in_width::<{ 5 * Q }>, in_width::<{ 9 * Q }>, in_width::<{ 12 * Q }>];
     let prime =
-        widths.iter().find_map(|is_prime| is_prime(case)).ok_or_else(|| Wrong::new("it is too long"))?;
-    ensure(prime == (case.verdict()? == Verdict::Valid), "another verdict")?;
+        widths.iter().find_map(|is_prime| is_prime(case)).ok_or_else(|| Wrong::new("the number is too large"))?;
+    ensure(prime == (case.verdict()? == Verdict::Valid), "validation result mismatch")?;
     Ok(Outcome::Right)
 }
 
-/// Whether the number is prime, if it has as many limbs: narrow ones need not take the time of p.
+/// Tests primality, or returns `None` if the number does not fit in `LIMBS` limbs. Narrower types make small numbers
+/// faster to test.
 fn in_width<const LIMBS: usize>(case: &Case) -> Option<bool> {
     case.integer::<LIMBS>("value").ok().map(|number| is_prime(Flavor::Any, &number))
 }
 
-/// A.1.1.2, steps 6 to 11.6: what a seed and a counter give, whether or not it is prime.
+/// Derives the candidates for p and q from a seed and counter, without testing primality (FIPS 186-4 A.1.1.2, steps 6
+/// to 11.6).
 fn primes_of(seed: &U256, counter: usize) -> (U3072, U256) {
     let digest_of = |number: U256| Sha256::digest(number.to_be_bytes());
     let top_and_one = U256::ONE.shl(U256::BITS - 1) | U256::ONE;
     let q = U256::from_be_slice(&digest_of(*seed)) | top_and_one;
-    // Each counter takes the digests of the next 12 numbers; they stand in x from the right to the left.
+    // Each counter value hashes the next 12 integers after the seed. The digests form x, least significant first.
     let number = |j: usize| seed.wrapping_add(&U256::from_u64((12 * counter + j) as u64));
     let digests: Vec<_> = (1..=12).rev().map(|j| digest_of(number(j))).collect();
     let x = U3072::from_be_slice(&digests.concat()) | U3072::ONE.shl(U3072::BITS - 1);

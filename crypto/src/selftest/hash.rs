@@ -1,4 +1,4 @@
-//! SHA-256 and SHA-512, which everything else here hashes with.
+//! Known-answer tests for SHA-256 and SHA-512.
 
 use alloc::vec::Vec;
 
@@ -16,12 +16,12 @@ pub(super) fn sha512(case: &Case) -> Result<Outcome, Wrong> {
 
 fn check<D: Digest>(case: &Case) -> Result<Outcome, Wrong> {
     let mut message: Vec<u8> = case.bytes("Msg")?;
-    // The file writes the empty message as one zero byte.
+    // The vector file represents the empty message as one zero byte.
     message.truncate(case.number("Len")? / 8);
     let mut in_pieces = D::new();
     message.chunks(7).for_each(|piece| in_pieces.update(piece));
     let digest = case.bytes("MD")?;
-    ensure(D::digest(&message).as_slice() == digest, "another digest")?;
-    ensure(in_pieces.finalize().as_slice() == digest, "another digest when hashed in pieces")?;
+    ensure(D::digest(&message).as_slice() == digest, "digest mismatch")?;
+    ensure(in_pieces.finalize().as_slice() == digest, "digest mismatch with incremental hashing")?;
     Ok(Outcome::Right)
 }

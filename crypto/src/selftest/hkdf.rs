@@ -1,4 +1,4 @@
-//! HKDF-SHA256 below the framing.
+//! Known-answer tests for unframed HKDF-SHA256.
 
 use alloc::{vec, vec::Vec};
 
@@ -9,18 +9,18 @@ pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
     let prk = extract(case, "ikm")?;
     let okm = expand(&prk, &case.bytes("info")?, case.number("size")?);
     if case.verdict()? == Verdict::Valid {
-        ensure(okm == Some(case.bytes("okm")?), "another output")?;
+        ensure(okm == Some(case.bytes("okm")?), "output mismatch")?;
     } else {
-        ensure(okm.is_none(), "more than 255 blocks come out")?;
+        ensure(okm.is_none(), "an output length above 255 blocks was accepted")?;
     }
     Ok(Outcome::Right)
 }
 
 pub(super) fn rfc_5869(case: &Case) -> Result<Outcome, Wrong> {
     let prk = extract(case, "IKM")?;
-    ensure(prk.0.expose().as_slice() == case.bytes("PRK")?, "another pseudorandom key")?;
+    ensure(prk.0.expose().as_slice() == case.bytes("PRK")?, "pseudorandom key mismatch")?;
     let okm = expand(&prk, &case.bytes("info")?, case.number("L")?);
-    ensure(okm == Some(case.bytes("OKM")?), "another output")?;
+    ensure(okm == Some(case.bytes("OKM")?), "output mismatch")?;
     Ok(Outcome::Right)
 }
 

@@ -1,4 +1,4 @@
-//! HMAC-SHA256 below the framing: the tag, and its comparison.
+//! Known-answer tests for computing and verifying unframed HMAC-SHA256 tags.
 
 use hmac::Mac;
 
@@ -19,7 +19,7 @@ pub(super) fn rfc_4231(case: &Case) -> Result<Outcome, Wrong> {
 fn judge(case: &Case, [key, message, tag]: [&str; 3], valid: bool) -> Result<Outcome, Wrong> {
     let (message, tag) = (case.bytes(message)?, case.bytes(tag)?);
     let mac = mac::bare(&case.bytes(key)?).chain_update(&message);
-    ensure((mac.clone().finalize().into_bytes().as_slice() == tag) == valid, "another tag")?;
-    ensure(mac.verify_slice(&tag).is_ok() == valid, "another verdict on the tag")?;
+    ensure((mac.clone().finalize().into_bytes().as_slice() == tag) == valid, "tag mismatch")?;
+    ensure(mac.verify_slice(&tag).is_ok() == valid, "tag verification result mismatch")?;
     Ok(Outcome::Right)
 }

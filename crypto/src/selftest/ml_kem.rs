@@ -1,4 +1,4 @@
-//! ML-KEM-768 as the crate `ml-kem` computes it.
+//! Known-answer tests for ML-KEM-768, as implemented by the `ml-kem` crate.
 
 use alloc::vec::Vec;
 
@@ -11,7 +11,7 @@ use ::ml_kem::{
 use super::case::{Case, Given, Outcome, Verdict, Wrong, ensure};
 use crate::ml_kem::{Ephemeral, encapsulate};
 
-/// From a seed and a ciphertext to the secret.
+/// Checks the shared secret decapsulated from a key seed and a ciphertext.
 pub(super) fn decapsulation(case: &Case) -> Result<Outcome, Wrong> {
     let seed = case.bytes("seed")?;
     let key = (seed.len() == 64).then(|| Ephemeral::generate(&mut Given(&seed)));
@@ -19,48 +19,48 @@ pub(super) fn decapsulation(case: &Case) -> Result<Outcome, Wrong> {
     let known = (case.verdict()? == Verdict::Valid).then(|| case.bytes("K")).transpose()?;
     ensure(
         shared.map(|shared| shared.expose().to_vec()) == known,
-        "another secret, or one from an invalid input",
+        "shared secret mismatch, or invalid input was accepted",
     )?;
     Ok(Outcome::Right)
 }
 
-/// From a public key and 32 random bytes to the ciphertext and the secret.
+/// Checks the ciphertext and shared secret produced from a public key and 32 random bytes.
 pub(super) fn encapsulation(case: &Case) -> Result<Outcome, Wrong> {
     let answer = encapsulate(&case.bytes("ek")?, &mut Given(&case.bytes("m")?));
     if case.verdict()? == Verdict::Valid {
-        let (ciphertext, shared) = answer.map_err(|_| Wrong::new("the public key is refused"))?;
-        ensure(ciphertext == *case.bytes("c")?, "another ciphertext")?;
-        ensure(shared.expose() == case.bytes("K")?.as_slice(), "another secret")?;
+        let (ciphertext, shared) = answer.map_err(|_| Wrong::new("a valid public key was rejected"))?;
+        ensure(ciphertext == *case.bytes("c")?, "ciphertext mismatch")?;
+        ensure(shared.expose() == case.bytes("K")?.as_slice(), "shared secret mismatch")?;
     } else {
         ensure(answer.is_err(), "an invalid public key is accepted")?;
     }
     Ok(Outcome::Right)
 }
 
-/// From a seed to both keys.
-#[expect(deprecated, reason = "Wycheproof gives private keys in their long form; we keep seeds")]
+/// Checks the public and private keys derived from a seed.
+#[expect(deprecated, reason = "Wycheproof uses expanded private keys; Vitalward stores seeds")]
 pub(super) fn key_generation(case: &Case) -> Result<Outcome, Wrong> {
     use ::ml_kem::ExpandedKeyEncoding;
 
     let seed = case.bytes("seed")?;
     let ours = Ephemeral::generate(&mut Given(&seed));
-    ensure(ours.public() == *case.bytes("ek")?, "another public key")?;
-    let seed = seed.as_slice().try_into().map_err(|_| Wrong::new("the seed is refused"))?;
+    ensure(ours.public() == *case.bytes("ek")?, "public key mismatch")?;
+    let seed = seed.as_slice().try_into().map_err(|_| Wrong::new("a valid seed was rejected"))?;
     let (key, _) = MlKem768::from_seed(seed);
-    ensure(key.encapsulation_key().to_bytes().as_slice() == case.bytes("ek")?, "another public key")?;
-    ensure(key.to_expanded_bytes().as_slice() == case.bytes("dk")?, "another private key")?;
+    ensure(key.encapsulation_key().to_bytes().as_slice() == case.bytes("ek")?, "public key mismatch")?;
+    ensure(key.to_expanded_bytes().as_slice() == case.bytes("dk")?, "private key mismatch")?;
     Ok(Outcome::Right)
 }
 
-/// From a private key in its long form, which carries its own check, and a ciphertext to the secret.
-#[expect(deprecated, reason = "Wycheproof gives private keys in their long form; we keep seeds")]
+/// Checks decapsulation with an expanded private key, which includes its own integrity check.
+#[expect(deprecated, reason = "Wycheproof uses expanded private keys; Vitalward stores seeds")]
 pub(super) fn long_key(case: &Case) -> Result<Outcome, Wrong> {
     let key = case.bytes("dk")?;
     let key = key.as_slice().try_into().ok();
     let shared = key.and_then(|key| DecapsulationKey::from_expanded(key).ok());
     let shared = shared.and_then(|key| decapsulate(&key, &case.bytes("c").ok()?));
     let known = (case.verdict()? == Verdict::Valid).then(|| case.bytes("K")).transpose()?;
-    ensure(shared == known, "another secret, or one from an invalid input")?;
+    ensure(shared == known, "shared secret mismatch, or invalid input was accepted")?;
     Ok(Outcome::Right)
 }
 

@@ -1,10 +1,9 @@
-//! The self-test: known answers of every primitive, most of them made by others, run against the code that the
-//! product runs. [`SUITES`] is the whole of it; each [`Suite`] carries its vectors and needs no file.
+//! The cryptographic self-test: known-answer vectors for every primitive, mostly from third parties, run against the
+//! production code. [`SUITES`] lists all tests, and each [`Suite`] embeds its vectors.
 //!
-//! Our functions frame what they hash, MAC, sign or derive from, and others' vectors are not framed. So those test
-//! the same objects below the framing, through the crate's `*_bare` functions, and the answers of independent
-//! Python scripts test what we build of them. What a vector asks and we do not speak (a nonce of another length, a
-//! truncated tag) is skipped and counted under its reason. It reads no clock; the caller measures.
+//! This crate frames its inputs, but third-party vectors are unframed, so they run through the `*_bare` functions.
+//! Vectors from independent Python scripts test the constructions built on top. Vectors for unsupported features, such
+//! as other nonce lengths or truncated tags, are skipped and counted by reason. Timing is left to the caller.
 
 mod aead;
 mod case;
@@ -28,16 +27,16 @@ use thiserror::Error;
 use self::case::{Case, Outcome, Wrong};
 pub use self::suites::SUITES;
 
-/// The known answers of one primitive from one source.
+/// The known-answer vectors for one primitive from one source.
 #[derive(Debug, Clone, Copy)]
 pub struct Suite {
-    /// The primitive.
+    /// The name of the primitive under test.
     pub name: &'static str,
-    /// Who made the vectors.
+    /// The source of the test vectors.
     pub origin: &'static str,
-    /// What the product does with the primitive.
+    /// The primitive's use in Vitalward.
     pub used_for: &'static str,
-    /// Its keys, nonces, tags, shares or signatures, in bytes.
+    /// The sizes of the primitive's keys, nonces, tags, shares or signatures, in bytes.
     pub sizes: &'static str,
     vectors: &'static str,
     read: fn(&str) -> Result<Vec<Case>, Wrong>,
@@ -45,10 +44,10 @@ pub struct Suite {
 }
 
 impl Suite {
-    /// Checks every vector; stops at the first wrong answer.
+    /// Checks every vector, stopping at the first mismatch.
     ///
     /// # Errors
-    /// [`Failure`] for a wrong answer, for vectors that cannot be read, and if no vector was run.
+    /// [`Failure`] if a result is wrong, the vectors cannot be parsed, or no vector was run.
     pub fn run(&self) -> Result<Tally, Failure> {
         let failure = |case: &str, wrong: Wrong| Failure {
             suite: self.name,
@@ -64,43 +63,43 @@ impl Suite {
             }
         }
         if tally.run == 0 {
-            return Err(failure("all vectors", Wrong::new("none was run")));
+            return Err(failure("all vectors", Wrong::new("no vector was run")));
         }
         Ok(tally)
     }
 
-    /// The same suite with other vectors in the same form, to see it fail.
+    /// Replaces the suite's vectors with others in the same format, so that tests can make it fail.
     #[must_use]
     pub const fn with_vectors(self, vectors: &'static str) -> Self {
         Self { vectors, ..self }
     }
 
-    /// Its vectors as they are: JSON or `NAME = value` lines.
+    /// Returns the unparsed vectors: JSON or `NAME = value` lines.
     #[must_use]
     pub const fn vectors(&self) -> &'static str {
         self.vectors
     }
 }
 
-/// How many vectors gave the right answer, and why others were not asked.
+/// The numbers of passed and skipped test vectors.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Vectors with the right answer.
+    /// Number of vectors that passed.
     pub run: usize,
-    /// Vectors of things that the product does not speak, by reason.
+    /// Number of vectors skipped as unsupported, by reason.
     pub skipped: BTreeMap<&'static str, usize>,
 }
 
-/// A primitive that must not be used.
+/// A failed self-test. The affected primitive must not be used.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{suite} ({origin}), {case}: {what}")]
 pub struct Failure {
     /// The suite's name.
     pub suite: &'static str,
-    /// Who made the vectors.
+    /// The source of the test vectors.
     pub origin: &'static str,
     /// The vector's number and its author's comment.
     pub case: String,
-    /// What differs.
+    /// A description of the mismatch.
     pub what: String,
 }

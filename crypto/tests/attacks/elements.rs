@@ -1,4 +1,4 @@
-//! Numbers and points that belong to no key, signature or share, and what they do where they are taken.
+//! Tests that invalid keys, signatures and key shares are rejected, and demonstrates the harm of accepting them.
 
 use num_bigint::BigUint;
 use sha2::{Digest, Sha256, Sha512};
@@ -11,7 +11,7 @@ use vitalward_crypto::{
 use super::{Group, number, one, read, rng, scalar, wire};
 
 #[test]
-fn no_public_key_lies_outside_the_subgroup() {
+fn public_keys_outside_the_subgroup_are_rejected() {
     let Group { p, q, g } = Group::ours();
     let good = wire(&g);
     assert!(VerifyingKey::from_bytes(&good).is_ok());
@@ -24,11 +24,11 @@ fn no_public_key_lies_outside_the_subgroup() {
     assert_eq!(VerifyingKey::from_bytes(&[&[0], good.as_slice()].concat()), Err(InvalidKey));
     assert_eq!(VerifyingKey::from_bytes(&[]), Err(InvalidKey));
     assert_eq!(VerifyingKey::from_kept_bytes(&good), VerifyingKey::from_bytes(&good));
-    assert_eq!(VerifyingKey::from_kept_bytes(&[0; 384]), Err(InvalidKey), "the range is checked even then");
+    assert_eq!(VerifyingKey::from_kept_bytes(&[0; 384]), Err(InvalidKey), "stored keys are range-checked too");
 }
 
 #[test]
-fn no_private_key_lies_outside_its_range() {
+fn out_of_range_private_keys_are_rejected() {
     let refused = |x: &BigUint| SigningKey::from_secret(&Secret::new(scalar(x))).is_err();
     let q = number(params::Q);
     assert!(refused(&BigUint::ZERO) && refused(&q) && refused(&(&q + 1u32)));
@@ -52,14 +52,14 @@ fn signatures_out_of_range_are_refused() {
     assert_eq!(Signature::from_bytes(&[]), Err(VerificationFailed));
 }
 
-/// A key exchange of somebody who answers shares with a tag under the secret, with some of our defences.
+/// A key exchange responder with selectable defences. It replies to each share with a hash of the shared secret.
 #[derive(Clone, Copy)]
 struct Exchange {
-    /// (p - 1) / 2 is prime, so there are no subgroups in between; else the signature group's p.
+    /// Uses a safe prime, whose only small subgroup has order 2, instead of the signature group's p.
     safe_prime: bool,
-    /// 1 < share < p - 1.
+    /// Requires 1 < share < p - 1.
     ranges: bool,
-    /// A new exponent for each share.
+    /// Uses a new private exponent for each exchange.
     fresh: bool,
 }
 
@@ -68,7 +68,7 @@ impl Exchange {
         if self.safe_prime { Group::safe_prime() } else { Group::ours() }
     }
 
-    /// What the attacker sees of exchange number `n`.
+    /// Returns the reply that the attacker observes in exchange `n`.
     fn answer(self, n: usize, share: &BigUint) -> Option<[u8; 32]> {
         let p = self.group().p;
         let inside = *share > one() && *share < &p - 1u32;
@@ -80,7 +80,8 @@ impl Exchange {
         BigUint::from_bytes_be(&Sha256::digest([n]))
     }
 
-    /// The m for which somebody who sends shares of small order learns the next exponent modulo m (Lim and Lee 1997).
+    /// Runs the small-subgroup attack (Lim and Lee 1997). Returns m, where the attacker learns the next private
+    /// exponent modulo m.
     fn leaks(self) -> u32 {
         let Group { p, .. } = self.group();
         let orders = [2u32, 3, 11, 401].into_iter().filter(|order| (&p - 1u32) % order == BigUint::ZERO);
@@ -101,18 +102,18 @@ fn tag(secret: &BigUint) -> [u8; 32] {
     Sha256::digest(secret.to_bytes_be()).into()
 }
 
-/// Every answer gives an exponent that is used again modulo another small factor of p - 1.
+/// Each reply reveals a reused private exponent modulo one more small factor of p - 1.
 #[test]
-fn small_order_shares_read_a_static_exponent() {
+fn small_order_shares_leak_a_static_exponent() {
     let none = Exchange { safe_prime: false, ranges: false, fresh: false };
     assert_eq!(none.leaks(), 2 * 3 * 11 * 401);
-    assert_eq!(Exchange { ranges: true, ..none }.leaks(), 3 * 11 * 401, "they are in the range");
+    assert_eq!(Exchange { ranges: true, ..none }.leaks(), 3 * 11 * 401, "shares of odd order pass the range check");
     assert_eq!(Exchange { safe_prime: true, ..none }.leaks(), 2);
     assert_eq!(Exchange { safe_prime: true, ranges: true, ..none }.leaks(), 1);
-    assert!(Exchange { fresh: true, ..none }.leaks() < 401, "what was learned is of no more use");
+    assert!(Exchange { fresh: true, ..none }.leaks() < 401, "a leak does not apply to a fresh exponent");
 }
 
-/// Shares in the subgroup of order 2, or outside the field, give a secret that anyone can name.
+/// Shares in the subgroup of order 2, or outside the field, would give a predictable secret.
 #[test]
 fn small_order_shares_are_refused() {
     let p = number(params::FFDHE3072);
@@ -129,7 +130,7 @@ fn small_order_shares_are_refused() {
     assert_eq!(agree(&[2; 385]), Err(InvalidShare));
 }
 
-/// All the points whose secret is zero, in every encoding (the list is Langley's and Bernstein's).
+/// Covers every encoding of the points that give an all-zero secret, from Langley's and Bernstein's list.
 #[test]
 fn x25519_shares_of_small_order_are_refused() {
     for point in [
@@ -151,7 +152,7 @@ fn x25519_shares_of_small_order_are_refused() {
     assert_eq!(exchange::Ephemeral::generate(&mut rng()).agree(&[9; 31]), Err(InvalidShare));
 }
 
-/// The neutral point signs anything where verification is not strict.
+/// Without strict verification, anyone can forge signatures for the identity point as a public key.
 #[test]
 fn ed25519_keys_of_small_order_are_refused() {
     let mut neutral = [0; 32];
@@ -163,7 +164,7 @@ fn ed25519_keys_of_small_order_are_refused() {
     assert!(ed25519_dalek::Verifier::verify(&lax, b"anything", &forged.into()).is_ok());
     assert_eq!(identity::VerifyingKey::from_bytes(&neutral), Err(InvalidKey));
 
-    // y = p + 3 is another name of the point with y = 3.
+    // y = p + 3 is a non-canonical encoding of the point with y = 3.
     let mut canonical = [0; 32];
     canonical[0] = 3;
     let mut alias = [0xff; 32];
@@ -174,7 +175,8 @@ fn ed25519_keys_of_small_order_are_refused() {
     assert_eq!(identity::VerifyingKey::from_bytes(&canonical[1..]), Err(InvalidKey));
 }
 
-/// A signer can make R the neutral point, which verifiers elsewhere judge differently; strictly it is refused.
+/// A signer can choose the identity point as R. Implementations disagree on such signatures; strict verification
+/// rejects them.
 #[test]
 fn ed25519_commitments_of_small_order_are_refused() {
     let key = identity::SigningKey::generate(&mut rng());

@@ -1,5 +1,5 @@
-//! Attack (4): a lab draws x and k short, for speed, in a group whose order is long. One signature then gives x. Ours
-//! fill [1, q-1]. `vectors/lattice.py` does the same with more sizes.
+//! Attack (4): if the private key x and nonce k are much shorter than the group order (a common shortcut for speed),
+//! one signature reveals x. Vitalward draws both from all of [1, q-1]. `vectors/lattice.py` covers more sizes.
 
 use num_bigint::{BigInt, BigUint, Sign};
 use rand_chacha::rand_core::Rng;
@@ -7,14 +7,15 @@ use vitalward_crypto::elgamal::{SigningKey, params};
 
 use super::{ALL, Group, ROLE, fixed::Fixed, key, number, one, pair, private, rng, scalar};
 
-/// The shortest (x, k) that solves k s + x r = h modulo the order: the true one, if both are short.
+/// Returns x from the shortest solution (x, k) of k s + x r = h modulo the order. This is the private key if x and k
+/// are both short.
 fn shortest_x(group: &Group, h: &BigUint, (r, s): &(BigUint, BigUint)) -> BigUint {
     let order = BigInt::from(group.q.clone());
     let inverse = s.modinv(&group.q).unwrap();
     let solution = [BigInt::ZERO, (h * &inverse % &group.q).into()];
     let mut u = [BigInt::ZERO, order.clone()];
     let mut v = [BigInt::from(1), -BigInt::from(r * inverse % &group.q)];
-    // Gauss: u and v become the shortest vectors of the solutions of k s + x r = 0.
+    // Gaussian lattice reduction: u and v become the shortest basis of the solutions of k s + x r = 0.
     while dot(&u, &u) > dot(&v, &v) {
         std::mem::swap(&mut u, &mut v);
         let times = nearest(&dot(&u, &v), &dot(&u, &u));
@@ -35,7 +36,7 @@ fn minus(a: &[BigInt; 2], times: &BigInt, b: &[BigInt; 2]) -> [BigInt; 2] {
     [&a[0] - times * &b[0], &a[1] - times * &b[1]]
 }
 
-/// The integer nearest to a quotient.
+/// Divides and rounds to the nearest integer.
 fn nearest(numerator: &BigInt, denominator: &BigInt) -> BigInt {
     let negative = (numerator.sign() == Sign::Minus) != (denominator.sign() == Sign::Minus);
     let (n, d) = (numerator.magnitude(), denominator.magnitude());
@@ -50,7 +51,7 @@ fn draw(bits: usize, rng: &mut impl Rng) -> BigUint {
 }
 
 #[test]
-fn attack_4_one_signature_with_short_x_and_k_gives_x() {
+fn attack_4_short_key_and_nonce_reveal_the_key() {
     let mut rng = rng();
     let mut works = |group: &Group, x_bits, k_bits| {
         let (x, k) = (draw(x_bits, &mut rng), draw(k_bits, &mut rng));
@@ -58,13 +59,13 @@ fn attack_4_one_signature_with_short_x_and_k_gives_x() {
         let h = ALL.hash(group, &group.g.modpow(&x, &group.p), &signature.0, b"message");
         shortest_x(group, &h, &signature) == x
     };
-    // No other defence matters: these signatures have them all.
+    // The attack succeeds even though these signatures use all the other defences.
     for bits in [160, 256, 1_024, 1_520] {
         assert!(works(&Group::safe_prime(), bits, bits), "{bits}");
     }
-    assert!(works(&Group::ours(), 120, 120), "short ones would be as bad in our group");
+    assert!(works(&Group::ours(), 120, 120), "a short key and nonce also break the production group");
     for (x_bits, k_bits) in [(3_064, 256), (256, 3_064), (3_064, 3_064)] {
-        assert!(!works(&Group::safe_prime(), x_bits, k_bits), "either one of full size stops it");
+        assert!(!works(&Group::safe_prime(), x_bits, k_bits), "a full-size key or nonce stops the attack");
     }
     assert!(!works(&Group::ours(), 248, 248));
 
@@ -78,7 +79,7 @@ fn attack_4_one_signature_with_short_x_and_k_gives_x() {
 }
 
 #[test]
-fn attack_4_x_and_k_fill_the_range() {
+fn attack_4_keys_and_nonces_are_uniform() {
     const DRAWS: usize = 512;
     let (group, mut rng) = (Group::ours(), rng());
     let (mut keys, mut nonces) = ([0; 8], [0; 8]);
@@ -92,8 +93,8 @@ fn attack_4_x_and_k_fill_the_range() {
         keys[eighth(&x)] += 1;
         nonces[eighth(&k)] += 1;
     }
-    // Each eighth of [1, q-1] gets its share: chi squared with 7 degrees of freedom is below 24.3 but once in a
-    // thousand. 256 bits reduced modulo q would give about 70, numbers one bit short about 250.
+    // Test uniformity over eight equal parts of [1, q-1]: chi-squared with 7 degrees of freedom exceeds 24.3 only once
+    // in a thousand. Reducing 256 bits modulo q would give about 70, and numbers one bit short about 250.
     let expected = DRAWS / 8;
     for counted in [keys, nonces] {
         let squares: usize = counted.iter().map(|n| usize::abs_diff(*n, expected).pow(2)).sum();
@@ -101,9 +102,9 @@ fn attack_4_x_and_k_fill_the_range() {
     }
 }
 
-/// A generator that gives the bounds: they are reached, and what lies beyond is drawn again, not reduced.
+/// Key generation must accept 1 and q - 1, and retry rather than reduce values outside that range.
 #[test]
-fn attack_4_private_keys_are_drawn_up_to_their_bounds() {
+fn attack_4_key_generation_retries_out_of_range_values() {
     let q = number(params::Q);
     for bound in [one(), &q - 1u32] {
         let beyond = [BigUint::ZERO, q.clone(), &q + 1u32, (one() << 256) - 1u32];

@@ -1,5 +1,5 @@
-//! How the groups are made, with other code than the product's (num-bigint, crypto-primes): FIPS 186-4 A.1.1.2 and A.2.3
-//! with SHA-256, and the formula of RFC 7919. Tests compare, benches time it.
+//! Derives the ElGamal groups independently of the production code, with num-bigint and crypto-primes: FIPS 186-4
+//! A.1.1.2 and A.2.3 with SHA-256, and RFC 7919's formula. Used by tests and benchmarks.
 
 use crypto_bigint::{RandomMod, U256, U3072, UnsignedWithMontyForm};
 use crypto_primes::{
@@ -13,19 +13,19 @@ use sha2::{Digest, Sha256};
 const L: u32 = 3072;
 const N: u32 = 256;
 
-/// FIPS 186-4 A.1.1.2, steps 6 and 7.
+/// Derives the candidate group order q from a seed (FIPS 186-4 A.1.1.2, steps 6 and 7).
 pub(crate) fn order(seed: &[u8]) -> BigUint {
     let u = hash(seed) % (one() << (N - 1));
     let even = one() - (&u & one());
     (one() << (N - 1)) + u + even
 }
 
-/// Steps 10 and 11: the first counter with a prime, and that prime.
+/// Returns the first counter that yields a prime p, and that prime (FIPS 186-4 A.1.1.2, steps 10 and 11).
 pub(crate) fn first_prime(seed: &[u8], q: &BigUint) -> Option<(u32, BigUint)> {
     (0..4 * L).find_map(|counter| prime_candidate(seed, q, counter).filter(is_prime).map(|p| (counter, p)))
 }
 
-/// Steps 11.1 to 11.6 for one counter, whose offset is 1 + counter * (n + 1).
+/// Derives the candidate p for one counter (FIPS 186-4 A.1.1.2, steps 11.1 to 11.6), at offset 1 + counter * (n + 1).
 pub(crate) fn prime_candidate(seed: &[u8], q: &BigUint, counter: u32) -> Option<BigUint> {
     let n = L.div_ceil(N) - 1;
     let start = BigUint::from_bytes_be(seed) + 1u32 + counter * (n + 1);
@@ -41,7 +41,7 @@ pub(crate) fn prime_candidate(seed: &[u8], q: &BigUint, counter: u32) -> Option<
     (p.bits() == u64::from(L)).then_some(p)
 }
 
-/// FIPS 186-4 A.2.3.
+/// Derives the generator g from a seed (FIPS 186-4 A.2.3).
 pub(crate) fn generator(p: &BigUint, q: &BigUint, seed: &[u8], index: u8) -> BigUint {
     let e = (p - 1u32) / q;
     (1u16..)
@@ -50,7 +50,7 @@ pub(crate) fn generator(p: &BigUint, q: &BigUint, seed: &[u8], index: u8) -> Big
         .unwrap()
 }
 
-/// 64 Miller-Rabin rounds, for numbers of at most 3072 bits.
+/// Tests a number of up to 3072 bits for primality with 64 Miller-Rabin rounds.
 pub(crate) fn is_prime(n: &BigUint) -> bool {
     fn miller_rabin<T: UnsignedWithMontyForm + RandomMod>(n: &T) -> bool {
         let options = FipsOptions::with_mr_iterations(64).with_trial_division_test();
@@ -63,9 +63,10 @@ pub(crate) fn is_prime(n: &BigUint) -> bool {
     }
 }
 
-/// RFC 7919's safe prime of `bits` bits, 2^b - 2^(b-64) + (floor(2^(b-130) e) + x) 2^64 - 1; x is its table's.
+/// Computes RFC 7919's safe prime of b = `bits` bits: 2^b - 2^(b-64) + (floor(2^(b-130) e) + x) 2^64 - 1, with the
+/// offset x from the RFC.
 pub(crate) fn ffdhe(bits: u32, x: u32) -> BigUint {
-    // e to b - 130 binary places, from its series, with 100 more for the sum of rounding errors.
+    // Sum the series for e to b - 130 binary places, plus 100 guard bits for rounding errors.
     let mut e = BigUint::ZERO;
     let mut term = one() << (bits - 30);
     for k in 1u32.. {

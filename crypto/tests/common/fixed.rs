@@ -1,4 +1,4 @@
-//! A generator that gives chosen bytes, then none.
+//! A fake random generator that returns the given bytes and panics when they run out.
 
 use std::convert::Infallible;
 

@@ -1,5 +1,5 @@
-//! libc's `free` and `realloc` for a test binary: each block is searched for a secret before it is given back.
-#![expect(unsafe_code, reason = "only what stands in the place of `free` sees the memory of Rust and of C")]
+//! Replaces libc's `free` and `realloc` in a test binary, to search each block for a secret before it is freed.
+#![expect(unsafe_code, reason = "only replacing `free` covers both Rust and C allocations")]
 
 use std::{cell::Cell, ffi::c_void, ptr, slice};
 
@@ -9,11 +9,11 @@ unsafe extern "C" {
     fn __libc_free(block: *mut c_void);
 }
 
-/// This many neighbours of a secret in a block are a leak.
+/// Number of consecutive secret bytes in a freed block that counts as a leak.
 const WINDOW: usize = 8;
 const LONGEST_SECRET: usize = 384;
 
-/// What a thread looks for in the blocks that it frees, and what it found.
+/// The secret that a thread searches its freed blocks for, and the results so far.
 #[derive(Clone, Copy)]
 struct Search {
     secret: [u8; LONGEST_SECRET],
@@ -21,11 +21,11 @@ struct Search {
     freed: Freed,
 }
 
-/// The blocks that were given back.
+/// Counts of freed heap blocks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Freed {
     pub(crate) blocks: usize,
-    /// Those that still held the secret.
+    /// Number of freed blocks that still contained the secret.
     pub(crate) with_secret: usize,
 }
 
@@ -33,7 +33,7 @@ thread_local! {
     static SEARCH: Cell<Option<Search>> = const { Cell::new(None) };
 }
 
-/// What this thread gives back while it runs `work`.
+/// Runs `work` and searches every block that this thread frees for `secret`.
 pub(crate) fn freed(secret: &[u8], work: impl FnOnce()) -> Freed {
     let mut search = Search { secret: [0; LONGEST_SECRET], length: secret.len(), freed: Freed::default() };
     search.secret[..secret.len()].copy_from_slice(secret);
@@ -56,34 +56,34 @@ fn search(block: &[u8]) {
     SEARCH.set(Some(search));
 }
 
-// SAFETY: it does what C asks of `free`, by passing every block on to the real one. It cannot call itself: the search
-// neither allocates nor frees, for its thread-local has a constant start and no destructor.
+// SAFETY: this meets the contract of C's `free` by forwarding every block to libc. It cannot recurse: the search
+// neither allocates nor frees, since its thread-local has a constant initialiser and no destructor.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn free(block: *mut c_void) {
     if block.is_null() {
         return;
     }
-    // SAFETY: the caller gives up a block that it got from malloc, so nobody else uses it, and the heap says how long
-    // it is. The compiler sees neither where the block comes from nor who wrote it, so no byte counts as unwritten.
+    // SAFETY: the caller is releasing a block from `malloc`, so it is not in use, and the allocator reports its size.
+    // The block's origin and writes are opaque to the compiler, so it treats no byte as uninitialised.
     search(unsafe { slice::from_raw_parts(block.cast(), malloc_usable_size(block)) });
-    // SAFETY: the block is malloc's, and this is the only time that it is given back.
+    // SAFETY: the block came from `malloc` and is freed only once.
     unsafe { __libc_free(block) };
 }
 
-// SAFETY: it does what C asks of `realloc`, and always moves, so that the old block is searched even where libc would
-// have grown it in place or moved it unseen.
+// SAFETY: this meets the contract of C's `realloc`. It always moves the data, so that the old block is searched even
+// where libc would have resized or moved it internally.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn realloc(block: *mut c_void, size: usize) -> *mut c_void {
-    // SAFETY: any size may be asked for.
+    // SAFETY: `malloc` accepts any size.
     let moved = unsafe { malloc(size) };
     if block.is_null() || moved.is_null() {
         return moved;
     }
-    // SAFETY: the block is malloc's.
+    // SAFETY: the block came from `malloc`.
     let kept = unsafe { malloc_usable_size(block) }.min(size);
-    // SAFETY: the two blocks are apart, and both have this many bytes.
+    // SAFETY: the blocks do not overlap, and both hold at least `kept` bytes.
     unsafe { ptr::copy_nonoverlapping(block.cast::<u8>(), moved.cast(), kept) };
-    // SAFETY: realloc's caller gives up the old block.
+    // SAFETY: the caller of `realloc` relinquishes the old block.
     unsafe { free(block) };
     moved
 }

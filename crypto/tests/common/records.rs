@@ -1,4 +1,4 @@
-//! Reads `NAME = value` vector files; a name that comes again starts the next record.
+//! Parses `NAME = value` vector files, in which a repeated name starts the next record.
 
 use std::collections::HashMap;
 

@@ -92,7 +92,7 @@ def kem_case(i):
 
 
 def short_kem_case():
-    """A shared secret that starts with a zero byte, which must stay."""
+    """A shared secret that starts with a zero byte, which must not be stripped."""
     return next(c for c in map(kem_case, range(100, 10_000)) if c["shared"].startswith("00"))
 
 

@@ -5,8 +5,8 @@
 
 r = g^k, s k + r x = h modulo the order n: one equation, two unknowns. All (x, k, 1) that solve it, up to a multiple,
 form a lattice of dimension 3 and volume n, and LLL finds its shortest vector. That is the true (x, k) when both are
-short, that is when bits(x) + bits(k) < bits(n). A lab's safe prime with n of 3071 bits invites to draw 256 bits for
-speed, and gives the key away; in our group n has 256 bits and x and k fill [1, q-1], so the shortest vector is another.
+short, that is when bits(x) + bits(k) < bits(n). With a safe prime (n of 3071 bits), using 256-bit values for
+speed reveals the key. In Vitalward's group, n has 256 bits and x and k span all of [1, q-1], so the attack fails.
 
 Needs Python 3.8 and nothing else. Exit 0 if the attack worked where it should and failed where it should.
 """
@@ -69,7 +69,7 @@ def lll(basis):
 
 
 def recover(group, y, h, r, s, bits):
-    """x out of one signature, if x and k have about so many bits or the lattice is kind."""
+    """Tries to recover x from one signature, assuming that x and k have about the given number of bits."""
     p, n, g = group
     inverse, scale = pow(s, -1, n), 1 << bits
     reduced = lll([[1, -r * inverse % n, 0], [0, n, 0], [0, h * inverse % n, scale]])
@@ -93,7 +93,7 @@ def report(name, bits, n, found, expected):
 
 
 def known_answer(group, case):
-    """A signature as the product makes it; the file beside this one names its x."""
+    """Attacks a production signature, whose private key x is known from elgamal_kat.json."""
     p, q, _ = group
     fields = {name: bytes.fromhex(case[name]) for name in ("key_ids", "message", "y", "signature", "x")}
     r, s = fields["signature"][:384], fields["signature"][384:]

@@ -1,6 +1,6 @@
-//! AWS-LC's Montgomery arithmetic: the one place in Vitalward with `unsafe`. It keeps to a few functions of
-//! `openssl/bn.h` and to numbers of fixed width.
-#![expect(unsafe_code, reason = "AWS-LC is C; every block says why it is sound")]
+//! Montgomery arithmetic using AWS-LC, and this library's only `unsafe` code. It uses a few functions from
+//! `openssl/bn.h`, on fixed-width numbers only.
+#![expect(unsafe_code, reason = "calls AWS-LC's C API; each block has a SAFETY comment")]
 
 use core::{ffi::c_int, marker::PhantomData, ptr::NonNull};
 
@@ -12,23 +12,23 @@ use crypto_bigint::{Odd, U3072, Uint, modular::FixedMontyParams};
 
 use super::{LIMBS, Modulus};
 
-/// A modulus prepared by AWS-LC.
+/// A modulus with AWS-LC's precomputed Montgomery context.
 pub(in crate::elgamal) struct AwsLc {
     modulus: U3072,
     montgomery: NonNull<BN_MONT_CTX>,
     r_squared: U3072,
 }
 
-// SAFETY: `montgomery` is owned by this value alone, is never changed after `new`, and AWS-LC documents a `BN_MONT_CTX`
-// as safe for concurrent use through `const` pointers, which is all that the methods here make of it.
+// SAFETY: this value exclusively owns `montgomery` and never modifies it after `new`. The methods use it only through
+// `const` pointers, for which AWS-LC documents `BN_MONT_CTX` as thread-safe.
 unsafe impl Send for AwsLc {}
-// SAFETY: as above.
+// SAFETY: shared access only reads the `BN_MONT_CTX`, which AWS-LC documents as thread-safe.
 unsafe impl Sync for AwsLc {}
 
 impl Modulus for AwsLc {
     fn new(modulus: &Odd<U3072>) -> Self {
         let scratch = Scratch::new();
-        // SAFETY: `Number` is a valid `BIGNUM` for the whole call and `scratch` a valid context; the callee copies.
+        // SAFETY: the `BIGNUM` and `scratch` are valid for the whole call, and AWS-LC copies the modulus.
         let montgomery =
             unsafe { BN_MONT_CTX_new_for_modulus(Number::read(modulus.as_ref()).as_ptr(), scratch.as_ptr()) };
         let parameters = FixedMontyParams::new_vartime(*modulus);
@@ -38,8 +38,8 @@ impl Modulus for AwsLc {
     fn mul(&self, a: &U3072, b: &U3072) -> U3072 {
         let scratch = Scratch::new();
         let mut product = U3072::ZERO;
-        // SAFETY: the three numbers are valid and of the modulus's width, only `product` is written to and nothing else
-        // refers to it; both contexts are valid, and `montgomery` is only read.
+        // SAFETY: all three numbers are valid and as wide as the modulus. Only `product` is written, and it is not
+        // aliased. Both contexts are valid, and `montgomery` is only read.
         let done = unsafe {
             BN_mod_mul_montgomery(
                 Number::write(&mut product).as_mut_ptr(),
@@ -56,7 +56,8 @@ impl Modulus for AwsLc {
     fn pow<const E: usize>(&self, base: &U3072, exponent: &Uint<E>) -> U3072 {
         let scratch = Scratch::new();
         let mut power = U3072::ZERO;
-        // SAFETY: as in `mul`; `base` is below the modulus or the callee refuses. The callee clears its own table.
+        // SAFETY: all numbers and contexts are valid, and the only number written is the unaliased `power`. AWS-LC
+        // rejects a `base` that is not below the modulus, and wipes its own table.
         let done = unsafe {
             BN_mod_exp_mont_consttime(
                 Number::write(&mut power).as_mut_ptr(),
@@ -78,20 +79,20 @@ impl Modulus for AwsLc {
 
 impl Drop for AwsLc {
     fn drop(&mut self) {
-        // SAFETY: `new` allocated it, nobody else has it, and it is not used again.
+        // SAFETY: `new` allocated the context, this value owns it exclusively, and it is not used again.
         unsafe { BN_MONT_CTX_free(self.montgomery.as_ptr()) }
     }
 }
 
-/// A `BIGNUM` over borrowed words. `BN_FLG_STATIC_DATA` forbids AWS-LC to move or free them, and `dmax` to write beyond
-/// them; a result that did not fit would be an error, never an overflow.
+/// A `BIGNUM` backed by borrowed words. `BN_FLG_STATIC_DATA` stops AWS-LC from reallocating or freeing them, and `dmax`
+/// bounds its writes, so an oversized result is an error rather than a buffer overflow.
 struct Number<'words> {
     bignum: BIGNUM,
     words: PhantomData<&'words mut [u64]>,
 }
 
 impl<'words> Number<'words> {
-    /// For a parameter that AWS-LC takes as `const`, and so does not write to.
+    /// Borrows `number` read-only. Pass the result only to `const` parameters of AWS-LC.
     fn read<const N: usize>(number: &'words Uint<N>) -> Self {
         Self::over::<N>(number.as_words().as_ptr().cast_mut())
     }
@@ -100,7 +101,7 @@ impl<'words> Number<'words> {
         Self::over::<LIMBS>(number.as_mut_words().as_mut_ptr())
     }
 
-    #[expect(clippy::cast_possible_truncation, clippy::cast_possible_wrap, reason = "48 words, and fewer")]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_possible_wrap, reason = "N is at most 48 words")]
     fn over<const N: usize>(words: *mut u64) -> Self {
         let bignum = bignum_st {
             d: words,
@@ -121,12 +122,12 @@ impl<'words> Number<'words> {
     }
 }
 
-/// AWS-LC's place for temporaries; it clears them when it frees them.
+/// AWS-LC's scratch space for temporary numbers, which it wipes when freed.
 struct Scratch(NonNull<BN_CTX>);
 
 impl Scratch {
     fn new() -> Self {
-        // SAFETY: no preconditions.
+        // SAFETY: `BN_CTX_new` has no preconditions.
         Self(allocated(unsafe { BN_CTX_new() }))
     }
 
@@ -137,18 +138,18 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // SAFETY: `new` allocated it, nobody else has it, and it is not used again.
+        // SAFETY: `new` allocated the context, this value owns it exclusively, and it is not used again.
         unsafe { BN_CTX_free(self.0.as_ptr()) }
     }
 }
 
-/// Out of memory ends the program, as it does in Rust.
+/// Panics if an AWS-LC allocation returned null. Running out of memory is fatal, as for Rust's own allocations.
 fn allocated<T>(pointer: *mut T) -> NonNull<T> {
-    #[expect(clippy::expect_used, reason = "as Rust's own allocations")]
-    NonNull::new(pointer).expect("AWS-LC has memory")
+    #[expect(clippy::expect_used, reason = "allocation failure is fatal, as elsewhere in Rust")]
+    NonNull::new(pointer).expect("out of memory")
 }
 
-/// With numbers in range, the only failure is an allocation's.
+/// Asserts that an AWS-LC call succeeded. With inputs in range, only allocation can fail.
 fn succeeded(done: c_int) {
-    assert_eq!(done, 1, "AWS-LC has memory, and numbers are below their modulus");
+    assert_eq!(done, 1, "AWS-LC failed: out of memory or input out of range");
 }

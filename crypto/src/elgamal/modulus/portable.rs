@@ -1,4 +1,4 @@
-//! crypto-bigint's Montgomery arithmetic.
+//! Portable Montgomery arithmetic using crypto-bigint.
 
 use crypto_bigint::{
     Odd, U3072, Uint,
@@ -7,7 +7,7 @@ use crypto_bigint::{
 
 use super::{LIMBS, Modulus};
 
-/// A modulus prepared by crypto-bigint.
+/// A modulus with crypto-bigint's precomputed Montgomery parameters.
 pub(in crate::elgamal) struct Portable(FixedMontyParams<LIMBS>);
 
 impl Portable {
