@@ -1,4 +1,4 @@
-//! Writes the seeds into `fuzz/corpus`, beside what fuzzing has found: `cargo run -p fuzz-harness --example seeds`.
+//! Adds the seed inputs to `fuzz/corpus`: `cargo run -p fuzz-harness --example seeds`.
 
 use std::{fs, io, path::Path};
 

@@ -1,4 +1,4 @@
-//! Files of the audit, and the bodies of AUDIT.
+//! Fuzzes exported audit files and the bodies of AUDIT messages.
 
 use std::io::Cursor;
 
@@ -20,14 +20,14 @@ fn row(n: u64) -> Row {
     Row { doctor: "D001".into(), time: NOW.wall, salt: [7; 16], text: format!("{{\"count\":{n}}}") }
 }
 
-/// Of two rows.
+/// Returns the signed Merkle tree head of a two-row journal.
 fn head() -> Head {
     let mut tree = Frontier::default();
     (1..=2).for_each(|n| drop(tree.push(row(n).leaf(n))));
     Head::new(GATEWAY.gateway, UnixMillis(0), 2, tree.root(), NOW.wall).signed(&GATEWAY.alerts)
 }
 
-/// What passes under the gateway's key has no other rows than those that were signed.
+/// Checks that an export that verifies under the gateway's key contains only the signed rows.
 pub(crate) fn export(bytes: &[u8]) {
     let open = || Export::open(Cursor::new(bytes));
     let Ok(verdict) = open().and_then(Export::verify) else { return };
@@ -39,7 +39,7 @@ pub(crate) fn export(bytes: &[u8]) {
     }
 }
 
-/// Whatever a gateway answers, a patient keeps no row that it has not signed.
+/// Checks that no reply makes a patient client store a journal row that the gateway has not signed.
 pub(crate) fn bodies(bytes: &[u8]) {
     let body = Private(bytes.to_vec());
     if let Ok(request) = wire::decode::<Request>(&body) {
@@ -56,7 +56,7 @@ pub(crate) fn bodies(bytes: &[u8]) {
     assert!(witness.memory().rows.iter().all(|(n, kept)| *kept == row(*n)));
 }
 
-/// Seeds, each with what selects it.
+/// Returns valid inputs as fuzzing seeds, each prefixed with its selector byte.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let mut text = vec![10];
     file::begin(&mut text, 0, Vec::new()).unwrap();

@@ -1,4 +1,4 @@
-//! The gateway's TLS certificate as a patient's client reads it, in a whole TLS handshake in memory.
+//! Fuzzes the patient client's check of the gateway's TLS certificate, through a full in-memory handshake.
 
 use std::sync::{Arc, LazyLock};
 
@@ -13,7 +13,7 @@ use rustls::{
     version::TLS13,
 };
 
-/// An Ed25519 key in PKCS #8 (RFC 8410) up to its 32-byte seed.
+/// The PKCS #8 prefix of an Ed25519 key (RFC 8410), which precedes the 32-byte seed.
 const PKCS8_HEAD: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
 
 static KEY: LazyLock<KeyPair> = LazyLock::new(|| KeyPair::try_from(pkcs8()).unwrap());
@@ -22,7 +22,7 @@ static CERTIFICATE: LazyLock<CertificateDer<'static>> = LazyLock::new(|| {
     params.self_signed(&*KEY).unwrap().der().clone()
 });
 static PINNED: LazyLock<[u8; 32]> =
-    LazyLock::new(|| handshake(Trust::Anyone, genuine()).expect("a genuine certificate").spki);
+    LazyLock::new(|| handshake(Trust::Anyone, genuine()).expect("the genuine certificate must be accepted").spki);
 
 fn pkcs8() -> Vec<u8> {
     [&PKCS8_HEAD[..], &[23; 32]].concat()
@@ -33,18 +33,18 @@ pub(crate) fn genuine() -> &'static [u8] {
     &CERTIFICATE
 }
 
-/// Whatever certificate a server shows that holds the pinned key: the client believes it only if the pinned key is in it.
+/// Checks that the client accepts a certificate only if it contains the pinned key, even if the server owns that key.
 pub(crate) fn certificate(bytes: &[u8]) {
     let secured = handshake(Trust::Pinned(*PINNED), bytes);
     assert!(secured.is_some() || bytes != genuine(), "the genuine certificate was refused");
     if let Some(secured) = secured {
         assert_eq!(secured.spki, *PINNED);
         let spki = KEY.subject_public_key_info();
-        assert!(bytes.windows(spki.len()).any(|window| window == spki), "a key that was not pinned");
+        assert!(bytes.windows(spki.len()).any(|window| window == spki), "accepted a certificate without the pinned key");
     }
 }
 
-/// What the client knows at the end of a handshake with a server that shows these bytes as its certificate.
+/// Runs a TLS handshake with a server that presents `certificate`. Returns the client's result, or `None` on failure.
 fn handshake(trust: Trust, certificate: &[u8]) -> Option<Secured> {
     let mut client =
         ClientConnection::new(client_config(trust).unwrap(), ServerName::try_from("gateway").unwrap())
@@ -72,7 +72,7 @@ fn server(certificate: &[u8]) -> ServerConfig {
     config
 }
 
-/// Shows any bytes as its certificate.
+/// A certificate resolver that presents arbitrary bytes as the server's certificate.
 #[derive(Debug)]
 struct Shows(Vec<u8>);
 

@@ -1,4 +1,4 @@
-//! What travels inside a session: batches of samples, alerts, receipts, group keys and broadcasts.
+//! Fuzzes session payloads: sample batches, alerts, receipts, group keys and broadcasts.
 
 use arbitrary::{Arbitrary, Unstructured};
 use crypto::{Secret, identity::SigningKey};
@@ -16,8 +16,8 @@ use protocol::{
 
 use crate::fixture::{GATEWAY, NOW, rng, select};
 
-/// Batches keep their limits and come back as they were. Nothing is believed that was not signed, and not a bit of what
-/// was signed may differ. Only the member that is meant opens a group key, and no forged broadcast makes it deaf.
+/// Checks that batches respect their limits and round-trip, and that unsigned or modified alerts and receipts are
+/// rejected. Only the intended member can unwrap a group key, and a forged broadcast does not block later genuine ones.
 pub fn content(data: &[u8]) {
     let (which, bytes) = select(data);
     match which % 5 {
@@ -57,19 +57,19 @@ fn batch(bytes: &[u8]) {
 
 fn unsigned_alert(bytes: &[u8]) {
     let Ok(read) = UnverifiedAlert::decode(bytes) else { return };
-    assert!(UnverifiedAlert::decode(&[bytes, &[0]].concat()).is_err(), "read past its end");
+    assert!(UnverifiedAlert::decode(&[bytes, &[0]].concat()).is_err(), "accepted a trailing byte");
     let believed = read.verify(&GATEWAY.alerts.verifying_key());
     assert_eq!(believed.ok(), (bytes == alert().encode()).then(alert));
 }
 
 fn unsigned_receipt(bytes: &[u8]) {
     let Ok(read) = UnverifiedReceipt::decode(bytes) else { return };
-    assert!(UnverifiedReceipt::decode(&[bytes, &[0]].concat()).is_err(), "read past its end");
+    assert!(UnverifiedReceipt::decode(&[bytes, &[0]].concat()).is_err(), "accepted a trailing byte");
     let believed = read.verify(&patient(), &receipts().verifying_key(), &GATEWAY.alerts.verifying_key());
     assert_eq!(believed.ok(), (bytes == receipt().encode()).then(receipt));
 }
 
-/// The parts of an alert, and a bit to flip.
+/// The fields of an alert, and the index of a bit to flip after signing.
 #[derive(Debug, Arbitrary)]
 struct Parts {
     id: [u8; 16],
@@ -103,13 +103,13 @@ fn signed(input: &mut Unstructured<'_>) {
     assert_eq!(alert.id().to_string().parse(), Ok(alert.id()));
     let believed =
         UnverifiedAlert::decode(&flipped(bytes, parts.flip)).ok().and_then(|a| a.verify(&public).ok());
-    assert_eq!(believed, None, "a bit of a signed alert differs");
+    assert_eq!(believed, None, "accepted an alert with a flipped bit");
 
     let stage = if parts.acknowledged { Stage::Acknowledged } else { Stage::Decrypted };
     let receipt = Receipt::sign(&alert, stage, UnixMillis(parts.created), &patient(), &public, &receipts());
     let key = receipts().verifying_key();
     let verify = |bytes: &[u8]| UnverifiedReceipt::decode(bytes).ok()?.verify(&patient(), &key, &public).ok();
-    assert_eq!(verify(&flipped(receipt.encode(), parts.flip)), None, "a bit of a signed receipt differs");
+    assert_eq!(verify(&flipped(receipt.encode(), parts.flip)), None, "accepted a receipt with a flipped bit");
     assert_eq!(verify(&receipt.encode()), Some(receipt));
 }
 
@@ -127,17 +127,17 @@ fn broadcast(bytes: &[u8]) {
     let mut owner = GroupOwner::new(GATEWAY.gateway, 1, NOW.mono, &mut random);
     let session = SessionId::from_bytes([1; 16]);
     let key: WrappedKey = owner.join(&patient(), session, wrap, NOW.mono, &mut random).remove(0).key;
-    assert!(stranger.handle_key(&key).is_err(), "another member's key");
-    assert!(member.open(bytes).is_err(), "before there is a key");
+    assert!(stranger.handle_key(&key).is_err(), "unwrapped another member's group key");
+    assert!(member.open(bytes).is_err(), "decrypted a broadcast without a group key");
     assert_eq!(member.handle_key(&key), Ok(key.epoch));
-    assert!(member.handle_key(&key).is_err(), "the same key again");
+    assert!(member.handle_key(&key).is_err(), "accepted a replayed group key");
 
     let sealed = owner.seal(&alert(), NOW.mono, &mut random).unwrap();
     let genuine = &sealed.frame[HEADER_LEN..];
     let before = member.epoch();
     assert_eq!(member.open(bytes).is_ok(), bytes == genuine);
     assert_eq!(member.epoch(), before);
-    assert_eq!(member.open(genuine), Ok((sealed.epoch, alert().encode())), "deaf after a forgery");
+    assert_eq!(member.open(genuine), Ok((sealed.epoch, alert().encode())), "a forgery blocked a genuine broadcast");
 }
 
 fn patient() -> PatientId {
@@ -148,7 +148,7 @@ pub(crate) fn receipts() -> SigningKey {
     SigningKey::from_secret(&Secret::new([18; 32]))
 }
 
-/// An alert of the gateway.
+/// Returns a test alert signed by the gateway.
 pub(crate) fn alert() -> Alert {
     let draft = Draft {
         id: AlertId::new(NOW.wall, [9; 10]),
@@ -168,7 +168,7 @@ pub(crate) fn receipt() -> Receipt {
     Receipt::sign(&alert(), Stage::Decrypted, NOW.wall, &patient(), &gateway, &receipts())
 }
 
-/// The genuine messages, with the selectors that ask for them: seeds.
+/// Returns valid messages as fuzzing seeds, each prefixed with its selector byte.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let mut random = rng(1);
     let (wrap, _) =

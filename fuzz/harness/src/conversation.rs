@@ -1,6 +1,6 @@
-//! The real gateway and its clients with the wires between them in the input's hands: login, resumption, vitals, alerts,
-//! receipts, revocation and enrolment, while messages are held back, joined, cut, reordered, repeated, altered, dropped,
-//! reflected, crossed and made up, by strangers and by members that keep no rule.
+//! Runs the real gateway and clients over a network controlled by the fuzz input. It covers login, resumption, vital
+//! signs, alerts, receipts, revocation and enrolment. Outsiders and misbehaving clients delay, merge, split, reorder,
+//! replay, alter, drop, reflect, misroute and forge messages.
 
 mod judge;
 
@@ -45,24 +45,24 @@ use simulation::Node;
 use crate::fixture::{PATIENT, WEARABLE, channel, pinned, rng};
 
 const MAX_OPERATIONS: usize = 64;
-/// Longest body of a message that the input makes up.
+/// Maximum body length of a forged message.
 const MAX_MADE_UP: usize = 256;
 
-/// The end that a message goes to.
+/// The recipient of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Arbitrary)]
 enum To {
     Gateway,
     Client,
 }
 
-/// A client's wire in one direction.
+/// One direction of a client's connection.
 #[derive(Debug, Clone, Copy, Arbitrary)]
 struct Wire {
     who: u8,
     to: To,
 }
 
-/// What happens. Numbers are reduced to what exists; a client is a number.
+/// A step chosen by the fuzzer. Client and message indices wrap around to the valid range.
 #[derive(Debug, Arbitrary)]
 enum Operation {
     Connect(u8),
@@ -79,9 +79,9 @@ enum Operation {
     Replay(Wire, u8),
     MakeUp(Wire, u8, Vec<u8>),
     Inject(Wire, Vec<u8>),
-    /// The beginning of a frame, far longer than the input.
+    /// Injects a frame with an arbitrary declared length and a body far larger than the fuzz input.
     Flood(Wire, u16, u8),
-    /// Sealed with the client's own keys.
+    /// Sends an arbitrary message encrypted with the client's real session keys.
     Misuse(u8, u8, Vec<u8>),
     Pass(u16),
     Cut(u8),
@@ -94,13 +94,13 @@ enum Operation {
     CrashGateway,
 }
 
-/// One connection: a client's endpoint, and what is under way.
+/// A client's connection: its endpoint and the messages in flight.
 struct Talk {
     endpoint: ClientEndpoint,
     conn: ConnId,
     to_gateway: VecDeque<Vec<u8>>,
     to_client: VecDeque<Vec<u8>>,
-    /// The gateway has closed its end.
+    /// Whether the gateway has closed the connection.
     closed: bool,
 }
 
@@ -133,7 +133,7 @@ struct World {
     node: Node,
     clients: Vec<Client>,
     alerts: Vec<AlertId>,
-    /// How often each sample is stored, and the last that was looked up.
+    /// How many times each sample was stored, counting database rows up to `cursor`.
     rows: BTreeMap<(DeviceId, Seq), u32>,
     cursor: u64,
     connections: u64,
@@ -142,7 +142,7 @@ struct World {
     rng: ChaCha20Rng,
 }
 
-/// A gateway that is down, and with which all are paired: each input gets a copy.
+/// A stopped gateway with all clients paired, copied for each fuzz input.
 static GATEWAY: LazyLock<Mutex<Node>> = LazyLock::new(|| {
     let mut world = World::of(Node::new(1_000_000));
     (0..world.clients.len()).for_each(|who| world.enrol(who));
@@ -158,9 +158,9 @@ static SECOND: LazyLock<Arc<ClientIdentity>> = LazyLock::new(|| {
     })
 });
 
-/// No alert is shown that the gateway did not make for this patient; nothing is acknowledged that is not stored, and
-/// nothing stored twice; nobody is in session who is not enrolled; no receipt is believed that the patient did not
-/// give; no client keeps more than a frame. After the noise an honest login, a measurement and an alert succeed.
+/// Checks that patients see only genuine alerts addressed to them, acknowledged samples are stored exactly once, only
+/// enrolled clients have sessions, receipts are genuine, and clients buffer at most one frame. Afterwards, a normal
+/// login, sample and alert must succeed.
 pub fn conversation(data: &[u8]) {
     let mut input = Unstructured::new(data);
     let mut world = World::new();
@@ -176,7 +176,7 @@ pub fn conversation(data: &[u8]) {
 }
 
 impl World {
-    /// Two patients and a wearable, enrolled and in session.
+    /// Starts with two patients and a wearable, all enrolled and connected.
     fn new() -> Self {
         let mut world = Self::of(GATEWAY.lock().unwrap_or_else(PoisonError::into_inner).copy());
         for who in 0..world.clients.len() {
@@ -205,7 +205,7 @@ impl World {
         usize::from(number) % self.clients.len()
     }
 
-    /// A wire with something on it.
+    /// Returns the queue of messages in flight in one direction, unless it is empty.
     fn wire(&mut self, Wire { who, to }: Wire) -> Option<&mut VecDeque<Vec<u8>>> {
         let who = self.who(who);
         self.clients[who].talk.as_mut().map(|talk| talk.wire(to)).filter(|wire| !wire.is_empty())
@@ -311,7 +311,7 @@ impl World {
         self.carry();
     }
 
-    /// Enrols a client as if it had been paired, unless it is.
+    /// Enrols a client directly in the database, unless it is already enrolled.
     fn enrol(&mut self, who: usize) {
         let client = pinned(&self.clients[who].identity);
         let (now, code) = (self.node.now().wall, PairingCode::generate(&mut self.rng));
@@ -340,7 +340,7 @@ impl World {
         });
     }
 
-    /// A ticket as an earlier session would have left it: a full login with ElGamal in each run would leave few runs.
+    /// Gives a client a resumption ticket, because a full ElGamal login per input would make fuzzing too slow.
     fn hand_ticket(&mut self, who: usize) {
         let client = &mut self.clients[who];
         let (id, now) = (client.identity.id.clone(), self.node.now().wall);
@@ -360,7 +360,7 @@ impl World {
         self.node.write(move |ledger| ledger.save_token(&token_hash(&token), &record, now));
     }
 
-    /// A new connection, with the ticket if there is one.
+    /// Reconnects a client, resuming its session if it has a ticket.
     fn connect(&mut self, who: usize) {
         self.cut(who);
         self.connections += 1;
@@ -383,7 +383,7 @@ impl World {
         }
     }
 
-    /// Takes what both ends want to say onto the wires, and what the clients have to tell.
+    /// Queues the pending output of the gateway and clients, and handles the clients' events.
     fn carry(&mut self) {
         self.node.settle();
         for (conn, bytes) in self.node.take_output() {
@@ -419,14 +419,14 @@ impl World {
             Event::Ticket { ticket, .. } => client.ticket = Some(ticket),
             Event::Alert { alert, .. } => {
                 let ClientId::Patient(patient) = &client.identity.id else {
-                    panic!("an alert was shown by a wearable");
+                    panic!("a wearable received an alert");
                 };
                 let id = alert.id();
                 let stored = self.node.look(move |view| Ok(view.alert(id)?.zip(view.progress(id)?)));
-                let (made, progress) = stored.expect("an alert that the gateway did not make");
-                assert_eq!(made, alert, "an alert that differs from what the gateway made");
+                let (made, progress) = stored.expect("a client received an alert that the gateway did not create");
+                assert_eq!(made, alert, "the received alert differs from the stored one");
                 let is_meant = progress.recipients.iter().any(|recipient| recipient.patient == *patient);
-                assert!(is_meant, "an alert for somebody else");
+                assert!(is_meant, "a patient received another patient's alert");
                 if !client.shown.contains(&alert) {
                     client.shown.push(alert.clone());
                 }
@@ -454,7 +454,7 @@ impl World {
         }
     }
 
-    /// Brings the next messages of a wire to their end in one read.
+    /// Delivers the next queued messages to their recipient in a single read.
     fn deliver(&mut self, who: usize, to: To, messages: usize) {
         let now = self.node.now();
         let Some(talk) = &mut self.clients[who].talk else { return };
@@ -467,7 +467,7 @@ impl World {
         self.carry();
     }
 
-    /// Delivers all that is under way, in order, until nothing moves.
+    /// Delivers messages in order until none is in flight.
     fn settle(&mut self) {
         self.carry();
         loop {
@@ -514,7 +514,7 @@ impl World {
         self.carry();
     }
 
-    /// Everything that is not acknowledged, oldest first.
+    /// Sends the client's unacknowledged samples, oldest first.
     fn send_vitals(&mut self, who: usize) {
         let now = self.node.now();
         let client = &mut self.clients[who];
@@ -526,7 +526,7 @@ impl World {
         }
     }
 
-    /// `None` if it would be for somebody who is not enrolled.
+    /// Raises an emergency alert. Returns `None` if the selected patient is not enrolled.
     fn raise(&mut self, selected: Option<u8>) -> Option<AlertId> {
         let chosen = selected.map(|number| match &self.clients[self.who(number)].identity.id {
             ClientId::Patient(patient) => BTreeSet::from([patient.clone()]),

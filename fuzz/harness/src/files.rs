@@ -1,5 +1,4 @@
-//! The files that the programs keep and people hand over: keys, identities, tickets, alerts, a device's flash, proofs of receipts. A disk
-//! returns anything.
+//! Fuzzes stored and exchanged files: keys, identities, tickets, alerts, device flash and proofs of delivery.
 
 use std::{
     fs::{self, OpenOptions},
@@ -42,13 +41,13 @@ use crate::{
 };
 
 const ALERT: &str = "alert-00000000-0000-7000-8000-000000000000.json";
-/// As small as a flash may be.
+/// The smallest supported flash layout.
 const LAYOUT: Layout =
     Layout { config: 0..2 * PAGE, samples: 2 * PAGE..5 * PAGE, thinned: 5 * PAGE..8 * PAGE };
 const LIMITS: Limits = Limits { in_flight: 4, samples_per_batch: 64, batch_bytes: 16_384 };
 
-/// Whatever a file holds, it is understood or refused and never replaced by something else; what is understood is kept
-/// and read back equal. A damaged flash gives no sample that was not taken, and is of use again.
+/// Checks that any file is either parsed or rejected without being overwritten, and that parsed values round-trip.
+/// Corrupted flash must yield only genuine samples and remain usable.
 pub fn files(data: &[u8]) {
     let (which, bytes) = select(data);
     let folder = Folder::new();
@@ -70,7 +69,7 @@ pub fn files(data: &[u8]) {
     }
 }
 
-/// An empty data folder, in memory where there is one: the programs sync every write.
+/// A temporary data directory, in RAM if possible because the programs sync every write.
 struct Folder {
     _parent: TempDir,
     path: PathBuf,
@@ -112,7 +111,8 @@ fn database_key(folder: &Folder, bytes: &[u8]) {
     }
 }
 
-/// Nothing is proved but what the gateway wrote, however it was saved.
+/// Checks that a proof of delivery verifies only if it matches the gateway's original, apart from text encoding and
+/// whitespace.
 fn receipts(bytes: &[u8]) {
     let Ok(text) = host::file::text(bytes) else { return };
     let key = Fingerprint::of(&GATEWAY.alerts.verifying_key());
@@ -138,11 +138,11 @@ fn proved() -> String {
 }
 
 fn device(folder: &Folder, name: &str, bytes: &[u8]) {
-    // An id without its key is refused before it is read.
+    // Provide a storage key, without which the device id would be rejected unparsed.
     folder.put("storage-key", &[7; 32]);
     folder.put(name, bytes);
     let opened = Identity::open(&folder.open());
-    assert_eq!(folder.get(name), bytes, "an identity was replaced");
+    assert_eq!(folder.get(name), bytes, "the identity file was overwritten");
     if let Ok(identity) = opened {
         let again = Identity::open(&folder.open()).unwrap();
         assert_eq!(again.device, identity.device);
@@ -163,11 +163,11 @@ fn any_flash(folder: &Folder, bytes: &[u8]) {
     let next = uplink.next_seq();
     if uplink.take(&mut flash, &sample(next.0)).is_ok() {
         let (again, _) = Uplink::open(&mut flash, &LAYOUT, LIMITS, Seq(0)).unwrap();
-        assert!(again.next_seq() > next, "a number twice");
+        assert!(again.next_seq() > next, "a sequence number was reused");
     }
 }
 
-/// What a device kept, and what became of it.
+/// The numbers of samples stored and acknowledged, and the flash bits to flip afterwards.
 #[derive(Debug, Arbitrary)]
 struct Damage {
     taken: u8,
@@ -192,7 +192,7 @@ fn damaged_flash(folder: &Folder, input: &mut Unstructured<'_>) {
     while let Ok(Some(batch)) = uplink.next_batch(&mut flash) {
         assert!(
             batch.samples.iter().all(|kept| *kept == sample(kept.seq.0)),
-            "a sample that was not taken so"
+            "the flash returned a corrupted sample"
         );
     }
 }
@@ -201,9 +201,9 @@ fn identity(folder: &Folder, bytes: &[u8]) {
     folder.put("identity.json", bytes);
     let store = Store::open(&folder.path).unwrap();
     let read = store.binding();
-    assert_eq!(folder.get("identity.json"), bytes, "an identity was replaced");
+    assert_eq!(folder.get("identity.json"), bytes, "the identity file was overwritten");
     if let Ok(binding) = read {
-        let binding = binding.expect("there is a file");
+        let binding = binding.expect("the identity file exists");
         store.keep_binding(&binding).unwrap();
         let again = store.binding().unwrap().unwrap();
         assert_eq!(
@@ -218,7 +218,7 @@ fn ticket(folder: &Folder, bytes: &[u8]) {
     folder.put("ticket.json", bytes);
     let store = Store::open(&folder.path).unwrap();
     let taken = store.take_ticket(NOW.wall);
-    assert!(store.take_ticket(NOW.wall).is_none(), "a ticket works once");
+    assert!(store.take_ticket(NOW.wall).is_none(), "a ticket must be single-use");
     if let Some(ticket) = taken {
         store.keep_ticket(&ticket, UnixMillis(NOW.wall.0 + 1)).unwrap();
         let again = store.take_ticket(NOW.wall).unwrap();
@@ -238,7 +238,7 @@ fn alert(folder: &Folder, bytes: &[u8]) {
     folder.put(ALERT, bytes);
     let store = Store::open(&folder.path).unwrap();
     let read = store.alerts(&[GATEWAY.alerts.verifying_key()], UnixMillis(1)).unwrap();
-    assert!(read.iter().all(|kept| kept.alert == content::alert()), "an alert that nobody signed");
+    assert!(read.iter().all(|kept| kept.alert == content::alert()), "loaded an alert that the gateway did not sign");
 }
 
 fn sample(seq: u64) -> Sample {
@@ -251,7 +251,7 @@ fn sample(seq: u64) -> Sample {
     }
 }
 
-/// Files as the programs write them, with their selectors: seeds.
+/// Returns valid files as fuzzing seeds, each prefixed with its selector byte.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let folder = Folder::new();
     let dir = folder.open();

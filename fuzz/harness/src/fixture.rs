@@ -1,4 +1,4 @@
-//! People and machines that every run shares: fixed keys, a fixed clock, a generator that starts alike.
+//! Deterministic fixtures for all fuzz targets: fixed identities, a fixed clock and a seeded random generator.
 
 use std::sync::{Arc, LazyLock};
 
@@ -13,7 +13,7 @@ use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 
 pub(crate) const NOW: Now = Now { wall: UnixMillis(1_790_000_000_000), mono: Monotonic(1_000_000) };
 
-/// The gateway.
+/// The test gateway's identity.
 pub(crate) static GATEWAY: LazyLock<GatewayIdentity> = LazyLock::new(|| GatewayIdentity {
     gateway: GatewayId::from_random([1; 16]),
     doctor: "D001".parse().unwrap(),
@@ -23,7 +23,7 @@ pub(crate) static GATEWAY: LazyLock<GatewayIdentity> = LazyLock::new(|| GatewayI
     tls_spki: [5; 32],
 });
 
-/// A patient's computer.
+/// The test patient client's identity.
 pub(crate) static PATIENT: LazyLock<Arc<ClientIdentity>> = LazyLock::new(|| {
     Arc::new(ClientIdentity {
         id: ClientId::Patient("P001".parse().unwrap()),
@@ -32,7 +32,7 @@ pub(crate) static PATIENT: LazyLock<Arc<ClientIdentity>> = LazyLock::new(|| {
     })
 });
 
-/// A wearable.
+/// The test wearable's identity.
 pub(crate) static WEARABLE: LazyLock<Arc<ClientIdentity>> = LazyLock::new(|| {
     Arc::new(ClientIdentity {
         id: ClientId::Wearable(DeviceId::from_random([20; 16])),
@@ -45,7 +45,7 @@ fn login_key(kind: ClientKind, byte: u8) -> LoginKey {
     LoginKey::from_secret(kind, [byte; 32]).unwrap()
 }
 
-/// The client of a kind.
+/// Returns the test identity for a kind of client.
 pub(crate) fn client(kind: ClientKind) -> Arc<ClientIdentity> {
     Arc::clone(match kind {
         ClientKind::Patient => &PATIENT,
@@ -53,7 +53,7 @@ pub(crate) fn client(kind: ClientKind) -> Arc<ClientIdentity> {
     })
 }
 
-/// What a gateway knows of a client.
+/// Returns a client's id and public keys, as pinned by the gateway.
 pub(crate) fn pinned(client: &ClientIdentity) -> PinnedClient {
     PinnedClient {
         id: client.id.clone(),
@@ -62,12 +62,12 @@ pub(crate) fn pinned(client: &ClientIdentity) -> PinnedClient {
     }
 }
 
-/// What a client of a kind knows of the gateway.
+/// Returns the gateway's public keys, as pinned by a client of this kind.
 pub(crate) fn gateway(kind: ClientKind) -> PinnedGateway {
     GATEWAY.pinned(kind)
 }
 
-/// The channel of the port for a kind.
+/// Returns the transport for a kind of client: TLS for patients, plain TCP for wearables.
 pub(crate) const fn channel(kind: ClientKind) -> Channel {
     match kind {
         ClientKind::Patient => Channel::Tls { exporter: [0x42; 32] },
@@ -75,12 +75,12 @@ pub(crate) const fn channel(kind: ClientKind) -> Channel {
     }
 }
 
-/// Randomness that is the same in every run.
+/// Creates a deterministic random generator.
 pub(crate) fn rng(seed: u64) -> ChaCha20Rng {
     ChaCha20Rng::seed_from_u64(seed)
 }
 
-/// The selector byte of an input and the rest; an empty input selects 0.
+/// Splits a fuzz input into its selector byte and payload. An empty input selects 0.
 pub(crate) fn select(data: &[u8]) -> (u8, &[u8]) {
     data.split_first().map_or((0, data), |(first, rest)| (*first, rest))
 }

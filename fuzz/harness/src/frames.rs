@@ -1,4 +1,4 @@
-//! Cutting a stream into frames: however it arrives, the same frames come out.
+//! Fuzzes frame parsing, whose result must not depend on how the stream is split into reads.
 
 use arbitrary::Unstructured;
 use hospital::{Bed, Envelope, envelope::Content, keyfile, score};
@@ -11,8 +11,8 @@ use protocol::{
 };
 use wearable::pico_box::form::Conf;
 
-/// The stream in one piece, and in pieces whose lengths the input chooses: the same frames, the same end, and never more
-/// kept than one frame and one read. Frames encode back to the bytes they were cut from.
+/// Checks that a stream yields the same frames and error whether it is read whole or in chunks. At most one frame and
+/// one read are buffered, and frames re-encode to their original bytes.
 pub fn frames(data: &[u8]) {
     let mut input = Unstructured::new(data);
     let limit = match input.int_in_range(0..=2).unwrap_or(0) {
@@ -28,10 +28,10 @@ pub fn frames(data: &[u8]) {
     hospital(stream);
     let (whole, end, left) = cut(limit, [stream]);
     let again: Vec<u8> = whole.iter().flat_map(|f| frame::encode(f.opcode, &f.body)).collect();
-    assert_eq!(again, stream[..again.len()], "frames are the bytes they were cut from");
-    assert_eq!(again.len() + left, stream.len(), "no byte is lost or made up");
+    assert_eq!(again, stream[..again.len()], "frames must re-encode to their original bytes");
+    assert_eq!(again.len() + left, stream.len(), "every byte must be parsed or buffered exactly once");
     assert!(whole.iter().all(|frame| frame.body.len() <= limit));
-    assert!(end.is_some() || left < HEADER_LEN + limit, "what waits is less than a frame");
+    assert!(end.is_some() || left < HEADER_LEN + limit, "less than one frame may remain buffered");
 
     let mut rest = stream;
     let pieces = cuts.iter().map(|length| {
@@ -42,10 +42,11 @@ pub fn frames(data: &[u8]) {
     let mut pieces: Vec<&[u8]> = pieces.collect();
     pieces.push(rest);
     let (cut_whole, cut_end, _) = cut(limit, pieces);
-    assert_eq!((cut_whole, cut_end), (whole, end), "cut in other pieces");
+    assert_eq!((cut_whole, cut_end), (whole, end), "the result must not depend on read boundaries");
 }
 
-/// The same bytes from a broker, whole and in the place of each part: what is taken makes a sample within the limits.
+/// Feeds the bytes to the MQTT monitor parsers, as a whole message and as individual fields. Any accepted message must
+/// yield a valid sample.
 fn hospital(bytes: &[u8]) {
     let (text, bed) = (String::from_utf8_lossy(bytes), Bed::new("h", "w", "p").unwrap());
     if let Ok(keys) = keyfile::parse(&text) {
@@ -68,7 +69,8 @@ fn hospital(bytes: &[u8]) {
     }
 }
 
-/// The same bytes at the port for old devices, as they are and encrypted: the cuts change nothing, and the record after them is read.
+/// Feeds the bytes to the legacy device decoder, raw and encrypted. Read boundaries must not matter, and a following
+/// valid record must still decode.
 fn pico(bytes: &[u8], piece: usize) {
     let (key, text) = (Key::new([1; 16], [2; 16]), String::from_utf8_lossy(bytes));
     drop(pico::key::parse_file(&text));
@@ -91,7 +93,7 @@ fn pico(bytes: &[u8], piece: usize) {
     }
 }
 
-/// The frames of a stream, the error that ended it, and the bytes left over.
+/// Parses a stream and returns its frames, any error that ended it, and the number of bytes left over.
 fn cut<'a>(
     limit: usize,
     pieces: impl IntoIterator<Item = &'a [u8]>,

@@ -1,5 +1,5 @@
-//! Public keys, signatures, key-exchange shares, PAKE messages, ciphertexts and MACs: what is accepted has one encoding,
-//! and only what its owner made is believed.
+//! Fuzzes public keys, signatures, key shares, PAKE messages, ciphertexts and MACs. Encodings must be canonical, and
+//! forgeries must be rejected.
 
 use std::sync::LazyLock;
 
@@ -16,8 +16,8 @@ use crate::{
     fixture::{PATIENT, rng, select},
 };
 
-/// No bytes make a panic; what is accepted encodes to the same bytes; nothing verifies or opens but what was signed or
-/// sealed; no share gives a predictable secret.
+/// Checks that no input panics, accepted values re-encode identically, only genuine data verifies or decrypts, and no
+/// key share gives a predictable secret.
 pub fn keys(data: &[u8]) {
     let (which, bytes) = select(data);
     match which % 11 {
@@ -57,7 +57,7 @@ fn elgamal_signature(bytes: &[u8]) {
 fn kem_share(bytes: &[u8]) {
     if let Ok(secret) = elgamal::kem::Ephemeral::generate(&mut rng(1)).agree(bytes) {
         let (last, first) = secret.expose().split_last().unwrap();
-        assert!(*last > 1 || first.iter().any(|byte| *byte != 0), "a secret that anybody knows");
+        assert!(*last > 1 || first.iter().any(|byte| *byte != 0), "the shared secret is predictable");
     }
 }
 
@@ -82,7 +82,7 @@ fn ed25519() -> (identity::VerifyingKey, identity::Signature) {
 
 fn x25519_share(bytes: &[u8]) {
     if let Ok(secret) = exchange::Ephemeral::generate(&mut rng(1)).agree(bytes) {
-        assert!(secret.expose().iter().any(|byte| *byte != 0), "a secret that anybody knows");
+        assert!(secret.expose().iter().any(|byte| *byte != 0), "the shared secret is predictable");
     }
 }
 
@@ -92,9 +92,9 @@ fn pake_message(bytes: &[u8]) {
     let (state, message) = client();
     let agreed = gateway.finish(&message).unwrap();
     if let Ok(key) = state.finish(bytes) {
-        assert_eq!(key == agreed, bytes == genuine, "a key agreed with somebody else");
+        assert_eq!(key == agreed, bytes == genuine, "only the genuine message may yield the shared key");
     }
-    assert!(client().0.finish(&message).is_err(), "a reflected message");
+    assert!(client().0.finish(&message).is_err(), "accepted a reflected message");
 }
 
 fn ciphertext(bytes: &[u8]) {
@@ -124,7 +124,7 @@ fn login_key(bytes: &[u8]) {
     }
 }
 
-/// The genuine values, with the selectors that ask for them: seeds.
+/// Returns valid values as fuzzing seeds, each prefixed with its selector byte.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let (elgamal_key, elgamal_signature) = &*ELGAMAL;
     let (ed25519_key, ed25519_signature) = ed25519();

@@ -1,13 +1,15 @@
-//! What every decoder and every endpoint must keep, as functions of bytes. Each one panics on a broken property and says
-//! nothing otherwise. libFuzzer drives them by `fuzz/fuzz_targets`, proptest by `tests/properties.rs` on stable Rust.
+//! Fuzz targets for the decoders and protocol endpoints. Each takes arbitrary bytes and panics if an invariant is
+//! violated. libFuzzer runs them through `fuzz/fuzz_targets`, and proptest runs them on stable Rust through
+//! `tests/properties.rs`.
 //!
-//! A target is one file here and one line in [`TARGETS`]. Small decoders share a target; its first byte selects.
+//! Each target has a module and an entry in [`TARGETS`]. Small decoders share a target, where the first input byte (the
+//! selector) chooses the decoder.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::missing_panics_doc,
-    reason = "a broken property stops the run, and that is the whole purpose"
+    reason = "fuzz targets report violations by panicking"
 )]
 
 mod audit;
@@ -35,10 +37,10 @@ pub use self::{
     uplink::uplink, ward::ward,
 };
 
-/// A target: takes any bytes, panics on a broken property.
+/// A fuzz target, which takes arbitrary bytes and panics if an invariant is violated.
 pub type Target = fn(&[u8]);
 
-/// Every target by its name, which is also the name of its fuzz target and of its corpus folder.
+/// All fuzz targets by name. The libFuzzer binary and the corpus directory have the same name.
 pub const TARGETS: &[(&str, Target)] = &[
     ("content", content),
     ("conversation", conversation),

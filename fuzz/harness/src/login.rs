@@ -1,4 +1,4 @@
-//! The messages of a login and of a resumption, each at the end that receives it, with everything before it said.
+//! Fuzzes each login and resumption message, after running the handshake normally up to that message.
 
 use crypto::Secret;
 use protocol::{
@@ -17,11 +17,11 @@ use protocol::{
 
 use crate::fixture::{GATEWAY, NOW, channel, client, gateway, pinned, rng, select};
 
-/// The two highest bits of the selector choose; a wearable that has suite 4 offers the others, too.
+/// Cipher suites, indexed by the top two bits of the selector byte. A wearable with suite 4 also offers suites 2 and 3.
 const SUITES: [Suite; 4] = [Suite::Wearable, Suite::Ascon, Suite::Hybrid, Suite::Patient];
 
-/// Each step takes the genuine message and no other; the keys of both ends are then the same. A stranger's HELLO may be
-/// answered, but nothing that follows it is believed.
+/// Checks that each handshake step accepts only the genuine message, and that both sides derive the same keys. The
+/// gateway may answer a forged HELLO, but that handshake must not complete.
 pub fn login(data: &[u8]) {
     let (which, bytes) = select(data);
     let suite = SUITES[usize::from(which >> 6)];
@@ -49,12 +49,12 @@ fn hello(suite: Suite, bytes: &[u8]) {
                 {
                     let (theirs, _) = start(suite);
                     let believed = theirs.handle_reply(&reply[HEADER_LEN..], &mut rng(3));
-                    assert_eq!(believed.is_ok(), bytes == genuine, "an answer to another HELLO");
-                    assert!(state.open(bytes.to_vec()).is_err(), "a proof without the keys");
+                    assert_eq!(believed.is_ok(), bytes == genuine, "the client must accept only the reply to its own HELLO");
+                    assert!(state.open(bytes.to_vec()).is_err(), "accepted a login proof made without the session keys");
                 }
             }
             Err(fault) => {
-                assert!(fault.refusal().is_some(), "a stranger is told what it may know");
+                assert!(fault.refusal().is_some(), "a parse error must have a refusal to send to the peer");
                 assert!(port != suite.kind() || bytes != genuine, "the genuine HELLO was refused: {fault}");
             }
         }
@@ -101,7 +101,7 @@ fn resume(suite: Suite, bytes: &[u8]) {
                 assert_eq!(verified.is_ok(), port == suite.kind() && bytes == genuine);
             }
             Err(fault) => {
-                assert!(fault.refusal().is_some(), "a stranger is told what it may know");
+                assert!(fault.refusal().is_some(), "a parse error must have a refusal to send to the peer");
                 assert!(port != suite.kind() || bytes != genuine, "the genuine RESUME was refused: {fault}");
             }
         }
@@ -133,14 +133,14 @@ fn terms(suite: Suite) -> Terms {
     Terms { suites, ..Terms::of(suite.kind(), channel(suite.kind()), ClockFlag::Synced) }
 }
 
-/// The gateway after HELLO, and the body of HELLO_REPLY.
+/// Returns the gateway's state after `HELLO`, and the body of its `HELLO_REPLY`.
 fn answered(suite: Suite, hello: Vec<u8>) -> (AwaitProof, Vec<u8>) {
     let login = Login::parse(hello, suite.kind(), channel(suite.kind())).unwrap();
     let (state, frame) = login.answer(&GATEWAY, NOW, &mut rng(2)).unwrap();
     (state, frame[HEADER_LEN..].to_vec())
 }
 
-/// Both ends before KEY_VERIFICATION, and its body.
+/// Returns both sides' states just before `KEY_VERIFICATION` is delivered, and that message's body.
 fn proved(suite: Suite) -> (AwaitProof, AwaitConfirmation, Vec<u8>) {
     let (client, hello) = start(suite);
     let (gateway, reply) = answered(suite, hello);
@@ -164,7 +164,7 @@ fn record(suite: Suite) -> ResumeRecord {
     }
 }
 
-/// The genuine messages, with the selectors that ask for them: seeds.
+/// Returns valid messages as fuzzing seeds, each prefixed with its selector byte.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (highest, suite) in (0_u8..).zip(SUITES) {

@@ -1,4 +1,4 @@
-//! The wearable's signal processing, by operations: any samples of any streams in any order, at any rate.
+//! Fuzzes the wearable's signal processing with arbitrary samples, stream order and sample rates.
 
 use core::ops::RangeInclusive;
 
@@ -11,7 +11,7 @@ use wearable_core::dsp::{
 };
 
 const MAX_OPERATIONS: usize = 128;
-/// Of all streams together: some minutes of the slow ones.
+/// Sample limit per fuzz input across all streams: a few minutes of signal at the lower rates.
 const MAX_SAMPLES: usize = 16_000;
 
 #[derive(Debug, Arbitrary)]
@@ -27,7 +27,7 @@ enum Operation {
         samples: u16,
     },
     Impedance(Signal, u16),
-    /// All of these for some seconds, in the order of time.
+    /// Feeds all sensor streams for `seconds`, interleaved in time order.
     Everything {
         ecg: Signal,
         light: [Signal; 2],
@@ -36,11 +36,11 @@ enum Operation {
         seconds: u8,
     },
     Electrodes(u8),
-    /// A new monitor, so a new record.
+    /// Starts a new recording with a fresh monitor.
     Restart,
 }
 
-/// A shape with any height anywhere.
+/// A synthetic waveform with arbitrary offset, amplitude and period.
 #[derive(Debug, Clone, Copy, Arbitrary)]
 struct Signal {
     shape: Shape,
@@ -51,15 +51,15 @@ struct Signal {
 
 #[derive(Debug, Clone, Copy, Arbitrary)]
 enum Shape {
-    /// What a finger or an electrode without a body gives.
+    /// A constant signal, as from a detached finger sensor or electrode.
     Flat,
     Alternating,
-    /// A triangle in the first eighth of a period, as a QRS is one.
+    /// A triangle in the first eighth of each period, resembling a QRS complex.
     Spikes,
-    /// Rises in the first quarter of a period and falls in the rest, as a pulse does.
+    /// A pulse-like wave that rises for a quarter of each period and falls for the rest.
     Pulses,
     Noise,
-    /// Near what a body has: 18-bit counts, microvolt, mg.
+    /// A wave of roughly physiological magnitude, in 18-bit counts, microvolts or mg.
     Body,
 }
 
@@ -83,7 +83,7 @@ impl Signal {
                 Shape::Spikes => slopes((period / 16).max(1), (period / 16).max(1), height),
                 Shape::Pulses => slopes((period / 4).max(1), (period * 3 / 4).max(1), height),
                 Shape::Noise => {
-                    // Knuth's multiplicative hash of the position.
+                    // Generate noise with Knuth's multiplicative hash of the sample index.
                     ((sample.wrapping_mul(2_654_435_761) & 0xffff_ffff) * (height >> 16)) >> 16
                 }
                 Shape::Body => {
@@ -141,7 +141,7 @@ impl Device {
     }
 }
 
-/// A body at rest, one that walks, one with a weak pulse, one beyond the converter; put on, taken off, put on again.
+/// Returns fuzzing seeds: rest, walking, a weak pulse, a saturated ADC, a sensor removed and reattached, and a restart.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let everything = |beat: u16, step: i32, counts: i32, pulse: i32| {
         let signals = [
@@ -179,7 +179,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
     lives.map(|operations| [&device[..], &operations.concat()].concat()).into()
 }
 
-/// How the crate `arbitrary` reads one variant of `count`.
+/// Returns the bytes that make `arbitrary` choose variant `index` of an enum with `count` variants.
 fn variant(index: u32, count: u32) -> [u8; 4] {
     (u32::MAX / count * index + count).to_le_bytes()
 }
@@ -187,13 +187,13 @@ fn variant(index: u32, count: u32) -> [u8; 4] {
 struct Worn {
     monitor: Monitor,
     rates: SampleRates,
-    /// ECG, light, acceleration, impedance.
+    /// Samples fed so far to each stream: ECG, PPG, acceleration and impedance.
     pushed: [usize; 4],
     left: usize,
 }
 
-/// Nothing panics; a reading is in its range, belongs to a stream that was heard, and asking does not change it; what
-/// cannot be measured is refused at the start.
+/// Checks that signal processing never panics and that unsupported configurations are rejected. Readings must be in
+/// range, come from a stream that received samples, and be unaffected by querying them.
 pub fn monitor(data: &[u8]) {
     let mut input = Unstructured::new(data);
     let Ok(device) = Device::arbitrary(&mut input) else { return };
@@ -256,7 +256,7 @@ impl Worn {
         }
     }
 
-    /// Whether one more sample may be pushed.
+    /// Counts a sample for `stream`. Returns false if the sample limit has been reached.
     fn count(&mut self, stream: usize) -> bool {
         self.pushed[stream] += usize::from(self.left > 0);
         let more = self.left > 0;
@@ -295,7 +295,7 @@ impl Worn {
         let readings = self.monitor.readings();
         assert_eq!(readings, self.monitor.clone().readings());
         let Readings { heart_rate, pulse_rate, respiration, spo2, perfusion, .. } = readings;
-        // The measurable ranges of docs/signals.md.
+        // Readings must be within the measurement ranges in docs/signals.md.
         within(heart_rate, 30..=3000);
         within(pulse_rate, 30..=3000);
         within(respiration, 30..=1200);

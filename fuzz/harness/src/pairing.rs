@@ -1,4 +1,4 @@
-//! Pairing codes as people type them, and the messages of a pairing, each at the end that receives it.
+//! Fuzzes pairing code parsing and each message of the pairing handshake.
 
 use crypto::{Secret, identity::SigningKey};
 use protocol::{
@@ -14,8 +14,8 @@ use protocol::{
 
 use crate::fixture::{GATEWAY, channel, client, gateway, rng, select};
 
-/// A code reads back as it is shown. Each message of a pairing leads to the end only as the other side sent it: whoever
-/// lies in between is refused by one side or the other.
+/// Checks that pairing codes round-trip through their display form, and that one side rejects the pairing if any
+/// message was modified in transit.
 pub fn pairing(data: &[u8]) {
     let (which, bytes) = select(data);
     let kind = if which & 0x80 == 0 { ClientKind::Wearable } else { ClientKind::Patient };
@@ -59,12 +59,12 @@ fn pair_start(kind: ClientKind, bytes: &[u8]) {
                     assert_eq!(
                         state.open(&enrol).is_ok(),
                         bytes == genuine,
-                        "an enrolment after another PAIR_START"
+                        "enrolment must succeed only after the genuine PAIR_START"
                     );
                 }
             }
             Err(fault) => {
-                assert!(fault.refusal().is_some(), "a stranger is told what it may know");
+                assert!(fault.refusal().is_some(), "a parse error must have a refusal to send to the peer");
                 assert!(port != kind || bytes != genuine, "the genuine PAIR_START was refused: {fault}");
             }
         }
@@ -76,7 +76,7 @@ fn pair_reply(kind: ClientKind, bytes: &[u8]) {
     let (gateway, genuine) = answered(kind, said);
     match state.handle_reply(bytes, &mut rng(3)) {
         Ok((_, enrol)) => {
-            assert_eq!(gateway.open(&enrol).is_ok(), bytes == genuine, "keys agreed with somebody else");
+            assert_eq!(gateway.open(&enrol).is_ok(), bytes == genuine, "only the genuine PAIR_REPLY may yield the shared keys");
         }
         Err(fault) => assert_ne!(bytes, genuine, "the genuine PAIR_REPLY was refused: {fault}"),
     }
@@ -119,7 +119,7 @@ fn answered(kind: ClientKind, start: Vec<u8>) -> (AwaitEnrol, Vec<u8>) {
     (state, frame[HEADER_LEN..].to_vec())
 }
 
-/// Both ends before PAIR_ENROL, and its body.
+/// Returns both sides' states just before `PAIR_ENROL` is delivered, and that message's body.
 fn enrolling(kind: ClientKind) -> (AwaitEnrol, AwaitGrant, Vec<u8>) {
     let (client, said) = start(kind);
     let (gateway, reply) = answered(kind, said);
@@ -127,13 +127,13 @@ fn enrolling(kind: ClientKind) -> (AwaitEnrol, AwaitGrant, Vec<u8>) {
     (gateway, client, enrol)
 }
 
-/// A wearable is given its own network.
+/// Returns the Wi-Fi credentials granted during pairing, which only wearables receive.
 fn network(kind: ClientKind) -> Option<NetworkCredentials> {
     let given = || NetworkCredentials::new("ward".into(), "correct horse".to_owned().into()).unwrap();
     (kind == ClientKind::Wearable).then(given)
 }
 
-/// The body of PAIR_GRANT.
+/// Runs a pairing and returns the body of its `PAIR_GRANT` message.
 fn granted(kind: ClientKind) -> Vec<u8> {
     let (gateway, _, enrol) = enrolling(kind);
     let enrolment = gateway.open(&enrol).unwrap();
@@ -142,7 +142,7 @@ fn granted(kind: ClientKind) -> Vec<u8> {
     enrolment.grant(id, &GATEWAY, network(kind), &mut rng(4)).unwrap()[HEADER_LEN..].to_vec()
 }
 
-/// The genuine messages, with the selectors that ask for them: seeds.
+/// Returns valid and slightly corrupted messages as fuzzing seeds, each prefixed with its selector byte.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let mut seeds =
         vec![b"\0ABC-DEF-GH2".to_vec(), b"\0abc def gh2".to_vec(), b"\0ABC".to_vec(), b"\0DEFGH2".to_vec()];

@@ -1,4 +1,5 @@
-//! An established session under a hostile wire: each direction's records are taken once, in order, as they were said.
+//! Fuzzes an established session over a hostile network. Records must be accepted at most once, in order and
+//! unmodified.
 
 use std::collections::VecDeque;
 
@@ -28,14 +29,14 @@ use crate::fixture::{self, NOW, channel, rng};
 
 const MAX_OPERATIONS: usize = 64;
 
-/// The end that a record goes to.
+/// The recipient of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Arbitrary)]
 enum To {
     Gateway,
     Client,
 }
 
-/// What is said, what happens to it on the wire, and what arrives. Positions are reduced to what exists.
+/// A step chosen by the fuzzer: sending, tampering with or delivering records. Indices wrap around to the valid range.
 #[derive(Debug, Arbitrary)]
 enum Operation {
     Say(To),
@@ -50,21 +51,21 @@ enum Operation {
     Swap(To, u8, u8),
     Reflect(To, u8),
     Inject(To, Vec<u8>),
-    /// The beginning of a frame, far longer than the input.
+    /// Injects a frame with an arbitrary declared length and a body far larger than the fuzz input.
     Flood(To, u16, u8),
     Deliver(To, u8),
     DeliverIn(To, u8, u8),
 }
 
-/// One direction.
+/// The state of one direction of the session.
 #[derive(Default)]
 struct Direction {
     wire: VecDeque<Vec<u8>>,
     said: u64,
     accepted: Vec<u64>,
-    /// Nobody touched the wire so far.
+    /// Whether this direction has been free of tampering so far.
     honest: bool,
-    /// Only messages with a number were said.
+    /// Whether every message sent so far carries a sequence number.
     numbered: bool,
     delivered: u64,
 }
@@ -79,12 +80,12 @@ struct Session {
     rng: ChaCha20Rng,
 }
 
-/// However the wire loses, repeats, reorders, alters, reflects, cuts or adds: what an end accepts is what the other one
-/// said, from the first on, without a gap or a repetition; an untouched direction loses nothing; a sealed message of any
-/// content is refused or understood; nobody keeps more than a frame.
+/// Checks that, despite any tampering, each side accepts only a prefix of the messages that its peer sent. An untouched
+/// direction loses nothing, arbitrary encrypted content is parsed or rejected, and neither side buffers more than one
+/// frame.
 pub fn records(data: &[u8]) {
     let mut input = Unstructured::new(data);
-    // By its length, so that an input keeps its meaning under either cipher and for either kind of client.
+    // Choose the cipher suite by input length, so that the same bytes describe the same operations for every suite.
     let suite = [Suite::Wearable, Suite::Ascon, Suite::Patient][data.len() % 3];
     let mut session = Session::begin(suite);
     for _ in 0..MAX_OPERATIONS {
@@ -116,7 +117,7 @@ impl Session {
         let mut gateway = GatewayEndpoint::new(kind, channel, NOW);
         gateway.handle_bytes(&client.poll_transmit().unwrap(), NOW);
         let Some(gateway::Event::Work(Work::Resume(resumption))) = gateway.poll_event() else {
-            unreachable!("a genuine RESUME")
+            unreachable!("the client sent a valid RESUME")
         };
         let verified = resumption.verify(Some(record)).unwrap();
         let (established, frame) = verified.answer(NOW, &mut rng).unwrap();
@@ -135,7 +136,7 @@ impl Session {
         }
     }
 
-    /// The direction, which is not honest any more, and a position in it.
+    /// Marks a direction as tampered with, and returns its queue and a valid index into it.
     fn touch(&mut self, to: To, at: u8) -> Option<(&mut VecDeque<Vec<u8>>, usize)> {
         let direction = self.direction(to);
         direction.honest = false;
@@ -205,7 +206,7 @@ impl Session {
         }
     }
 
-    /// Says a message that carries its number. A patient's session has none that does.
+    /// Sends the next numbered message. Patient sessions have no numbered message, so they send an empty one.
     fn say(&mut self, to: To) {
         if self.kind == ClientKind::Patient {
             return self.say_bytes(to, 0, &[]);
@@ -220,7 +221,7 @@ impl Session {
         self.transmit();
     }
 
-    /// Says whatever the input wants under the session's own keys.
+    /// Sends an arbitrary message encrypted with the real session keys.
     fn say_bytes(&mut self, to: To, opcode: u8, body: &[u8]) {
         let opcode = Opcode::ALL[usize::from(opcode) % Opcode::ALL.len()];
         self.direction(to).numbered = false;
@@ -236,7 +237,7 @@ impl Session {
         self.to_client.wire.extend(std::iter::from_fn(|| self.gateway.poll_transmit()));
     }
 
-    /// Brings the next `messages` to their end in one read, or in pieces.
+    /// Delivers the next one to four messages, in reads of at most `piece` bytes.
     fn deliver(&mut self, to: To, messages: u8, piece: usize) {
         let direction = self.direction(to);
         let count = (1 + usize::from(messages % 4)).min(direction.wire.len());
@@ -254,15 +255,15 @@ impl Session {
                 gateway::Event::Closed(_) | gateway::Event::Disconnected(_) => {
                     assert!(self.gateway.is_closed());
                 }
-                _ => assert!(!self.to_gateway.numbered, "something that nobody said"),
+                _ => assert!(!self.to_gateway.numbered, "the gateway accepted a message that was never sent"),
             }
         }
         while let Some(event) = self.client.poll_event() {
             match event {
                 client::Event::VitalsAcked(seq) => self.to_client.accepted.push(seq.0),
                 client::Event::Closed(_) | client::Event::Disconnected(_) => assert!(self.client.is_closed()),
-                client::Event::Alert { .. } => panic!("an alert that nobody signed"),
-                _ => assert!(!self.to_client.numbered, "something that nobody said"),
+                client::Event::Alert { .. } => panic!("the client accepted an unsigned alert"),
+                _ => assert!(!self.to_client.numbered, "the client accepted a message that was never sent"),
             }
         }
         self.transmit();

@@ -1,4 +1,4 @@
-//! What gateways and their region's centre say to each other.
+//! Fuzzes the messages between gateways and the central server.
 
 use std::fmt::Debug;
 
@@ -10,12 +10,13 @@ use region::{Alarm, Answer, Batch, Bed, Both, MOST_BYTES, Name, Picture, Priorit
 
 use crate::fixture::{GATEWAY, NOW};
 
-/// The first byte of an input of `messages` that is meant for these.
+/// The first input byte that selects central server messages in the `messages` fuzz target.
 pub(crate) const SELECTOR: u8 = u8::MAX;
 
-/// What decodes reads back the same, a batch's records lie between its cursors, and a subject names no clinic but its own.
+/// Checks that messages round-trip, a batch's records lie between its cursors, and a NATS subject resolves only to its
+/// own clinic.
 pub(crate) fn messages(bytes: &[u8]) {
-    // Altered bytes seldom unpack: packed here, they reach the decoders behind that.
+    // Mutated bytes rarely decompress, so also compress them here to reach the inner decoders.
     let packed = [&[1], &zstd::bulk::compress(bytes, 1).unwrap()[..]].concat();
     for message in [bytes, &packed] {
         reads_back(message, Picture::decode, Picture::encode);
@@ -46,7 +47,7 @@ fn reads_back<T: PartialEq + Debug>(
     Some(read)
 }
 
-/// Seeds: one of each, packed and not.
+/// Returns fuzzing seeds: one message of each type, compressed and uncompressed.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let (gateway, one) = (GATEWAY.gateway, Both { samples: 1, journal: 1 });
     let record = Record {

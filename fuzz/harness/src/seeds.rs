@@ -1,4 +1,4 @@
-//! Inputs to begin with: the pinned frames of `protocol/tests/golden` and the genuine message of every step.
+//! Seed inputs for fuzzing: the frames in `protocol/tests/golden` and a valid message for every protocol step.
 
 use std::{fs, path::Path};
 
@@ -12,7 +12,7 @@ use rand_chacha::rand_core::Rng;
 
 use crate::{content, files, fixture::rng, keys, login, monitor, pairing, region, text};
 
-/// The seeds of a target.
+/// Returns the seed inputs for a fuzz target.
 #[must_use]
 pub fn seeds(target: &str) -> Vec<Vec<u8>> {
     match target {
@@ -29,7 +29,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
     }
 }
 
-/// Lists of operations of any kind, short and long.
+/// Returns random seeds of various lengths, for targets that read their input as a list of operations.
 fn fates() -> Vec<Vec<u8>> {
     let mut rng = rng(1);
     let lengths = [8, 16, 32, 64, 128, 256, 256, 256];
@@ -42,7 +42,7 @@ fn fates() -> Vec<Vec<u8>> {
         .into()
 }
 
-/// Each pinned frame alone, and all of them, for each limit, in one piece and in several.
+/// Returns the golden frames as seeds, singly and concatenated, with varying size limits and read boundaries.
 fn frames() -> Vec<Vec<u8>> {
     let golden: Vec<Vec<u8>> = golden("frame");
     let small = golden.iter().filter(|frame| frame.len() < 64).cloned().collect::<Vec<_>>().concat();
@@ -53,7 +53,7 @@ fn frames() -> Vec<Vec<u8>> {
     streams.zip(ways.iter().cycle()).map(|(stream, way)| [&way[..], &stream].concat()).collect()
 }
 
-/// Everything pinned, for each codec that reads it.
+/// Returns up to two golden message bodies as seeds for each codec that accepts them.
 fn messages() -> Vec<Vec<u8>> {
     let clear = golden("frame").into_iter().map(|frame| frame[HEADER_LEN..].to_vec());
     let bodies: Vec<Vec<u8>> = clear.chain(golden("plain")).collect();
@@ -66,7 +66,7 @@ fn messages() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// The values of one name in the pinned files.
+/// Reads all values labelled `name` from the golden files.
 fn golden(name: &str) -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocol/tests/golden");
     let mut files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();

@@ -1,5 +1,5 @@
-//! Text that people, programs and neighbours write: the configuration file, durations, addresses, ids, codes, requests on
-//! the control socket and the answers to them, recordings.
+//! Fuzzes text parsers: the configuration file, durations, addresses, ids, codes, control socket requests and
+//! responses, and recordings.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -35,7 +35,7 @@ use wearable_core::sensing::quantities;
 
 use crate::fixture::select;
 
-/// What is read is within its documented limits, and what has a written form reads back from it.
+/// Checks that parsed values are within their documented limits and round-trip through their text form.
 pub fn text(data: &[u8]) {
     let (which, bytes) = select(data);
     let text = String::from_utf8_lossy(bytes);
@@ -70,7 +70,7 @@ fn config(text: &str) {
     }
 }
 
-/// Whatever a token can say reads back from its QR code, and nothing of a device or a gateway stops a program.
+/// Checks that provisioning parsers never panic, and that a token's claims round-trip through its QR code.
 fn provisioning(bytes: &[u8], text: &str) {
     drop((Scan::parse(text), decode::<Order>(bytes), decode::<Answer>(bytes), requested_key(bytes)));
     drop(decode::<SignedConfiguration>(bytes).map(|signed| signed.to_json()));
@@ -106,7 +106,7 @@ fn ids(text: &str) {
         assert_eq!(text.parse::<DoctorId>().unwrap().as_str(), text);
         let is_file_name =
             !text.contains('/') && text != "." && text != ".." && (1..=32).contains(&text.len());
-        assert!(is_file_name, "an id that names another folder");
+        assert!(is_file_name, "accepted an id that is unsafe as a file name");
         assert_eq!(ClientId::Patient(id).to_string(), text);
     }
     if let Ok(id) = text.parse::<DeviceId>() {
@@ -130,16 +130,16 @@ fn recovery_key(bytes: &[u8]) {
     }
 }
 
-/// Reads a line of JSON as the socket's ends do; what was read reads back from what it is written as.
+/// Checks that a control socket message round-trips through a single line of JSON.
 fn json<T: DeserializeOwned + Serialize>(text: &str) {
     let Ok(value) = serde_json::from_str::<T>(text) else { return };
     let written = serde_json::to_value(&value).unwrap();
-    assert!(!written.to_string().contains('\n'), "one line each");
+    assert!(!written.to_string().contains('\n'), "a message must fit on one line");
     let again: T = serde_json::from_value(written.clone()).unwrap();
     assert_eq!(serde_json::to_value(&again).unwrap(), written);
 }
 
-/// Other programs' recordings: what is read of them is bounded by their length.
+/// Checks that the CSV and WFDB recording parsers produce output bounded by the input's length.
 fn others_recording(bytes: &[u8]) {
     assert!(wfdb::annotations(bytes).map_or(0, |found| found.len()) <= bytes.len() / 2);
     let Ok(text) = file::text(bytes) else { return };
@@ -168,7 +168,7 @@ fn recording(bytes: &[u8]) {
     for field in [recording.title(), recording.origin(), recording.licence()] {
         assert!(text.contains(field));
     }
-    // What the firmware makes of any signal, the gateway takes.
+    // The gateway must accept the samples that the firmware derives from any signal.
     let patient = Patient::new(Some(recording), Scenario::default(), Some(1)).unwrap();
     let mut wearer = Wearer::new(patient).unwrap();
     for second in 1..=12 {
@@ -185,7 +185,7 @@ fn recording(bytes: &[u8]) {
     }
 }
 
-/// One example of each, with its selector: seeds.
+/// Returns example inputs for every parser as fuzzing seeds, each prefixed with its selector byte.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let config = "listen = \"127.0.0.1:7300\"\nwearable_listen = \"[::1]:7301\"\nclock_tolerance = \"30s\"\n\
                   require_post_quantum = true\n";

@@ -1,5 +1,5 @@
-//! The wearable's store and forward, by operations: nothing is lost unseen, nothing is sent in another order, no number is
-//! used twice, whatever power and the flash's cells do.
+//! Fuzzes the wearable's store-and-forward queue with power cuts and flash corruption. Losses must be counted, samples
+//! must stay in order, and sequence numbers must not be reused.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +18,11 @@ use wearable_core::{
 };
 
 const MAX_OPERATIONS: usize = 256;
-/// Small enough that both queues fill.
+/// A flash layout small enough that both sample queues fill up.
 const LAYOUT: Layout = Layout { config: 0..512, samples: 512..2304, thinned: 2304..3328 };
 const PAGES: usize = 13;
 
-/// What happens to a device.
+/// A device action or fault chosen by the fuzzer.
 #[derive(Debug, Arbitrary)]
 enum Operation {
     Take {
@@ -34,7 +34,7 @@ enum Operation {
     AcknowledgeAny(u64),
     Reconnect,
     Restart,
-    /// Power fails so many writes later, and so much of that write is done.
+    /// Cuts the power after `after` more flash operations. `done` sets how much of the interrupted write completes.
     Cut {
         after: u8,
         done: Option<u8>,
@@ -51,22 +51,22 @@ struct Device {
     flash: RamFlash<256>,
     uplink: Uplink,
     limits: Limits,
-    /// Taken, neither acknowledged nor reported as lost: by number, when.
+    /// The timestamps of unacknowledged samples, by sequence number.
     owed: BTreeMap<u64, u64>,
-    /// What is known to have been under which number.
+    /// The timestamp of the sample assigned to each sequence number so far.
     used: BTreeMap<u64, u64>,
     sent: Vec<Seq>,
-    /// The last number sent on this connection.
+    /// The last sequence number sent on the current connection.
     last: Seq,
     now: u64,
-    /// Losses that a power cut left unreported.
+    /// Whether a power cut may have left lost samples unreported.
     untold: bool,
-    /// Whether bits have flipped.
+    /// Whether a bit flip or an interrupted erase has corrupted the flash.
     damaged: bool,
 }
 
-/// Every sample that is neither acknowledged nor counted as lost is still there and comes with its number; a batch
-/// keeps its limits and the order; damage ends in no panic.
+/// Checks that every unacknowledged sample is delivered with its original sequence number or counted as lost. Batches
+/// must be ordered and within their limits, and flash corruption must not cause a panic.
 pub fn uplink(data: &[u8]) {
     let mut input = Unstructured::new(data);
     let byte = u8::arbitrary(&mut input).unwrap_or(0);
@@ -125,7 +125,7 @@ impl Device {
                 if self.done(|uplink, flash| uplink.erase(flash)).is_some() {
                     self.owed.clear();
                 } else {
-                    // Begun and not finished: it is not said what is left.
+                    // An interrupted erase leaves the flash contents unspecified.
                     self.damaged = true;
                 }
             }
@@ -136,7 +136,7 @@ impl Device {
         }
     }
 
-    /// `None` if power failed or the store had to be opened again.
+    /// Runs a queue operation. If it fails, restarts the device and returns `None`.
     fn done<T>(
         &mut self,
         work: impl FnOnce(&mut Uplink, &mut RamFlash<256>) -> Result<T, StoreError>,
@@ -149,7 +149,7 @@ impl Device {
                 None
             }
             Err(error) => {
-                assert!(self.damaged, "{error} without damage");
+                assert!(self.damaged, "unexpected error on uncorrupted flash: {error}");
                 self.restart();
                 None
             }
@@ -164,7 +164,7 @@ impl Device {
             Uplink::open(&mut self.flash, &LAYOUT, self.limits, Seq(0)).unwrap()
         });
         self.flash.power_on();
-        assert!(self.damaged || uplink.taken() >= taken, "numbers would be used twice");
+        assert!(self.damaged || uplink.taken() >= taken, "sequence numbers would be reused after the restart");
         assert_eq!(recovery.waiting, uplink.waiting());
         self.uplink = uplink;
         self.last = Seq(0);
@@ -192,7 +192,7 @@ impl Device {
         let Some(gap) = self.done(|uplink, flash| {
             assert!(
                 uplink.take(flash, &Sample { seq: uplink.taken(), ..sample.clone() }).is_err(),
-                "a number twice"
+                "accepted a duplicate sequence number"
             );
             uplink.take(flash, &sample)
         }) else {
@@ -200,7 +200,7 @@ impl Device {
         };
         if let Some(gap) = gap.filter(|_| !self.untold && !self.damaged) {
             let owed = self.owed.range(gap.first.0..=gap.last.0).count() as u64;
-            assert!(owed >= gap.samples, "a gap that says too many");
+            assert!(owed >= gap.samples, "a gap reports more lost samples than were outstanding");
         }
         assert!(self.damaged || self.used.insert(seq.0, now).is_none());
         self.owed.insert(seq.0, now);
@@ -212,11 +212,11 @@ impl Device {
             assert!(self.damaged || (1..=most).contains(&batch.samples.len()));
             assert!(batch.samples.len() == 1 || batch.encode().len() <= self.limits.batch_bytes);
             for sample in batch.samples.iter().filter(|_| !self.damaged) {
-                assert!(sample.seq > self.last, "out of order");
+                assert!(sample.seq > self.last, "samples were sent out of order");
                 let taken = sample.taken.since_boot_ms;
                 assert!(
                     self.used.get(&sample.seq.0).is_none_or(|used| *used == taken),
-                    "another measurement"
+                    "a sequence number was reused for a different sample"
                 );
                 self.last = sample.seq;
             }
@@ -227,9 +227,9 @@ impl Device {
     fn acknowledge(&mut self, seq: Seq) {
         let before = self.uplink.acknowledged();
         let Some(done) = self.done(|uplink, flash| uplink.acknowledge(flash, seq)) else {
-            // Whether it was written down before power failed, the restart knows.
+            // The state after the restart shows whether the acknowledgement was saved before the power cut.
             let after = self.uplink.acknowledged();
-            assert!(self.damaged || after == before || after == seq, "acknowledged by nobody");
+            assert!(self.damaged || after == before || after == seq, "recovered an acknowledgement that was never received");
             self.owed.retain(|owed, _| *owed > after.0);
             return;
         };
@@ -240,7 +240,7 @@ impl Device {
         }
     }
 
-    /// What is owed arrives, or it is counted.
+    /// Sends all queued samples, and checks that each outstanding one arrives or is counted as lost.
     fn drain(&mut self) {
         self.flash.power_on();
         let mut arrived = 0;
@@ -255,7 +255,7 @@ impl Device {
         let missing = (self.owed.len() - arrived) as u64;
         assert!(
             self.damaged || missing <= self.uplink.lost(),
-            "{missing} gone, {} counted",
+            "{missing} samples are missing, but only {} were counted as lost",
             self.uplink.lost()
         );
     }

@@ -1,5 +1,6 @@
-//! A whole ward by operations, on a network that cuts, delays and swallows: pairing, full logins, epochs of the group key,
-//! graces, resends. Trouble and rules are those of `gateway/simulation`; here the input is fate.
+//! Fuzzes a whole ward on a network that disconnects, delays and drops traffic. It covers pairing, full logins, group
+//! key epochs, grace periods and retransmission. `gateway/simulation` defines the faults and invariants; the fuzz input
+//! chooses the operations.
 
 use std::sync::{LazyLock, Mutex, PoisonError};
 
@@ -8,7 +9,7 @@ use simulation::{Operation, Sim, Ward};
 
 const MAX_OPERATIONS: usize = 32;
 
-/// Wards of one and of two patients with a wearable, whose gateway is down: each input gets a copy.
+/// Template wards with one or two patients, a wearable and a stopped gateway, copied for each fuzz input.
 static WARDS: LazyLock<[Mutex<Sim>; 2]> = LazyLock::new(|| {
     [1, 2].map(|patients| {
         let mut sim = Sim::ward(1, patients, 1);
@@ -17,7 +18,7 @@ static WARDS: LazyLock<[Mutex<Sim>; 2]> = LazyLock::new(|| {
     })
 });
 
-/// What [`Ward::check`] and [`Ward::settle`] say.
+/// Applies fuzzed operations to a simulated ward, checking the invariants of [`Ward::check`] and [`Ward::settle`].
 pub fn ward(data: &[u8]) {
     let mut input = Unstructured::new(data);
     let are_two = bool::arbitrary(&mut input).unwrap_or(false);

@@ -1,9 +1,9 @@
-//! The fuzz targets on stable Rust: every file of the committed corpus, altered corpus files, and random bytes.
+//! Runs the fuzz targets on stable Rust with the committed corpus, mutations of it, and random bytes.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 use std::{
@@ -19,7 +19,7 @@ use proptest::{
     test_runner::{Config, TestRunner},
 };
 
-/// How many altered and random inputs a target gets: fewer where a run takes milliseconds.
+/// Returns the number of generated inputs for a target. Slow targets get fewer.
 fn cases(target: &str) -> u32 {
     match target {
         "ward" => 16,
@@ -46,7 +46,8 @@ fn corpus(target: &str) -> Vec<Vec<u8>> {
     files.iter().map(|file| fs::read(file).unwrap()).collect()
 }
 
-/// A corpus file with some bytes replaced and its end cut off or repeated, or just bytes.
+/// Generates inputs: random bytes, or a corpus file with some bytes replaced and its tail possibly truncated or
+/// repeated.
 fn inputs(corpus: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
     let edits = vec((any::<prop::sample::Index>(), any::<u8>()), 1..6);
     let altered = (prop::sample::select(corpus), edits, any::<prop::sample::Index>(), 0..4_u8);
@@ -89,7 +90,7 @@ macro_rules! targets {
         })+
 
         #[test]
-        fn every_target_is_run_here_and_by_libfuzzer_and_has_a_corpus() {
+        fn every_target_has_a_test_a_fuzzer_and_a_corpus() {
             let known: BTreeSet<String> = TARGETS.iter().map(|(name, _)| (*name).to_owned()).collect();
             assert_eq!(known, [$(stringify!($name).to_owned()),+].into());
             assert_eq!(known, names("fuzz_targets"));

@@ -1,4 +1,4 @@
-//! What must hold after every operation, and after the last.
+//! The invariants checked after each fuzzed operation and at the end of a run.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,7 +13,7 @@ use protocol::{
 use super::World;
 
 impl World {
-    /// Who is in session.
+    /// Returns the ids of the connected clients.
     fn in_session(&mut self) -> BTreeSet<String> {
         self.node.ask(async |ward| {
             let patients =
@@ -37,13 +37,13 @@ impl World {
             self.cursor = row.cursor;
             *self.rows.entry((row.device, row.sample.seq)).or_default() += 1;
         }
-        assert!(self.rows.values().all(|stored| *stored == 1), "a sample stored twice");
+        assert!(self.rows.values().all(|stored| *stored == 1), "a sample was stored twice");
         for client in &self.clients {
             match &client.identity.id {
                 ClientId::Wearable(device) => {
                     let acknowledged = (1..=client.acknowledged.map_or(0, |seq| seq.0)).map(Seq);
                     let mut lost = acknowledged.filter(|seq| !self.rows.contains_key(&(*device, *seq)));
-                    assert_eq!(lost.next(), None, "acknowledged and not stored");
+                    assert_eq!(lost.next(), None, "a sample was acknowledged but not stored");
                 }
                 ClientId::Patient(patient) => {
                     let shown: BTreeSet<AlertId> = client.shown.iter().map(Alert::id).collect();
@@ -53,21 +53,21 @@ impl World {
                     let mut confirmed = progress.iter().filter(|(_, alert)| has_confirmed(&alert.recipients));
                     assert!(
                         confirmed.all(|(id, _)| shown.contains(id)),
-                        "a receipt that the patient did not give"
+                        "the gateway recorded a receipt that the patient did not send"
                     );
                 }
             }
             if let Some(talk) = client.talk.as_ref().filter(|talk| !talk.endpoint.is_closed()) {
                 let is_in = talk.endpoint.is_established() && !talk.closed;
-                assert!(!is_in || enrolled.contains(&client.identity.id), "a stranger in session");
+                assert!(!is_in || enrolled.contains(&client.identity.id), "an unenrolled client has a session");
                 let limit = if talk.endpoint.is_established() { MAX_BODY } else { MAX_BODY_BEFORE_LOGIN };
                 let is_bounded = talk.endpoint.buffered() <= HEADER_LEN + limit;
-                assert!(is_bounded, "the gateway makes a client keep more than a frame");
+                assert!(is_bounded, "a client buffered more than one frame");
             }
         }
     }
 
-    /// The noise is over: whoever is enrolled comes in, and everything works.
+    /// Checks that all clients can log in, send samples and receive alerts once the faults stop.
     pub(super) fn recover(&mut self) {
         (0..self.clients.len()).for_each(|who| self.cut(who));
         self.pass(Duration::from_secs(60));
@@ -89,12 +89,12 @@ impl World {
             let id = &client.identity.id;
             assert!(
                 client.talk.as_ref().is_some_and(|talk| talk.endpoint.is_established()),
-                "{id} does not come in"
+                "{id} cannot log in"
             );
-            assert!(in_session.contains(&id.to_string()), "{id} is not in session");
-            assert!(client.unsent.is_empty(), "{id} cannot deliver");
+            assert!(in_session.contains(&id.to_string()), "the gateway has no session for {id}");
+            assert!(client.unsent.is_empty(), "{id} cannot deliver its samples");
             let sees = client.shown.iter().any(|shown| shown.id() == alert);
-            assert_eq!(sees, id.kind() == ClientKind::Patient, "{id} is not alerted");
+            assert_eq!(sees, id.kind() == ClientKind::Patient, "{id} must receive the alert if and only if it is a patient");
         }
     }
 }
