@@ -1,5 +1,5 @@
-//! The reference of every exponentiation: AWS-LC's `BN_mod_exp_mont_consttime`, called as its own RSA and DH code call it,
-//! with the modulus prepared.
+//! The baseline for modular exponentiation: AWS-LC's `BN_mod_exp_mont_consttime` with a precomputed Montgomery context,
+//! as in AWS-LC's own RSA and DH code.
 
 #![expect(unsafe_code, reason = "AWS-LC is C, and aws-lc-rs does not offer bare exponentiation")]
 
@@ -8,7 +8,8 @@ use aws_lc_sys::{
     BN_bin2bn, BN_bn2bin_padded, BN_clear_free, BN_mod_exp_mont_consttime,
 };
 
-/// One exponentiation, to be run again and again. All pointers are its own, valid until it is dropped, and not shared.
+/// A modular exponentiation that can be run repeatedly. It exclusively owns all its pointers, which stay valid until it
+/// is dropped.
 #[derive(Debug)]
 pub struct ModExp {
     base: *mut BIGNUM,
@@ -21,23 +22,25 @@ pub struct ModExp {
 }
 
 impl ModExp {
-    /// `base ^ exponent` modulo an odd `modulus`, all big-endian, with `base < modulus`.
+    /// Prepares `base ^ exponent` modulo an odd `modulus`. All are big-endian, and `base < modulus`.
     ///
     /// # Panics
-    /// If memory ends or a number is out of range.
+    /// If allocation fails or a number is out of range.
     #[must_use]
     pub fn new(base: &[u8], exponent: &[u8], modulus: &[u8]) -> Self {
         let number = |bytes: &[u8]| {
-            // SAFETY: the pointer and length are one slice's; null asks for a new number, which this value then owns.
+            // SAFETY: the pointer and length come from one slice. Passing null allocates a new number, which `Self`
+            // then owns.
             let number = unsafe { BN_bin2bn(bytes.as_ptr(), bytes.len(), std::ptr::null_mut()) };
             assert!(!number.is_null());
             number
         };
         let modulus_number = number(modulus);
-        // SAFETY: takes nothing; the result is owned here.
+        // SAFETY: the call has no arguments, and `Self` owns the result.
         let scratch = unsafe { BN_CTX_new() };
         assert!(!scratch.is_null());
-        // SAFETY: both are valid (checked above) and only read or used as scratch; the result is owned here.
+        // SAFETY: both pointers are valid (checked above) and only read or used as scratch space. `Self` owns the
+        // result.
         let prepared = unsafe { BN_MONT_CTX_new_for_modulus(modulus_number, scratch) };
         assert!(!prepared.is_null());
         Self {
@@ -51,12 +54,13 @@ impl ModExp {
         }
     }
 
-    /// Computes the power once; it stays inside, as it does in AWS-LC's own protocols.
+    /// Computes the power once, without converting the result to bytes, as AWS-LC's own protocols do.
     ///
     /// # Panics
-    /// If AWS-LC refuses, which it does only when memory ends.
+    /// If AWS-LC runs out of memory.
     pub fn run(&mut self) {
-        // SAFETY: all six are valid and owned by this value, which is borrowed exclusively; `prepared` belongs to `modulus`.
+        // SAFETY: all six pointers are valid and owned by `self`, which is borrowed exclusively. `prepared` was built
+        // from `modulus`.
         let done = unsafe {
             BN_mod_exp_mont_consttime(
                 self.power,
@@ -70,14 +74,14 @@ impl ModExp {
         assert_eq!(done, 1);
     }
 
-    /// The power that was computed last, big-endian, as long as the modulus.
+    /// Returns the last computed power, big-endian and padded to the length of the modulus.
     ///
     /// # Panics
-    /// Never: a power is shorter than the modulus.
+    /// Never, because the power is less than the modulus.
     #[must_use]
     pub fn power(&self) -> Vec<u8> {
         let mut bytes = vec![0; self.length];
-        // SAFETY: the pointer and length are one vector's, and `power` is valid.
+        // SAFETY: the pointer and length come from one vector, and `power` is valid.
         let done = unsafe { BN_bn2bin_padded(bytes.as_mut_ptr(), bytes.len(), self.power) };
         assert_eq!(done, 1);
         bytes
@@ -86,7 +90,8 @@ impl ModExp {
 
 impl Drop for ModExp {
     fn drop(&mut self) {
-        // SAFETY: each was made by the matching function in `new`, is freed once and not used afterwards.
+        // SAFETY: each pointer was allocated by the matching function in `new`, is freed once and is not used
+        // afterwards.
         unsafe {
             for number in [self.base, self.exponent, self.modulus, self.power] {
                 BN_clear_free(number);
@@ -104,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_the_power_that_num_bigint_computes() {
+    fn modexp_matches_num_bigint() {
         let [base, exponent, modulus] = [[0x31_u8; 48], [0xa5; 48], [0xc7; 48]];
         let mut power = ModExp::new(&base, &exponent[..32], &modulus);
         power.run();

@@ -1,7 +1,7 @@
-//! What the table knows of the operations before they are measured: which bench has them, what each is compared with, and
-//! what the source document printed for the same job.
+//! The operations in the timing table: the benchmark target and baseline of each, and the timings published for the
+//! laboratory protocol (Vitalward's predecessor).
 
-/// The operations of one bench target, in the order of the table.
+/// The operations of one benchmark target, in table order.
 #[derive(Debug)]
 pub(crate) struct Family {
     /// Name of the bench target.
@@ -10,21 +10,21 @@ pub(crate) struct Family {
     pub(crate) operations: &'static [Operation],
 }
 
-/// A criterion group.
+/// A benchmarked operation, corresponding to one criterion group.
 #[derive(Debug)]
 pub(crate) struct Operation {
     pub(crate) name: &'static str,
     pub(crate) reference: Reference,
 }
 
-/// What an operation's ratio is to.
+/// The baseline that an operation's time is divided by.
 #[derive(Debug)]
 pub(crate) enum Reference {
-    /// The same operation and size by another.
+    /// The same operation and input size in the named implementation.
     By(&'static str),
-    /// One row, for whatever size.
+    /// One fixed table row, regardless of input size.
     Row { operation: &'static str, by: &'static str, size: &'static str },
-    /// Nothing does the same.
+    /// No comparable baseline exists.
     Nothing,
 }
 
@@ -136,7 +136,7 @@ pub(crate) const FAMILIES: [Family; 11] = [
     },
 ];
 
-/// What the lab protocol's report printed, in seconds, beside the row that does that job.
+/// Timings in seconds from the laboratory protocol's report, keyed by the id of the equivalent benchmark.
 const SOURCE_FIGURES: [(&str, &str); 4] = [
     ("ElGamal keygen/textbook/ffdhe2048", "0.053737"),
     ("AES-256-CBC encrypt/aes and cbc/256", "0.002555"),
@@ -144,7 +144,7 @@ const SOURCE_FIGURES: [(&str, &str); 4] = [
     ("broadcast, seal and hand out/ours/10 members", "0.000845"),
 ];
 
-/// The source document's figure for a row.
+/// Returns the timing that the laboratory protocol's report gives for a benchmark id.
 pub(crate) fn source_figure(id: &str) -> Option<&'static str> {
     SOURCE_FIGURES.iter().find(|(row, _)| *row == id).map(|(_, figure)| *figure)
 }

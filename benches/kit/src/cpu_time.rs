@@ -1,6 +1,5 @@
-//! The clock of every figure here: the CPU time of the calling thread. On a machine that also does other things it says
-//! what an operation costs; wall time says how busy the machine was. Work on other threads and time spent waiting do not
-//! count, and none of the operations measured here has either.
+//! Measures the calling thread's CPU time, because wall time on a shared machine mostly reflects its load. Waiting and
+//! work on other threads are excluded; the operations timed with this clock involve neither.
 
 use std::time::Duration;
 
@@ -50,7 +49,7 @@ impl Measurement for CpuTime {
     }
 }
 
-/// Criterion on CPU time, with about two seconds for each row.
+/// Configures criterion to measure CPU time for about two seconds per benchmark.
 #[must_use]
 pub fn criterion() -> Criterion<CpuTime> {
     Criterion::default()

@@ -1,4 +1,4 @@
-//! Groups made on the spot, by the code that the tests of `crypto` use.
+//! Derives the ElGamal groups at run time, using the test code of `crypto`.
 
 #[path = "../../../crypto/tests/common/derivation.rs"]
 mod derivation;
@@ -6,7 +6,7 @@ mod derivation;
 use crypto::{elgamal::params, sha256};
 use num_bigint::BigUint;
 
-/// Derives the signature group from its sentence until it is found: p, q and g.
+/// Derives the signature group's p, q and g from its public seed phrase.
 #[must_use]
 pub fn signature_group() -> [BigUint; 3] {
     (0_u32..)
@@ -20,7 +20,7 @@ pub fn signature_group() -> [BigUint; 3] {
         .unwrap()
 }
 
-/// Whether the prime that is shipped is the candidate of its counter: the check that anyone can repeat quickly.
+/// Whether the published round and counter yield a prime p and q. This is quicker than repeating the full search.
 #[must_use]
 pub fn is_shipped_candidate() -> bool {
     let seed = sha256("elgamal/group", &[params::SENTENCE.as_bytes(), &params::ROUND.to_be_bytes()]);
@@ -29,7 +29,7 @@ pub fn is_shipped_candidate() -> bool {
     p.is_some_and(|p| derivation::is_prime(&q) && derivation::is_prime(&p))
 }
 
-/// RFC 7919's groups that are compared: bits of the prime, the number in its formula, bits of an exponent.
+/// The RFC 7919 groups under comparison: prime size in bits, offset in the RFC's formula, and exponent size in bits.
 const FFDHE: [(u32, u32, u32); 3] = [(2048, 560_316, 225), (3072, 2_625_351, 275), (4096, 5_736_041, 325)];
 
 fn rfc_7919(bits: u32) -> (u32, u32) {
@@ -42,7 +42,7 @@ pub fn ffdhe(bits: u32) -> BigUint {
     derivation::ffdhe(bits, rfc_7919(bits).0)
 }
 
-/// The exponent length that RFC 7919 gives for it, in bits.
+/// Returns RFC 7919's exponent length, in bits, for a prime of `bits` bits.
 #[must_use]
 pub fn exponent_bits(bits: u32) -> u32 {
     rfc_7919(bits).1

@@ -1,5 +1,6 @@
-//! The laboratory protocol's ElGamal, as textbooks have it: full-size exponents in a safe-prime group, the bare hash of the
-//! message, variable-time arithmetic. For comparison only; several of the attacks in `crypto/tests/attacks.rs` break it.
+//! Textbook ElGamal, as in the laboratory protocol (Vitalward's predecessor): full-size exponents in a safe-prime
+//! group, a hash of the message alone, and variable-time arithmetic. For comparison only: several attacks in
+//! `crypto/tests/attacks.rs` break it.
 
 use num_bigint::BigUint;
 use rand_chacha::{ChaCha20Rng, rand_core::Rng};
@@ -17,7 +18,8 @@ pub struct Textbook {
 }
 
 impl Textbook {
-    /// A new key in RFC 7919's group of 2048, 3072 or 4096 bits, made at every call; see [`Self::renew`].
+    /// Generates a key in RFC 7919's group of 2048, 3072 or 4096 bits. Each call derives the group again;
+    /// [`Self::renew`] does not.
     #[must_use]
     pub fn generate(bits: u32, rng: &mut ChaCha20Rng) -> Self {
         let (p, g) = (ffdhe(bits), BigUint::from(2u32));
@@ -26,13 +28,13 @@ impl Textbook {
         key
     }
 
-    /// Key generation: x, and y = g^x.
+    /// Generates a new private key x and public key y = g^x.
     pub fn renew(&mut self, rng: &mut ChaCha20Rng) {
         self.x = self.exponent(rng);
         self.y = self.g.modpow(&self.x, &self.p);
     }
 
-    /// r = g^k and s = (h - x r) / k mod p - 1.
+    /// Signs `message`: r = g^k and s = (h - x r) / k mod p - 1.
     pub fn sign(&self, message: &[u8], rng: &mut ChaCha20Rng) -> (BigUint, BigUint) {
         let order = &self.p - 1u32;
         loop {
@@ -44,14 +46,14 @@ impl Textbook {
         }
     }
 
-    /// g^h = y^r r^s.
+    /// Verifies a signature by checking g^h = y^r r^s.
     #[must_use]
     pub fn verify(&self, message: &[u8], (r, s): &(BigUint, BigUint)) -> bool {
         let left = self.g.modpow(&hash(message), &self.p);
         left == self.y.modpow(r, &self.p) * r.modpow(s, &self.p) % &self.p
     }
 
-    /// Bytes of an element.
+    /// Size of a group element in bytes.
     #[must_use]
     pub fn element_len(&self) -> u64 {
         self.p.bits().div_ceil(8)
@@ -75,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_signed_verifies() {
+    fn signature_verifies_only_for_the_signed_message() {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let key = Textbook::generate(2048, &mut rng);
         let signature = key.sign(b"message", &mut rng);

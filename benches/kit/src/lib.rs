@@ -1,12 +1,12 @@
-//! What the benchmarks share that needs no gateway: the clock, reference implementations, parties that can log in to each
-//! other, and the timing table.
+//! Benchmark support that does not depend on the gateway: the CPU clock, reference implementations, login fixtures and
+//! the timing table.
 
 #![allow(
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::unwrap_used,
     clippy::missing_panics_doc,
-    reason = "a bench that cannot set itself up has nothing to measure"
+    reason = "a benchmark may panic if its setup fails"
 )]
 
 pub mod aws_lc;

@@ -1,6 +1,6 @@
-//! Tables that read as well in a terminal as in a document.
+//! Aligns Markdown tables so that they are readable in a terminal.
 
-/// The text, with the columns of its Markdown tables one below the other.
+/// Returns `text` with the columns of its Markdown tables aligned.
 #[must_use]
 pub fn aligned(text: &str) -> String {
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
@@ -9,7 +9,7 @@ pub fn aligned(text: &str) -> String {
     parts.map(|part| if is_row(part[0]) && part.len() > 1 { table(part) } else { part.concat() }).collect()
 }
 
-/// The second line is the rule; a colon at the end of its cell puts a column to the right.
+/// Aligns one Markdown table. A column is right-aligned if its cell in the separator row ends with a colon.
 fn table(lines: &[&str]) -> String {
     let mut rows: Vec<Vec<&str>> = lines
         .iter()
@@ -31,7 +31,7 @@ fn table(lines: &[&str]) -> String {
 }
 
 #[test]
-fn columns_stand_below_each_other_and_the_text_around_them_stays() {
+fn aligns_columns_and_preserves_surrounding_text() {
     assert_eq!(
         aligned("Before\n\n| | time |\n|---|---:|\n| login | 3 |\n\nAfter\n"),
         "Before\n\n|       | time |\n| ----- | ---: |\n| login |    3 |\n\nAfter\n"

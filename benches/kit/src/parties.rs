@@ -1,4 +1,4 @@
-//! Paired parties and what they do: log in, resume, share a group, send vitals, receive alerts.
+//! Protocol fixtures for benchmarks: logins, session resumption, broadcast groups, vital signs and alerts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 
 use crate::cpu_time;
 
-/// The time of everything that happens here.
+/// The fixed current time used by all fixtures.
 pub const NOW: Now = Now { wall: UnixMillis(1_700_000_000_000), mono: Monotonic(0) };
 
 /// A gateway and a client that are paired.
@@ -37,21 +37,21 @@ pub struct Parties {
     rng: ChaCha20Rng,
 }
 
-/// A session that both sides have.
+/// The result of a successful login.
 #[derive(Debug)]
 pub struct LoggedIn {
-    /// What the client keeps to resume.
+    /// The client's ticket for resuming the session.
     pub ticket: Ticket,
-    /// What the gateway keeps.
+    /// The gateway's record for resuming the session.
     pub record: ResumeRecord,
-    /// CPU time of the gateway's side alone.
+    /// CPU time that the gateway spent on the login.
     pub gateway: Duration,
-    /// Bytes of all frames of the login.
+    /// Total size of the login's frames in bytes.
     pub wire: usize,
 }
 
 impl Parties {
-    /// A pair with a client of this suite; the same pair in every run.
+    /// Creates a paired gateway and client for `suite`, with the same keys in every run.
     #[must_use]
     pub fn new(suite: Suite) -> Self {
         let kind = suite.kind();
@@ -83,7 +83,7 @@ impl Parties {
         Self { kind, terms, gateway, client: Arc::new(client), pinned_gateway, pinned_client, rng }
     }
 
-    /// A full login of both sides, without sockets and TLS.
+    /// Runs both sides of a full login, without sockets or TLS.
     pub fn log_in(&mut self) -> LoggedIn {
         let Self { kind, terms, gateway, client, pinned_gateway, pinned_client, rng } = self;
         let mut spent = Duration::ZERO;
@@ -103,7 +103,8 @@ impl Parties {
         logged_in(at_client, at_gateway, spent, wire)
     }
 
-    /// Resumes a session with a copy of its ticket, as no gateway would allow twice.
+    /// Resumes a session with a copy of its ticket so that it can be repeated. A real gateway accepts a ticket only
+    /// once.
     pub fn resume(&mut self, LoggedIn { ticket, record, .. }: &LoggedIn) -> LoggedIn {
         let Self { kind, terms, client, rng, .. } = self;
         let ticket = Ticket { token: ticket.token, suite: ticket.suite, key: ticket.key.duplicate() };
@@ -159,7 +160,7 @@ fn frame_len(body: &[u8]) -> usize {
     protocol::frame::HEADER_LEN + body.len()
 }
 
-/// A group owner with this many members.
+/// Creates the gateway's side of a broadcast group with `members` members.
 #[must_use]
 pub fn group_of(members: usize, rng: &mut ChaCha20Rng) -> GroupOwner {
     let mut owner = GroupOwner::new(GatewayId::from_bytes([1; 16]), 1, NOW.mono, rng);
@@ -170,7 +171,7 @@ pub fn group_of(members: usize, rng: &mut ChaCha20Rng) -> GroupOwner {
     owner
 }
 
-/// What a wearable sends: this many samples of five quantities each, 5 s apart.
+/// Builds a wearable's batch of `samples` samples, 5 s apart, with five quantities each.
 #[must_use]
 pub fn vitals(samples: u64) -> VitalsBatch {
     let sample = |seq| Sample {
@@ -189,7 +190,7 @@ pub fn vitals(samples: u64) -> VitalsBatch {
     VitalsBatch { previous: [4; 32], samples: (100..100 + samples).map(sample).collect() }
 }
 
-/// An alert of ordinary length.
+/// Builds a signed alert of typical length.
 #[must_use]
 pub fn alert() -> Alert {
     let draft = Draft {

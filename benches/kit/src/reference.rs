@@ -1,4 +1,4 @@
-//! What ours is compared with, called as the same job would be done with it.
+//! Reference implementations that serve as benchmark baselines, called as an application would call them.
 
 use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
@@ -9,17 +9,17 @@ use crypto::{aead::TAG_LEN, elgamal::params};
 
 use crate::aws_lc::ModExp;
 
-/// The number of a hexadecimal constant, big-endian.
+/// Parses a hexadecimal number into big-endian bytes.
 ///
 /// # Panics
-/// If it is none.
+/// If `hex` is not hexadecimal.
 #[must_use]
 pub fn bytes(hex: &str) -> Vec<u8> {
     num_bigint::BigUint::parse_bytes(hex.as_bytes(), 16).unwrap().to_bytes_be()
 }
 
-/// AWS-LC's exponentiation modulo the signature group's p, with a full-size base and 256-bit exponent: the unit in which
-/// ElGamal's costs are given.
+/// AWS-LC's exponentiation modulo the signature group's p, with a full-size base and a 256-bit exponent. ElGamal costs
+/// are reported as multiples of its time.
 #[must_use]
 pub fn exponentiation_256() -> ModExp {
     ModExp::new(&[0x5a; 384], &[0xa5; 32], &bytes(params::P))
@@ -31,18 +31,18 @@ pub fn exponentiation_320() -> ModExp {
     ModExp::new(&[0x5a; 384], &[0xa5; 40], &bytes(params::FFDHE3072))
 }
 
-/// AES-256-GCM of aws-lc-rs.
+/// AES-256-GCM as implemented by aws-lc-rs.
 #[derive(Debug)]
 pub struct Gcm(LessSafeKey);
 
 impl Gcm {
-    /// Expands the key.
+    /// Creates the cipher, expanding the AES key.
     #[must_use]
     pub fn new(key: &[u8; 32]) -> Self {
         Self(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).unwrap()))
     }
 
-    /// Ciphertext and tag, in a new vector.
+    /// Encrypts `plaintext` and returns the ciphertext followed by the tag.
     #[must_use]
     pub fn seal(&self, nonce: &[u8; 12], aad: &[u8], plaintext: &[u8]) -> Vec<u8> {
         let mut buffer = Vec::with_capacity(plaintext.len() + TAG_LEN);
@@ -52,7 +52,7 @@ impl Gcm {
         buffer
     }
 
-    /// The plaintext, in a new vector.
+    /// Decrypts `ciphertext` into a new vector.
     #[must_use]
     pub fn open(&self, nonce: &[u8; 12], aad: &[u8], ciphertext: &[u8]) -> Vec<u8> {
         let mut buffer = ciphertext.to_vec();
@@ -63,7 +63,7 @@ impl Gcm {
     }
 }
 
-/// HKDF-SHA256 of aws-lc-rs: extract, then expand to 32 bytes.
+/// Derives 32 bytes with aws-lc-rs's HKDF-SHA256 (extract, then expand).
 #[must_use]
 pub fn hkdf(salt: &[u8], ikm: &[u8], info: &[u8]) -> [u8; 32] {
     let mut okm = [0; 32];
@@ -75,7 +75,7 @@ pub fn hkdf(salt: &[u8], ikm: &[u8], info: &[u8]) -> [u8; 32] {
     okm
 }
 
-/// The Ed25519 key of aws-lc-rs, parsed beforehand.
+/// Parses an Ed25519 public key for aws-lc-rs in advance, so that parsing is not timed.
 #[must_use]
 pub fn ed25519(public: &[u8; 32]) -> ParsedPublicKey {
     ParsedPublicKey::new(&ED25519, public).unwrap()

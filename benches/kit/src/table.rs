@@ -1,5 +1,5 @@
-//! The timing table: what criterion measured last, in the catalogue's order, each row with its ratio to the reference that
-//! was measured in the same run, and with the figures that the source document printed.
+//! Builds the timing table from criterion's latest results. Rows are in catalogue order, with the ratio to their
+//! baseline from the same run and any timing published for the laboratory protocol.
 
 use std::{
     fs,
@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use crate::catalogue::{FAMILIES, Family, Operation, Reference, source_figure};
 
-/// Results further apart are not of one run.
+/// Results measured further apart than this are treated as separate runs.
 const ONE_RUN: Duration = Duration::from_secs(3_600);
 
-/// One line of the table.
+/// One benchmark result in the timing table.
 #[derive(Debug, Clone)]
 pub struct Row {
     operation: String,
@@ -27,7 +27,7 @@ pub struct Row {
     measured: SystemTime,
 }
 
-/// All results.
+/// All benchmark results.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
     rows: Vec<Row>,
@@ -37,19 +37,19 @@ fn file(name: &str) -> PathBuf {
     target().join("benches").join(name).with_extension("md")
 }
 
-/// Keeps a table for the document, under the name of its bench.
+/// Saves a benchmark's Markdown table under `name`, for inclusion in the generated report.
 pub fn save(name: &str, table: &str) {
     fs::create_dir_all(file(name).parent().unwrap()).unwrap();
     fs::write(file(name), table).unwrap();
 }
 
-/// What was kept last.
+/// Returns the table last saved under `name`, or a placeholder.
 #[must_use]
 pub fn saved(name: &str) -> String {
     fs::read_to_string(file(name)).unwrap_or_else(|_| "Not measured yet.\n".into())
 }
 
-/// Cargo's target folder.
+/// Cargo's target directory.
 #[must_use]
 pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR")
@@ -57,7 +57,7 @@ pub fn target() -> PathBuf {
 }
 
 impl Row {
-    /// Criterion's name of the row.
+    /// Criterion's benchmark id for this row.
     fn id(&self) -> String {
         [&self.operation, &self.by, &self.size].map(String::as_str).join("/").trim_end_matches('/').into()
     }
@@ -67,7 +67,7 @@ impl Row {
         apart.is_ok_and(|apart| apart < ONE_RUN)
     }
 
-    /// Reads one result of criterion's: the folder `new`, which each run writes whatever its baseline is called.
+    /// Reads one criterion result from its `new` directory, which every run writes regardless of the baseline name.
     fn read(folder: &Path) -> Option<Self> {
         let estimates = folder.join("estimates.json");
         let measured = fs::metadata(&estimates).ok()?.modified().ok()?;
@@ -77,7 +77,7 @@ impl Row {
         ];
         let text = |name: &str| names.get(name).and_then(Value::as_str).unwrap_or_default();
         let (by, size) = match text("function_id") {
-            // A group whose rows differ in nothing but by whom.
+            // Without a function id, the parameter names the implementation and there is no input size.
             "" => (text("value_str"), ""),
             by => (by, text("value_str")),
         };
@@ -94,7 +94,7 @@ impl Row {
 }
 
 impl Table {
-    /// Reads what lies in criterion's folder.
+    /// Reads all results in criterion's output directory.
     #[must_use]
     pub fn read(criterion: &Path) -> Self {
         let mut rows = Vec::new();
@@ -122,7 +122,7 @@ impl Table {
         self.rows.iter().filter(|row| row.operation == operation.name)
     }
 
-    /// The row that this one is compared with, if it was measured in the same run and is another.
+    /// Finds the baseline for `row`, unless it is `row` itself or comes from a different run.
     fn reference(&self, row: &Row, reference: &Reference) -> Option<&Row> {
         let (operation, by, size) = match reference {
             Reference::By(by) => (row.operation.as_str(), *by, row.size.as_str()),
@@ -135,7 +135,7 @@ impl Table {
             .filter(|other| other.is_of_run(row.measured) && other.id() != row.id())
     }
 
-    /// The table as Markdown, one part for each bench.
+    /// Renders the table as Markdown, with one section per benchmark target.
     #[must_use]
     pub fn markdown(&self) -> String {
         let parts = FAMILIES.iter().filter_map(|family| Some((family, self.part(family)?)));
@@ -220,7 +220,7 @@ fn ratio(row: &Row, reference: &Row) -> String {
     if ratio < 0.1 { format!("{ratio:.3}") } else { format!("{ratio:.2}") }
 }
 
-/// What of a reference differs from the row.
+/// Labels a row's baseline with its implementation, adding its input if the operation differs.
 fn name_beside(reference: &Row, row: &Row) -> String {
     if reference.operation == row.operation {
         reference.by.clone()
@@ -229,7 +229,7 @@ fn name_beside(reference: &Row, row: &Row) -> String {
     }
 }
 
-/// A time with its unit, to three or four digits.
+/// Formats nanoseconds in a suitable unit, from ns to s.
 #[must_use]
 pub fn readable(ns: f64) -> String {
     match ns {
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_sorted_by_size_with_their_ratio_in_the_same_run_and_the_source_figure() {
+    fn rows_are_sorted_and_show_ratios_and_source_figures() {
         let folder = tempfile::tempdir().unwrap();
         let criterion = folder.path();
         measure(criterion, ["AES-256-GCM seal", "ours", "1024"], 1024, 600.0);
