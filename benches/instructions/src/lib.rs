@@ -1,10 +1,10 @@
-//! What the instruction counts share with the timed benches: their inputs, and the budgets.
+//! Inputs and budgets shared by the instruction counter and the timed benchmarks.
 
 #![expect(
     clippy::indexing_slicing,
     clippy::unwrap_used,
     clippy::missing_panics_doc,
-    reason = "a bench that cannot set itself up has nothing to measure"
+    reason = "a benchmark may panic if its setup fails"
 )]
 
 pub mod budget;

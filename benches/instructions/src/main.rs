@@ -1,8 +1,8 @@
-//! Instruction counts under callgrind, which the noise of a machine does not change. A count more than 5 % over its budget in
-//! `budgets.toml` fails the run; `--accept` makes the counts the budgets.
+//! Counts instructions with callgrind, so that machine load does not affect the result. The run fails if a count
+//! exceeds its budget in `budgets.toml` by more than 5 %. `--accept` saves the counts as the new budgets.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
-#![expect(clippy::print_stdout, reason = "the counts are its result")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 mod operations;
 
@@ -15,8 +15,8 @@ use instructions::budget::{self, Counts, TOLERANCE_PERCENT};
 
 use crate::operations::OPERATIONS;
 
-/// Forbids AWS-LC what a Haswell has not (AVX-512, ADX, SHA, VAES, VPCLMULQDQ): that is the processor that valgrind 3.19
-/// shows on any x86-64 with AVX2, and a later valgrind may show a newer one.
+/// Stops AWS-LC from using CPU features that Haswell lacks (AVX-512, ADX, SHA, VAES, VPCLMULQDQ). Valgrind 3.19
+/// emulates a Haswell on any x86-64 with AVX2; the mask keeps counts stable if a later version emulates a newer CPU.
 const HASWELL: &str = "~0x0:~0x600f02b0000";
 
 fn main() -> ExitCode {
@@ -36,13 +36,13 @@ fn main() -> ExitCode {
     if argument.as_deref() == Some("--accept") {
         budget::accept(&counts);
     } else if !are_within {
-        println!("More than {TOLERANCE_PERCENT} % over. If that is worth it: cargo instructions --accept");
+        println!("An instruction count is more than {TOLERANCE_PERCENT} % over budget. If that is justified, run: cargo instructions --accept");
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
 }
 
-/// Runs this program for one operation, and counts inside `operations::counted`.
+/// Runs one operation under callgrind and returns the number of instructions executed inside `operations::counted`.
 fn count(name: &str) -> u64 {
     let run = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=*operations::counted"])
@@ -50,9 +50,9 @@ fn count(name: &str) -> u64 {
         .arg(name)
         .env("OPENSSL_ia32cap", HASWELL)
         .output()
-        .unwrap_or_else(|error| panic!("valgrind does not run ({error}): apt-get install valgrind"));
+        .unwrap_or_else(|error| panic!("cannot run valgrind ({error}); install it: apt-get install valgrind"));
     let said = String::from_utf8_lossy(&run.stderr);
     let count = said.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
     let count = count.filter(|count| run.status.success() && *count > 0);
-    count.unwrap_or_else(|| panic!("{name} was not counted:\n{said}"))
+    count.unwrap_or_else(|| panic!("cannot count the instructions of {name}:\n{said}"))
 }

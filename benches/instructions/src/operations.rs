@@ -1,4 +1,4 @@
-//! What is counted. Each operation sets itself up first, which is not.
+//! The operations whose instructions are counted. Their setup is excluded from the count.
 
 use std::{hint::black_box, time::Duration};
 
@@ -22,7 +22,7 @@ use protocol::{
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 use wearable_core::sensing::{self, Celsius, Second};
 
-/// By the names of their budgets.
+/// The counted operations, by their names in `budgets.toml`.
 pub(crate) const OPERATIONS: &[(&str, fn())] = &[
     ("sign", sign),
     ("verify", verify),
@@ -40,7 +40,7 @@ pub(crate) const OPERATIONS: &[(&str, fn())] = &[
 
 const MESSAGE: [u8; 64] = [7; 64];
 
-/// Callgrind knows it by its name.
+/// Runs the code to be counted. Do not rename: callgrind's `--toggle-collect` matches this function by name.
 #[inline(never)]
 fn counted<T>(operation: impl FnOnce() -> T) -> T {
     black_box(black_box(operation)())
@@ -71,7 +71,7 @@ fn kem_one_side() {
 
 fn seal_256() {
     let key = AeadKey::new(&Secret::<TrafficKey>::new([1; 32]));
-    // The first use of a key may set up more than the others.
+    // Warm up the key, since its first use may include extra initialisation.
     key.seal(&[1; 12], b"", &[7; 256]).unwrap();
     counted(|| key.seal(&[0; 12], b"", black_box(&[7; 256])).unwrap());
 }
@@ -84,7 +84,7 @@ fn frame_decode_256() {
     });
 }
 
-/// The next sample of a patient who is well and was heard before.
+/// Counts the evaluation of alarm rules for a healthy patient's second sample.
 fn judge_sample() {
     const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
     const HOLDS: Duration = Duration::from_secs(15);
@@ -104,7 +104,7 @@ fn judge_sample() {
     counted(|| watch.hear(DEVICE, &sample, Monotonic(1_000), HOLDS));
 }
 
-/// Ten seconds, so that it does not matter on which beat they begin.
+/// Counts ten seconds of signal processing, so that the starting point in the heartbeat does not matter.
 fn signals(worn: Worn) {
     let mut wearer = Wearer::new(worn);
     counted(|| wearer.seconds(SIGNAL_SECONDS));

@@ -1,39 +1,39 @@
-//! Somebody who wears sensors: what the signal processing costs for each second of signal.
+//! Synthetic sensor input for measuring the cost of signal processing per second of signal.
 
 use std::f64::consts::TAU;
 
 use wearable_core::dsp::{Monitor, Readings, SampleRates, spo2::Calibration};
 
-/// What is worn.
+/// The set of active sensors.
 #[derive(Debug, Clone, Copy)]
 pub struct Worn {
-    /// At 360 Hz.
+    /// Whether ECG is sampled, at 360 Hz.
     pub ecg: bool,
-    /// Red and infrared at 100 Hz.
+    /// Whether red and infrared PPG are sampled, at 100 Hz.
     pub ppg: bool,
-    /// At 100 Hz.
+    /// Whether the accelerometer is sampled, at 100 Hz.
     pub acceleration: bool,
-    /// At 100 Hz.
+    /// Whether chest impedance is sampled, at 100 Hz.
     pub impedance: bool,
 }
 
 const NOTHING: Worn = Worn { ecg: false, ppg: false, acceleration: false, impedance: false };
 
 impl Worn {
-    /// ECG alone.
+    /// Only the ECG sensor.
     pub const ECG: Self = Self { ecg: true, ..NOTHING };
-    /// PPG alone.
+    /// Only the PPG sensor.
     pub const PPG: Self = Self { ppg: true, ..NOTHING };
-    /// PPG and accelerometer, in motion.
+    /// The PPG sensor and accelerometer of a running wearer.
     pub const PPG_MOVING: Self = Self { acceleration: true, ..Self::PPG };
-    /// Impedance alone.
+    /// Only the chest impedance sensor.
     pub const IMPEDANCE: Self = Self { impedance: true, ..NOTHING };
-    /// What the goals are about.
+    /// ECG and PPG, the sensor combination that the performance goals apply to.
     pub const ECG_PPG: Self = Self { ecg: true, ..Self::PPG };
-    /// All of it, in motion.
+    /// All sensors, on a running wearer.
     pub const ALL: Self = Self { ecg: true, ppg: true, acceleration: true, impedance: true };
 
-    /// Each by its name.
+    /// Every sensor combination with its benchmark name.
     pub const EACH: [(&str, Self); 6] = [
         ("ECG 360 Hz", Self::ECG),
         ("PPG 100 Hz", Self::PPG),
@@ -46,12 +46,12 @@ impl Worn {
 
 const ECG_HZ: usize = 360;
 const OTHERS_HZ: usize = 100;
-/// The signals repeat after this; 72 bpm, 15 breaths/min and 150 steps/min all fit.
+/// Period of the synthetic signals. It holds whole cycles at 72 bpm, 15 breaths/min and 150 steps/min.
 const LOOP_SECONDS: usize = 20;
-/// Longer than every window of the signal processing.
+/// Warm-up time, longer than any signal-processing window.
 const SETTLED_SECONDS: u32 = 400;
 
-/// A monitor with everything worn, after its windows are full.
+/// A warmed-up signal-processing monitor and the synthetic signals that feed it.
 #[derive(Debug, Clone)]
 pub struct Wearer {
     worn: Worn,
@@ -64,7 +64,7 @@ pub struct Wearer {
 }
 
 impl Wearer {
-    /// Measured for so long that the next second costs what any other does.
+    /// Creates a monitor and warms it up until the cost per second is steady.
     #[must_use]
     pub fn new(worn: Worn) -> Self {
         let rates = SampleRates { ecg_hz: 360, ppg_hz: 100, acceleration_hz: 100, impedance_hz: 100 };
@@ -79,8 +79,8 @@ impl Wearer {
                     - wave(0.38, 0.015, 200.0)
                     + 150.0 * (TAU * time * 0.25).sin()
             }),
-            // Absorbance in millionths, then counts by the law of Lambert and Beer; breathing changes the pulse's
-            // strength, its time and the level.
+            // Compute absorbance in millionths, then convert it to sensor counts by the Beer-Lambert law. Breathing
+            // modulates the pulse's amplitude, timing and baseline.
             light: signal(OTHERS_HZ, |time| {
                 let breath = (TAU * time * 0.25).sin();
                 let turn = TAU * 1.2 * time + 0.15 * breath;
@@ -103,7 +103,7 @@ impl Wearer {
         wearer
     }
 
-    /// What it says after `count` more seconds, whose samples come in the order of time.
+    /// Feeds the monitor `count` more seconds of samples in time order, and returns its readings.
     pub fn seconds(&mut self, count: u32) -> Readings {
         for _ in 0..count {
             let second = self.second % LOOP_SECONDS;
@@ -133,7 +133,7 @@ impl Wearer {
     }
 }
 
-/// One loop of a function of seconds.
+/// Samples one signal period at `hz` from `at`, a function of time in seconds.
 fn signal(hz: usize, at: impl Fn(f64) -> f64) -> Vec<i32> {
     let samples = u32::try_from(hz * LOOP_SECONDS).unwrap();
     let hz = f64::from(u32::try_from(hz).unwrap());
@@ -149,9 +149,9 @@ fn rounded(value: f64) -> i32 {
 mod tests {
     use super::*;
 
-    /// Otherwise it would be the cost of refusing.
+    /// Without valid readings, the benchmark would only measure the cost of rejecting a signal.
     #[test]
-    fn what_is_worn_is_measured() {
+    fn synthetic_signals_produce_valid_readings() {
         let readings = Wearer::new(Worn::ALL).seconds(1);
         assert!(readings.heart_rate.is_ok() && readings.respiration.is_ok(), "{readings:?}");
         let resting = Wearer::new(Worn::ECG_PPG).seconds(1);
