@@ -1,6 +1,6 @@
-//! Ciphers by message size: what the product uses, its reference, and what the old protocols used.
+//! Benchmarks ciphers by message size: Vitalward's, their reference implementations, and those of legacy protocols.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 
@@ -20,7 +20,7 @@ const NONCE: [u8; 12] = [2; 12];
 
 type Work = Box<dyn Fn(&[u8]) -> Vec<u8>>;
 
-/// One way to seal and to open.
+/// The encrypt and decrypt functions of one cipher implementation.
 struct Cipher {
     by: &'static str,
     seal: Work,
@@ -76,7 +76,7 @@ fn aes_256_gcm(c: &mut Criterion<CpuTime>) {
     }
 }
 
-/// The version before NIST's standard, which hospital devices use.
+/// Benchmarks Ascon-128 v1.2, the pre-standard version that MQTT monitors use.
 fn ascon_128(c: &mut Criterion<CpuTime>) {
     use ascon_v1::aead::{Aead as _, KeyInit as _};
     let [seal, open] = [(); 2].map(|()| ascon_v1::Ascon128::new(&[1; 16].into()));
@@ -98,7 +98,8 @@ fn ascon_aead128(c: &mut Criterion<CpuTime>) {
     .bench(c, ["Ascon-AEAD128 seal", "Ascon-AEAD128 open"]);
 }
 
-/// As the lab protocol did it: a key schedule for each message, PKCS #7, the IV in front, no authentication.
+/// Benchmarks AES-256-CBC as the laboratory protocol (Vitalward's predecessor) used it: a key schedule per message,
+/// PKCS #7 padding, a prepended IV and no authentication.
 fn aes_256_cbc(c: &mut Criterion<CpuTime>) {
     const IV: [u8; 16] = [3; 16];
     Cipher::new(

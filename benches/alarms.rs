@@ -1,12 +1,12 @@
-//! How soon a heart that stops is an alarm and on a screen in a ward of a thousand patients, on a disk that works and on one that takes
-//! nothing; what it costs to watch over them; and what follows when all of them lose their devices at once.
+//! Benchmarks alarms in a ward of 1 000 patients: asystole alarm latency with a working and a full disk, the CPU cost
+//! of monitoring, and the effect of losing all devices at once.
 //!
 //! ```text
-//! cargo bench -p benches --bench alarms              1 000 patients; some two minutes
-//! cargo bench -p benches --bench alarms -- --test    few, to see that it runs
+//! cargo bench -p benches --bench alarms              1 000 patients; about two minutes
+//! cargo bench -p benches --bench alarms -- --test    smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{
     alarms::{self, Size},

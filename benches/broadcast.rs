@@ -1,10 +1,10 @@
-//! A broadcast at the gateway: sealed once, the same bytes handed to N members; and what a departure costs: a fresh key,
-//! wrapped for N members.
+//! Benchmarks the gateway's group operations: encrypting a broadcast once for N members, and wrapping a new group key
+//! for N members after one leaves.
 
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,
-    reason = "a bench that cannot set itself up has nothing to measure"
+    reason = "a benchmark may panic if its setup fails"
 )]
 
 use std::sync::Arc;

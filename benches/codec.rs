@@ -1,6 +1,6 @@
-//! Bytes to values and back: the wire's codec against another on the same vitals, and cutting frames.
+//! Benchmarks frame decoding, and the wire codec (postcard) against bincode on the same vital signs.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 
@@ -22,9 +22,9 @@ use serde::Deserialize;
 
 const BODIES: [usize; 4] = [64, 256, 1024, 16 * 1024];
 
-/// What [`UnverifiedBatch`] reads, in bincode's hands.
+/// The fields of [`UnverifiedBatch`], for decoding with bincode.
 #[derive(Deserialize)]
-#[expect(dead_code, reason = "only read from bytes")]
+#[expect(dead_code, reason = "the fields are deserialised but never read")]
 struct Batch {
     previous: [u8; 32],
     samples: Vec<Sample>,

@@ -1,11 +1,12 @@
-//! What a picture of 20 MB on its way does to the times of vitals, alarms and emergencies; and how soon a long conversation opens.
+//! Measures how a 20 MB photo upload affects the latency of samples, alarms and emergency broadcasts, and how quickly a
+//! long conversation opens.
 //!
 //! ```text
-//! cargo bench -p benches --bench consultation              some two minutes
-//! cargo bench -p benches --bench consultation -- --test    little, to see that it runs
+//! cargo bench -p benches --bench consultation              about two minutes
+//! cargo bench -p benches --bench consultation -- --test    smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{consultation, markdown::aligned, table};
 

@@ -1,6 +1,6 @@
-//! Ed25519, X25519, ML-KEM-768 and the PAKE.
+//! Benchmarks Ed25519, ECDSA P-256, X25519, ML-KEM-768 and SPAKE2.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 
@@ -27,7 +27,7 @@ fn rng() -> ChaCha20Rng {
     ChaCha20Rng::seed_from_u64(1)
 }
 
-/// Benches the same operation by two, under one name and size in bytes.
+/// Benchmarks our implementation of an operation and that of aws-lc-rs in one criterion group.
 fn pair<T, U>(
     c: &mut Criterion<CpuTime>,
     (operation, bytes): (&str, u64),
@@ -117,7 +117,7 @@ fn pake(c: &mut Criterion<CpuTime>) {
         });
 }
 
-/// Signs the certificates for browsers and brokers.
+/// Benchmarks ECDSA P-256, which signs the certificates for browsers and MQTT brokers.
 fn ecdsa_p256(c: &mut Criterion<CpuTime>) {
     let (key, rng) = (EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING).unwrap(), SystemRandom::new());
     let public = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key.public_key().as_ref());

@@ -1,6 +1,6 @@
-//! ElGamal signatures and KEM: ours, and for comparison the textbook's signatures and the other groups of RFC 7919.
+//! Benchmarks our ElGamal signatures and KEM against textbook signatures and the other RFC 7919 groups.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 
@@ -92,7 +92,8 @@ fn kem(c: &mut Criterion<CpuTime>) {
     kem_in::<{ U4096::LIMBS }>(c, 4096);
 }
 
-/// A fresh share, and the secret shared with a peer, with crypto-bigint in constant time and RFC 7919's exponent length.
+/// Benchmarks generating a key share and deriving the shared secret, using constant-time crypto-bigint and RFC 7919's
+/// exponent length.
 fn kem_in<const LIMBS: usize>(c: &mut Criterion<CpuTime>, bits: u32) {
     let modulus = Uint::<LIMBS>::from_be_hex(&format!("{:x}", groups::ffdhe(bits)));
     let params = FixedMontyParams::new(Odd::new(modulus).unwrap());

@@ -1,10 +1,10 @@
-//! What it takes to export samples as CSV and as FHIR.
+//! Measures the time and memory needed to export samples as CSV and FHIR.
 //!
 //! ```text
-//! cargo bench -p benches --bench export               1.7 million samples; some minutes, most of them to make them
-//! cargo bench -p benches --bench export -- --test     an hour, to see that it runs
+//! cargo bench -p benches --bench export               1.7 million samples; a few minutes, mostly to generate them
+//! cargo bench -p benches --bench export -- --test     smoke test with one hour of samples
 //! ```
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{export, markdown::aligned};
 

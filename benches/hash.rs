@@ -1,6 +1,6 @@
-//! Hashes, MACs and key derivation, over the framed input of the protocol.
+//! Benchmarks hashes, MACs and key derivation on the protocol's length-prefixed input.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 
@@ -49,7 +49,7 @@ fn hmac_sha256(c: &mut Criterion<CpuTime>) {
     }
 }
 
-/// As the login does it: a 384-byte secret and the exporter in, one key out.
+/// Benchmarks HKDF as a login uses it: one key from a 384-byte secret and the TLS exporter.
 fn hkdf_sha256(c: &mut Criterion<CpuTime>) {
     let (salt, secret, exporter) = ([1; 32], [2; 384], [3; 32]);
     let ikm = [&384_u32.to_be_bytes(), &secret[..], &32_u32.to_be_bytes(), &exporter].concat();
@@ -66,7 +66,7 @@ fn hkdf_sha256(c: &mut Criterion<CpuTime>) {
     });
 }
 
-/// With the parameters for staff PINs.
+/// Benchmarks Argon2id with the parameters used for staff PINs.
 fn argon2id(c: &mut Criterion<CpuTime>) {
     let (argon2, mut hash) = (argon2::Argon2::default(), [0; 32]);
     c.benchmark_group("Argon2id").bench_function(BenchmarkId::new("argon2", "19 MiB, 2 passes"), |b| {

@@ -1,17 +1,18 @@
-//! What a message of a hospital's device costs, beside a loop that only decrypts and inserts it; and what a wrong one costs.
+//! Measures the CPU cost of valid and forged MQTT monitor messages, against a baseline loop that only decrypts and
+//! inserts.
 //!
 //! ```text
-//! cargo bench -p benches --bench hospital              1 000 devices, the same in a flood, and 10 000; some five minutes
-//! cargo bench -p benches --bench hospital -- --test    few, to see that it runs
+//! cargo bench -p benches --bench hospital              1 000 devices, 1 000 under a flood, and 10 000; about five minutes
+//! cargo bench -p benches --bench hospital -- --test    smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{hospital, markdown::aligned, table};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
-    // Long enough for marks to be forgotten, and samples to be moved into files.
+    // Run long enough for replay-detection entries to expire and for samples to be compacted into files.
     let runs: &[_] =
         if is_smoke { &[(100, 200, 1)] } else { &[(1_000, 0, 90), (1_000, 20_000, 90), (10_000, 0, 90)] };
     let mut table = format!("{}\n", hospital::HEAD);

@@ -1,13 +1,14 @@
-//! Ten thousand patients against the real gateway, a bare TLS server, mosquitto and nats-server, each a process of its own.
+//! Load test: 10 000 patient clients against the real gateway, a minimal TLS server, mosquitto and nats-server, each in
+//! its own process.
 //!
 //! ```text
-//! cargo bench -p benches --bench load                  the table; some four minutes
-//! cargo bench -p benches --bench load -- --check       ends with 1 if a figure is beyond what is held
-//! cargo bench -p benches --bench load -- --slope 60    the gateway's memory over an hour
-//! cargo bench -p benches --bench load -- --test        few, to see that it runs
+//! cargo bench -p benches --bench load                  prints the table; about four minutes
+//! cargo bench -p benches --bench load -- --check       exits with status 1 if a result exceeds its limit
+//! cargo bench -p benches --bench load -- --slope 60    the gateway's memory growth over an hour
+//! cargo bench -p benches --bench load -- --test        smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
@@ -19,40 +20,40 @@ use clap::Parser;
 
 #[derive(Debug, Parser)]
 struct Options {
-    /// Patients in session [default: 10000; with --slope 200]
+    /// Number of connected patients [default: 10000; with --slope 200]
     #[arg(long, value_parser = clap::value_parser!(u16).range(2..=11_000))]
     patients: Option<u16>,
-    /// Wearables that send samples
+    /// Number of wearables sending samples
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(1..=11_000))]
     wearables: u16,
-    /// Broadcasts, and rounds of samples, of which the median counts
+    /// Number of broadcast and sample rounds; the median is reported
     #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// Only this part of the table
+    /// Run only this part of the load test
     #[arg(long)]
     only: Option<Part>,
-    /// Another build of the gateway than that of this tree
+    /// Test this gateway executable instead of building one
     #[arg(long, value_name = "FILE")]
     gateway: Option<PathBuf>,
-    /// Instead of the table: the gateway's memory over so long, with ten samples a second of each patient
+    /// Measure only the gateway's memory growth for this long, at ten samples per second per patient
     #[arg(long, value_name = "MINUTES", conflicts_with_all = ["only", "json"], value_parser = clap::value_parser!(u32).range(1..))]
     slope: Option<u32>,
-    /// End with 1 if a figure is beyond what is held
+    /// Exit with status 1 if a result exceeds both its goal and its regression limit
     #[arg(long)]
     check: bool,
-    /// For programs
+    /// Print the results as JSON
     #[arg(long)]
     json: bool,
-    /// A few seconds, to see that it runs
+    /// Run a smoke test of a few seconds
     #[arg(long)]
     test: bool,
-    /// Be the bare server, in this folder
+    /// Run as the minimal baseline server, using this directory
     #[arg(long, hide = true)]
     bare: Option<PathBuf>,
-    /// Cargo says so
+    /// Ignored; cargo passes this flag to every benchmark
     #[arg(long, hide = true)]
     bench: bool,
-    /// Cargo hands a filter for criterion to every bench
+    /// Ignored; cargo passes criterion's name filter to every benchmark
     #[arg(hide = true)]
     filter: Option<String>,
 }
@@ -77,7 +78,7 @@ fn main() -> ExitCode {
         };
         let measured = load::measure(&gateway, size, options.only);
         if options.test && !options.json {
-            println!("Too few to measure anything: this only shows that it runs.\n");
+            println!("Smoke test: the load is too small for meaningful results.\n");
         }
         println!(
             "{}",

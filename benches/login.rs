@@ -1,6 +1,6 @@
-//! Logins, both sides in one thread and the gateway's side alone, without sockets and TLS.
+//! Benchmarks logins without sockets or TLS: both sides in one thread, and the gateway's side alone.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! One exponentiation modulo 3072 bits by every backend: the base varies, the exponent is secret (except in num-bigint,
-//! which is not constant time).
+//! Benchmarks 3072-bit modular exponentiation with a variable base in every backend. All but num-bigint run in constant
+//! time.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 

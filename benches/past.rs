@@ -1,12 +1,12 @@
-//! What a sample, a login, a list and an alert cost the store, by what it holds already. The stores take turns, so that
-//! whatever slows the machine slows all of them.
+//! Measures how the cost of common database operations depends on the amount of stored history. The databases are
+//! measured in turn, so that machine load affects them equally.
 //!
 //! ```text
-//! cargo bench -p benches --bench past              0, 10 000 and 1 000 000 samples; takes some minutes and 2 GB of disk
-//! cargo bench -p benches --bench past -- --test    small ones, to see that it runs
+//! cargo bench -p benches --bench past              0, 10 000 and 1 000 000 samples; a few minutes and 2 GB of disk
+//! cargo bench -p benches --bench past -- --test    smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{markdown::aligned, past, table};
 

@@ -1,6 +1,6 @@
-//! Making groups: the signature group from its sentence, and safe primes. Luck decides how long a prime takes, so the
-//! spread is wide; crypto-primes works through the same seeds in every run, num-primes brings its own randomness and its
-//! "n-bit" primes may be shorter.
+//! Benchmarks deriving the signature group and generating safe primes. Prime searches are random, so their times vary
+//! widely. crypto-primes uses the same seeds in every run; num-primes uses its own randomness, and its "n-bit" primes
+//! may be shorter.
 
 use bench_kit::{
     cpu_time::{CpuTime, criterion},
@@ -13,10 +13,10 @@ use crypto_bigint::{RandomBits, RandomMod, U256, U512, U1024, UnsignedWithMontyF
 use crypto_primes::{Flavor, random_prime};
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 
-/// Seeds that one benchmark goes through.
+/// Number of random seeds that each benchmark cycles through.
 const SEEDS: u64 = 10;
 
-/// CI only asks whether the benches run; a large prime would take it longer than everything else.
+/// Whether this is a smoke test, which uses small primes because large ones would dominate CI time.
 fn is_smoke_test() -> bool {
     std::env::args().any(|argument| argument == "--test")
 }
@@ -31,7 +31,7 @@ pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
     with_crypto_primes::<U512>(c, 512);
 }
 
-/// These take a minute together, so plain `cargo bench` leaves them out.
+/// Runs the slow prime searches. They take a minute in total, so plain `cargo bench` skips them.
 fn long_searches(c: &mut Criterion<CpuTime>) {
     if !is_smoke_test() {
         signature_group(c, "from the sentence", groups::signature_group);

@@ -1,13 +1,13 @@
-//! How long it takes to prove who of 10 000 patients received an alert, beside the bare signature checks that this needs at least.
+//! Times writing and verifying an alert's proof of delivery to 10 000 patients, against the signature checks alone.
 //!
 //! ```text
-//! cargo bench -p benches --bench proof              some seconds
-//! cargo bench -p benches --bench proof -- --test    few patients, to see that it runs
+//! cargo bench -p benches --bench proof              a few seconds
+//! cargo bench -p benches --bench proof -- --test    smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the figures are what this program is for")]
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
-#![expect(clippy::disallowed_methods, reason = "somebody waits for it: here wall time counts")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
+#![expect(clippy::disallowed_methods, reason = "a user waits for the proof, so wall time is measured")]
 
 use std::time::Instant;
 
@@ -62,7 +62,7 @@ fn main() {
 
     let signed: Vec<(SigningKey, Signature)> =
         (1..=patients).map(|n| (key(n), key(n).sign("receipt", &[&[7; 90]]))).collect();
-    // The gateway's signature of each line, and the patient's.
+    // Each line of a proof has two signatures to verify: the gateway's and the patient's.
     let begin = Instant::now();
     for (key, signature) in signed.iter().chain(&signed) {
         key.verifying_key().verify("receipt", &[&[7; 90]], signature).unwrap();
@@ -73,7 +73,7 @@ fn main() {
     let proved = begin.elapsed();
     assert!(verdict.wrong.is_empty() && verdict.acknowledged == patients);
     println!(
-        "{patients} patients, {} bytes: written in {written:.2?}, proved in {proved:.2?}; {} bare signature checks on one core take {bare:.2?} (ratio {:.2})",
+        "{patients} patients, {} bytes: proof written in {written:.2?}, verified in {proved:.2?}; the {} signature checks alone take {bare:.2?} on one core (ratio {:.2})",
         file.len(),
         2 * patients,
         proved.as_secs_f64() / bare.as_secs_f64(),

@@ -1,7 +1,7 @@
-//! Signatures of receipts from as many patients, checked one by one and in a batch. The batch is dalek's: cofactored and
-//! not strict, so it accepts some signatures that the product refuses; it shows what batching would save.
+//! Benchmarks verifying receipt signatures individually and in a batch, to show what batching would save. Dalek's batch
+//! verification is cofactored and not strict, so it accepts some signatures that Vitalward rejects.
 
-#![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use bench_kit::cpu_time::{CpuTime, criterion};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
@@ -12,7 +12,7 @@ use crypto::{
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 
 const COUNTS: [usize; 4] = [1, 10, 100, 1_000];
-/// As long as a receipt's claim.
+/// A dummy message as long as the signed part of a receipt.
 const CLAIM: [u8; 90] = [7; 90];
 
 pub(crate) fn measure(c: &mut Criterion<CpuTime>) {

@@ -1,11 +1,11 @@
-//! What it takes to rehearse other limits over what is stored.
+//! Measures the cost of previewing alarm limits against stored samples.
 //!
 //! ```text
-//! cargo bench -p benches --bench rehearsal               a day of 12 wearables; some minutes, most of them to make it
-//! cargo bench -p benches --bench rehearsal -- --test     a small one, to see that it runs
+//! cargo bench -p benches --bench rehearsal               a day of 12 wearables; a few minutes, mostly to generate it
+//! cargo bench -p benches --bench rehearsal -- --test     smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{markdown::aligned, rehearsal};
 

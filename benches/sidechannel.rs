@@ -1,31 +1,33 @@
-//! Does the time of a secret operation tell the secret? A test after dudect (Reparaz, Balasch, Verbauwhede, "Dude, is
-//! my code constant time?", 2017): an operation is timed again and again, in random order with a fixed secret that
-//! would show a shortcut and with random ones; Welch's t says whether the two means differ.
+//! Tests for timing side channels, following dudect (Reparaz, Balasch, Verbauwhede, "Dude, is my code constant time?",
+//! 2017). Each operation is timed repeatedly, in random order, with a fixed secret that would expose a shortcut and
+//! with random secrets. Welch's t-test shows whether the two means differ.
 //!
 //! ```text
 //! cargo bench -p benches --bench sidechannel -- --seconds 60
 //! cargo bench -p benches --bench sidechannel --no-default-features    (the portable arithmetic)
 //! ```
-//! `--seconds` is the CPU time for each operation, inputs included. The exit code is 1 if a leak was seen, and 2 if the run was blind: two
-//! leaky variants are timed like the others, and a run that does not flag both could not have flagged a real leak.
-//! With `--test`, or started by `cargo test`, nothing is judged: it only shows that all of it runs.
+//! `--seconds` is the CPU time per operation, including input generation. The exit status is 1 if a leak was detected.
+//! It is 2 if the run missed either of two deliberately leaky controls, and so could have missed a real leak. With
+//! `--test` or under `cargo test`, the timings are not evaluated.
 //!
-//! |t| > 10 is a leak, |t| > 4.5 a reason to run it longer on a quiet machine. Less proves nothing. It speaks for this
-//! machine, this build and these secrets, and only for differences above the column `sees`, which noise makes large;
-//! caches, power and faults are not looked at. Verifying signatures is not here: its data are public.
+//! |t| > 10 is a leak. If |t| > 4.5, run for longer on an idle machine. A lower value proves nothing.
+//! A result applies only to this machine, build and secrets, and to differences above the detection threshold (column
+//! `sees`), which grows with noise. Cache, power and fault attacks are not tested, nor is signature verification, whose
+//! inputs are public.
 //!
-//! The measurement could deceive, too. So a batch of inputs is made before any of it is timed, both classes by the
-//! same code, each input in its own memory, and every batch draws anew which place has which class; nothing is drawn
-//! and no result dropped while the clock runs. Interrupts make long tails: t is taken over all times and over ten
-//! crops without the slowest 1/2, 1/4, .. 1/1024 (every tenth of dudect's crops), and the largest counts. The clock
-//! is the thread's CPU time in nanoseconds. The cycle counter would be finer, but it also counts the time in which
-//! other programs run, which is far more than a read of this clock (about a fifth of a microsecond, for both classes).
+//! To avoid measurement bias, each batch of inputs is generated before timing starts, by the same code for both
+//! classes, with each input in its own memory and the classes in a new random order. No randomness is drawn and no
+//! result is dropped while the clock runs. Interrupts cause long tails, so the result is the largest t over all timings
+//! and ten subsets without the slowest 1/2, 1/4, .. 1/1024 (every tenth of dudect's crops).
+//!
+//! The clock is the thread's CPU time in nanoseconds. The cycle counter is finer, but includes the time of other
+//! programs, which far exceeds the cost of reading this clock (about 0.2 us for either class).
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::print_stdout,
-    reason = "a program for a developer's terminal, and its own numbers"
+    reason = "a developer tool that prints its results and handles only its own data"
 )]
 
 #[path = "../crypto/tests/common/fixed.rs"]
@@ -52,9 +54,9 @@ use sha2::Sha256;
 
 const SUSPICIOUS: f64 = 4.5;
 const LEAK: f64 = 10.0;
-/// With this many, a difference of 1/50 of the noise's standard deviation gives |t| = 10.
+/// Maximum number of timings: enough for a difference of 1/50 of the noise's standard deviation to give |t| = 10.
 const MOST_SAMPLES: usize = 1_000_000;
-/// Fewer times than this in a class say nothing about their mean.
+/// Minimum number of timings per input class for a meaningful mean.
 const FEWEST_SAMPLES: f64 = 100.0;
 
 const MESSAGE: &[u8] = b"what is signed or authenticated";
@@ -83,7 +85,7 @@ fn main() -> ExitCode {
     lab.end()
 }
 
-/// Which of the two kinds of input: where one secret is fixed, it is the left one.
+/// The two input classes whose timings are compared. A fixed secret, if any, is `Left`.
 #[derive(Clone, Copy)]
 enum Class {
     Left,
@@ -92,16 +94,17 @@ enum Class {
 
 struct Lab {
     rng: ChaCha20Rng,
-    /// Whether the times are judged, or all of it only shown to run.
+    /// Whether the timings are evaluated; false in a smoke test.
     judged: bool,
-    /// The CPU time for each operation.
+    /// CPU time to spend measuring each operation.
     length: Duration,
     leaky: bool,
     blind: bool,
 }
 
 impl Lab {
-    /// k is where signatures leak (short nonces give x away by lattice reduction), so it has a test of its own.
+    /// Tests signing for leaks of the key x and, separately, of the nonce k: short nonces reveal x through lattice
+    /// reduction.
     fn signatures(&mut self) {
         let mut one = [0; 32];
         one[31] = 1;
@@ -110,7 +113,7 @@ impl Lab {
             .map(|_| hedge(&key_one, &mut self.rng))
             .min_by_key(|(_, nonce)| nonce.clone())
             .unwrap();
-        assert_eq!(sign(&key_one, &shortest).to_bytes()[..384], generator_to(&k), "the nonce is this one");
+        assert_eq!(sign(&key_one, &shortest).to_bytes()[..384], generator_to(&k), "signing must use the predicted nonce");
         self.operation(
             "ElGamal sign: x = 1 / random x",
             64,
@@ -119,7 +122,7 @@ impl Lab {
                     Class::Left => one,
                     Class::Right => bytes(rng),
                 };
-                // Below q, whose top bit is set.
+                // Clear the top bit to keep x below q, whose top bit is set.
                 x[0] &= 0x7f;
                 let key = key(&x);
                 let (hedge, _) = hedge(&key, rng);
@@ -189,7 +192,7 @@ impl Lab {
             Class::Right => right,
         };
         self.operation("MAC verify: last byte wrong / right tag", 4_096, wrong_or_right, verify);
-        // Optimised, the loop would compare many bytes at once.
+        // `black_box` stops the optimiser from comparing many bytes at once.
         let early_exit = |tag: [u8; 32]| {
             mac(&key, "bench", &[MESSAGE]).iter().zip(&tag).all(|(a, b)| black_box(a) == black_box(b))
         };
@@ -207,12 +210,12 @@ impl Lab {
         let t = self.row(name, batch, prepare, run, |t| match t {
             t if t > LEAK => "LEAK",
             t if t > SUSPICIOUS => "suspicious: run it longer",
-            _ => "none seen",
+            _ => "no leak detected",
         });
         self.leaky |= t > LEAK;
     }
 
-    /// Times an operation that leaks, and must be seen to.
+    /// Times a deliberately leaky operation, which the test must detect.
     fn control<I, O>(
         &mut self,
         name: &str,
@@ -220,11 +223,11 @@ impl Lab {
         prepare: impl Fn(Class, &mut ChaCha20Rng) -> I,
         run: impl Fn(I) -> O,
     ) {
-        let t = self.row(name, batch, prepare, run, |t| if t > LEAK { "leak seen" } else { "MISSED" });
+        let t = self.row(name, batch, prepare, run, |t| if t > LEAK { "leak detected" } else { "MISSED" });
         self.blind |= t <= LEAK;
     }
 
-    /// Times an operation, prints what was found, and gives the largest |t|.
+    /// Times an operation, prints its result row and returns the largest |t|.
     fn row<I, O>(
         &mut self,
         name: &str,
@@ -245,7 +248,7 @@ impl Lab {
         t
     }
 
-    /// Nanoseconds of each class. The first batch only warms up.
+    /// Returns the timings of each input class in nanoseconds, discarding the first batch as warm-up.
     fn times<I, O>(
         &mut self,
         batch: usize,
@@ -282,31 +285,31 @@ impl Lab {
 
     fn end(self) -> ExitCode {
         if !self.judged {
-            println!("\nall of it runs; nothing was judged");
+            println!("\nsmoke test passed; the timings were not evaluated");
             return ExitCode::SUCCESS;
         }
         if self.leaky {
-            println!("\na time depends on its secret");
+            println!("\ntiming leak: an operation's duration depends on its secret");
             return ExitCode::from(1);
         }
         if self.blind {
-            println!("\nthis run could not have seen a leak: too short, or the machine too busy");
+            println!("\ninconclusive: a deliberately leaky control was missed; raise --seconds or use an idle machine");
             return ExitCode::from(2);
         }
-        println!("\nboth controls were seen, and nothing else");
+        println!("\nno leaks detected except in the two deliberately leaky controls");
         ExitCode::SUCCESS
     }
 }
 
-/// By how much the means of two classes differ.
+/// The difference between the mean timings of the two input classes.
 struct Difference {
     ns: f64,
-    /// Its standard error.
+    /// Standard error of the difference.
     error: f64,
 }
 
 impl Difference {
-    /// Of the times below a bound; `None` if they are too few.
+    /// Compares the timings below `bound`. Returns `None` if there are too few.
     fn below(bound: u64, times: &[Vec<u64>; 2]) -> Option<Self> {
         let [left, right] = times.each_ref().map(|times| {
             let (mut count, mut mean, mut squares) = (0.0, 0.0, 0.0);
@@ -323,13 +326,14 @@ impl Difference {
         (error > 0.0).then_some(Self { ns: left - right, error })
     }
 
-    /// Welch's t.
+    /// Returns Welch's t statistic.
     fn t(&self) -> f64 {
         self.ns / self.error
     }
 }
 
-/// The difference with the largest |t| over all times and the crops; `None` if there are too few times.
+/// Returns the difference with the largest |t| over all timings and the subsets without outliers, or `None` if there
+/// are too few timings.
 fn largest_difference(times: &[Vec<u64>; 2], sorted: &[u64]) -> Option<Difference> {
     let crops = (1..=10).filter_map(|n| sorted.get(sorted.len() - (sorted.len() >> n)).copied());
     crops
@@ -348,13 +352,13 @@ fn key(x: &[u8; 32]) -> SigningKey {
     SigningKey::from_secret(&Secret::new(*x)).unwrap()
 }
 
-/// A signature whose nonce depends on nothing but the key and `hedge`.
+/// Signs with a nonce determined only by `key` and `hedge`.
 fn sign(key: &SigningKey, hedge: &[u8; 32]) -> Signature {
     key.sign("bench", b"ids", MESSAGE, &mut Fixed(hedge))
 }
 
-/// A random hedge, and the nonce that it gives at the first draw. A draw that is not below q (one in four) is drawn
-/// again. That shows in the time, but tells nothing of the nonce that is used, so it would only hide what does.
+/// Returns random hedge bytes whose first nonce candidate is valid, and that nonce. Signing retries a candidate that is
+/// not below q (one in four). A retry reveals nothing about the final nonce, but its time could mask a real leak.
 fn hedge(key: &SigningKey, rng: &mut ChaCha20Rng) -> ([u8; 32], BigUint) {
     let x = key.to_secret();
     let digest = sha256("elgamal/nonce", &[b"bench", b"ids", &key.verifying_key().to_bytes(), MESSAGE]);
@@ -388,7 +392,7 @@ fn number(hex: &str) -> BigUint {
     BigUint::parse_bytes(hex.as_bytes(), 16).unwrap()
 }
 
-/// Exponentiation as textbooks have it: one squaring for each bit, one multiplication more for each bit that is set.
+/// Variable-time textbook exponentiation: one squaring per bit, plus one multiplication per set bit.
 fn square_and_multiply(base: &BigUint, exponent: &BigUint, modulus: &BigUint) -> BigUint {
     (0..exponent.bits()).rev().fold(BigUint::from(1_u8), |power, bit| {
         let square = &power * &power % modulus;

@@ -1,4 +1,5 @@
-//! The wearable's signal processing: CPU time for each second of signal. 200 us are 5 000 times real time.
+//! Benchmarks the wearable's signal processing, in CPU time per second of signal. 200 us is 5 000 times faster than
+//! real time.
 
 use benches::cpu_time::{CpuTime, criterion};
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};

@@ -1,16 +1,16 @@
-//! Not a bench: prints what the others measured last.
+//! Prints the latest results of the other benchmarks.
 //!
 //! ```text
-//! cargo bench -p benches --bench table                     the table, as Markdown
-//! cargo bench -p benches --bench table -- --json           as JSON
-//! cargo bench -p benches --bench table -- --write          as docs/benchmarks.md
-//! cargo bench -p benches --bench table -- --check [WORD]   measures the goals that contain WORD; exit code 1: a miss
+//! cargo bench -p benches --bench table                     prints Markdown
+//! cargo bench -p benches --bench table -- --json           prints JSON
+//! cargo bench -p benches --bench table -- --write          writes docs/reference/benchmarks.md
+//! cargo bench -p benches --bench table -- --check [WORD]   measures the goals that contain WORD; exit status 1 on a miss
 //! cargo bench -p benches --bench table -- --accept-instructions
-//!                                                          is `cargo instructions --accept`
+//!                                                          runs `cargo instructions --accept`
 //! ```
-//! Cargo passes it the arguments of criterion too, which it ignores.
+//! Criterion arguments passed by cargo are ignored.
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use std::process::{Command, ExitCode};
 

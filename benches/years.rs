@@ -1,12 +1,12 @@
-//! What samples take on the disk, what is written for them, and what an old record costs whoever uses it.
+//! Measures disk space and write volume per sample, and the cost of using a long patient history.
 //!
 //! ```text
-//! cargo bench -p benches --bench years               an hour of 20 wearables, then a month of one; some minutes
-//! cargo bench -p benches --bench years -- --year     a year of one: 31 million samples, 2 GB of disk
-//! cargo bench -p benches --bench years -- --test     small ones, to see that it runs
+//! cargo bench -p benches --bench years               an hour of 20 wearables, then a month of one; a few minutes
+//! cargo bench -p benches --bench years -- --year     a year of one wearable: 31 million samples, 2 GB of disk
+//! cargo bench -p benches --bench years -- --test     smoke test
 //! ```
 
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+#![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{
     markdown::aligned,

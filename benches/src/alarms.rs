@@ -1,4 +1,4 @@
-//! A real gateway with a ward of wearables on loopback: how long alarms take, and what watching over everybody costs.
+//! Measures alarm latency and the CPU cost of monitoring, using a real gateway and wearables on loopback.
 
 use std::{fmt::Write, thread, time::Duration};
 
@@ -27,50 +27,51 @@ use tokio::{
 
 use crate::clinic::Clinic;
 
-/// How much is measured.
+/// The scale of the alarm benchmark.
 #[derive(Debug, Clone, Copy)]
 pub struct Size {
-    /// With a wearable each.
+    /// Number of patients, each with one wearable.
     pub patients: usize,
-    /// So many of their hearts stop.
+    /// Number of patients who go into asystole.
     pub hearts: usize,
-    /// For so long nothing happens.
+    /// Duration of the measurement without alarms, in seconds.
     pub seconds: u32,
 }
 
-/// Only a heart that has stood still for some seconds is an alarm. So the ward hears of each late, and its alarm begins with the sample.
+/// How far samples are backdated. Asystole must last several seconds to raise an alarm; backdating makes the alarm
+/// start as soon as the sample arrives.
 pub(crate) const STOOD_STILL: Duration = Duration::from_secs(4);
-/// So long after its last data a patient is without monitoring for long, here.
+/// Time without data after which the no-data alarm becomes high priority in this benchmark.
 const UNWATCHED: Duration = Duration::from_secs(15);
-/// What a watcher told and nobody has looked at yet.
+/// Capacity of the queues of observed events.
 const EVENTS: usize = 10_000;
-/// Signal that a file would grow beyond what this process may write.
+/// The signal that a process receives when a write exceeds its file size limit.
 const SIGXFSZ: i32 = 25;
 
-/// Tables in Markdown.
+/// Runs the alarm benchmark and returns Markdown tables.
 #[must_use]
 pub fn measure(size: Size) -> String {
     let mut table =
-        String::from("| of a heart that stops | median | p99 | worst | goal |\n|---|---:|---:|---:|---|\n");
-    for disk in ["", ", the disk takes nothing"] {
+        String::from("| asystole alarm latency | median | p99 | worst | goal |\n|---|---:|---:|---:|---|\n");
+    for disk in ["", ", disk full"] {
         let clinic = Clinic::open(size.patients, STOOD_STILL);
         let is_full = !disk.is_empty();
         let [state, screen, echo] = stop_hearts(&clinic, size.hearts, is_full);
         for (what, times, goal) in [
-            ("sample sent to alarm", state, "median 1 ms"),
-            ("sample sent to alarm on a screen", screen, "p99 50 ms"),
-            ("as many bytes sent and echoed", echo, ""),
+            ("from sample to alarm", state, "median 1 ms"),
+            ("from sample to alarm on a screen", screen, "p99 50 ms"),
+            ("TCP echo of the same size", echo, ""),
         ] {
             let [median, p99, worst] = [50, 99, 100].map(|percent| said(percentile(&times, percent)));
             writeln!(table, "| {what}{disk} | {median} | {p99} | {worst} | {goal} |").unwrap();
         }
     }
-    table += "\n| CPU time of the gateway | in a second | of it for looking at each |\n|---|---:|---:|\n";
+    table += "\n| gateway CPU time | per second | of which evaluating patients |\n|---|---:|---:|\n";
     for patients in [size.patients / 10, size.patients] {
         let [all, look] = rest(&Clinic::open(patients, Duration::ZERO), size.seconds).map(said);
-        writeln!(table, "| {patients} quiet patients | {all} | {look} |").unwrap();
+        writeln!(table, "| {patients} patients without alarms | {all} | {look} |").unwrap();
     }
-    table += "\n| all devices are lost at once | |\n|---|---:|\n";
+    table += "\n| losing all devices at once | |\n|---|---:|\n";
     for (what, measured) in lose_all(&Clinic::open(size.patients, Duration::ZERO)) {
         writeln!(table, "| {what} | {measured} |").unwrap();
     }
@@ -87,7 +88,7 @@ pub(crate) fn said(time: Duration) -> String {
     format!("{:.2} ms", time.as_secs_f64() * 1e3)
 }
 
-/// When the ward has how many hearts that do not beat.
+/// Reports the start time of each asystole alarm, with the number raised so far.
 fn hear_ward(clinic: &Clinic) -> Receiver<(Duration, usize)> {
     let (mut events, clock) = (clinic.gateway().ward().subscribe(), clinic.clock);
     let (tell, told) = channel(EVENTS);
@@ -111,7 +112,8 @@ fn hear_ward(clinic: &Clinic) -> Receiver<(Duration, usize)> {
     told
 }
 
-/// What a screen hears of alarms, and when. Its first picture counts as a list without any.
+/// Reports each alarm list that a console receives, with its arrival time. The initial snapshot counts as an empty
+/// list.
 fn watch_screen(clinic: &Clinic) -> Receiver<(Duration, AlarmList)> {
     let (folder, clock) = (clinic.gateway().facts().data_dir.clone(), clinic.clock);
     let (tell, told) = channel(EVENTS);
@@ -131,7 +133,8 @@ fn watch_screen(clinic: &Clinic) -> Receiver<(Duration, AlarmList)> {
     told
 }
 
-/// From the sample to the alarm, to a screen, and for as many bytes there and back.
+/// Triggers asystoles and returns three sets of latencies: sample to alarm, sample to screen, and a TCP echo of equal
+/// size.
 fn stop_hearts(clinic: &Clinic, hearts: usize, is_disk_full: bool) -> [Vec<Duration>; 3] {
     let (mut ward, mut screen) = (hear_ward(clinic), watch_screen(clinic));
     let echo = clinic.echo();
@@ -139,20 +142,20 @@ fn stop_hearts(clinic: &Clinic, hearts: usize, is_disk_full: bool) -> [Vec<Durat
         screen.recv().await.unwrap();
         let limit = getrlimit(Resource::Fsize);
         if is_disk_full {
-            // Whoever listens to it is not ended by it.
+            // Install a handler so that SIGXFSZ does not terminate the process.
             drop(signal(SignalKind::from_raw(SIGXFSZ)).unwrap());
             setrlimit(Resource::Fsize, Rlimit { current: Some(0), ..limit }).unwrap();
-            // Until all wait for the disk.
+            // Wait until every wearable's samples are blocked on the full disk.
             sleep(Duration::from_secs(3)).await;
             let mut client = Client::connect(&clinic.gateway().facts().data_dir).await.unwrap();
             let status: Status = client.request(&Request::Status {}).await.unwrap();
-            assert_ne!(status.storage, StoreHealth::Ok, "the disk takes something");
+            assert_ne!(status.storage, StoreHealth::Ok, "writes must be failing");
         }
         let mut echo = TcpStream::connect(echo).await.unwrap();
         echo.set_nodelay(true).unwrap();
         let mut times = [const { Vec::new() }; 3];
         for heart in 0..hearts {
-            // Each at another moment of what the gateway does every second.
+            // Spread the asystoles across the gateway's one-second cycle.
             sleep(Duration::from_millis(heart as u64 * 37 % 97)).await;
             let (sent, bytes) = clinic.stop_heart(heart).await;
             let begun = loop {
@@ -180,7 +183,7 @@ fn stop_hearts(clinic: &Clinic, hearts: usize, is_disk_full: bool) -> [Vec<Durat
     })
 }
 
-/// What a second costs the gateway in which nothing happens, and how much of that is looking at each patient.
+/// Returns the gateway's CPU time per second without alarms, and the part spent evaluating all patients.
 fn rest(clinic: &Clinic, seconds: u32) -> [Duration; 2] {
     const LOOKS: u32 = 100;
     clinic.run(async {
@@ -188,14 +191,14 @@ fn rest(clinic: &Clinic, seconds: u32) -> [Duration; 2] {
         let begin = Clinic::cpu_time();
         sleep(Duration::from_secs(1) * seconds).await;
         let second = (Clinic::cpu_time() - begin) / seconds;
-        // Who asks for alarms makes it look.
+        // Each request for the alarm list makes the gateway evaluate all patients.
         let mut client = Client::connect(&clinic.gateway().facts().data_dir).await.unwrap();
         let (begin, since) = (Clinic::cpu_time(), clinic.clock.elapsed());
         for _ in 0..LOOKS {
             let alarms: Vec<AlarmView> =
                 client.request(&Request::Alarms { past: None, patient: None }).await.unwrap();
             assert!(alarms.is_empty(), "{alarms:?}");
-            // The next one finds as little in the processor's caches as one a second does.
+            // Pause so that the CPU caches are as cold as they are for the regular evaluation once a second.
             sleep(Duration::from_millis(20)).await;
         }
         let looks = (Clinic::cpu_time() - begin)
@@ -204,7 +207,7 @@ fn rest(clinic: &Clinic, seconds: u32) -> [Duration; 2] {
     })
 }
 
-/// A switch fails: nobody says goodbye, and all are missed at once.
+/// Simulates a network switch failure: all wearables go silent at once without closing their connections.
 fn lose_all(clinic: &Clinic) -> [(&'static str, String); 5] {
     let times = Times { unwatched_ms: u64::try_from(UNWATCHED.as_millis()).unwrap(), ..Times::default() };
     let mut screen = watch_screen(clinic);
@@ -213,7 +216,7 @@ fn lose_all(clinic: &Clinic) -> [(&'static str, String); 5] {
         screen.recv().await.unwrap();
         sleep(Duration::from_secs(2)).await;
     });
-    // From here on the wearables' thread does this instead, so their connections are open and silent.
+    // This thread no longer drives the wearables, so their connections stay open but silent.
     let lost = clinic.clock.elapsed();
     let (cpu, mut waits) = (Clinic::cpu_time(), Vec::new());
     let (mut all, mut high) = (None, None);
@@ -246,15 +249,15 @@ fn lose_all(clinic: &Clinic) -> [(&'static str, String); 5] {
         time.map_or_else(|| "never".into(), |time| format!("{:.1} s", time.as_secs_f64()))
     };
     [
-        ("all are on a screen as missing after", after(all)),
-        ("and as of high priority, which is set to follow after 15 s, after", after(high)),
+        ("time until all no-data alarms are on screen", after(all)),
+        ("time until all are high priority (configured delay: 15 s)", after(high)),
         (
-            "lists of alarms that a screen got",
+            "alarm lists sent to the console",
             format!("{lists}, {:.1} MB", f64::from(u32::try_from(bytes).unwrap()) / 1e6),
         ),
-        ("longest wait of a verb meanwhile", said(percentile(&waits, 100))),
+        ("slowest API request during the outage", said(percentile(&waits, 100))),
         (
-            "CPU time of the gateway in a second",
+            "gateway CPU time per second",
             said((Clinic::cpu_time() - cpu).div_f64((clinic.clock.elapsed() - lost).as_secs_f64())),
         ),
     ]

@@ -1,4 +1,4 @@
-//! A real gateway in this process with many patients, who each wear a device that sends a sample a second over TCP.
+//! Runs a real gateway in this process, with one wearable per patient sending a sample each second over TCP.
 
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
@@ -30,33 +30,34 @@ use tokio::{
 
 use crate::{cpu_time, past, table};
 
-/// Bytes of a frame besides the message: its header and the tag of its cipher.
+/// Overhead of an encrypted frame in bytes: its header and authentication tag.
 const SEALED: usize = HEADER_LEN + 16;
-/// Wearables that log in at once.
+/// Maximum number of concurrent wearable logins.
 const AT_ONCE: usize = 50;
 
-/// Tells a wearable that the heart stops; it answers when it began to send that, and how many bytes.
+/// A request for a wearable to report asystole. The reply holds the time when sending began and the size in bytes.
 type Stop = oneshot::Sender<(Duration, usize)>;
 
 /// A gateway and its wearables.
 #[derive(Debug)]
 pub struct Clinic {
-    /// Its time, by which everything is measured.
+    /// The gateway's clock, used for all measurements.
     pub clock: Clock,
     gateway: Gateway,
-    /// Of the gateway.
+    /// The runtime that runs the gateway.
     runtime: Runtime,
-    /// Of the wearables: the thread that measures, so that its time is not counted as the gateway's.
+    /// The wearables' runtime. It runs on the measuring thread, so that its CPU time is not attributed to the gateway.
     wearables: Runtime,
     hearts: Vec<mpsc::Sender<Stop>>,
     _folder: TempDir,
 }
 
 impl Clinic {
-    /// With so many patients, whose devices are in session. Samples were taken so `late` before they are sent.
+    /// Starts a gateway and connects one wearable per patient. Samples are backdated by `late`.
     #[must_use]
     pub fn open(patients: usize, late: Duration) -> Self {
-        // Not in memory, where commits cost nothing.
+        // Use the target directory: the default temporary directory may be in RAM, where commits are unrealistically
+        // fast.
         let folder = tempfile::tempdir_in(table::target()).unwrap();
         let home = folder.path().join("gateway-D001");
         let runtime = Runtime::new().unwrap();
@@ -79,7 +80,7 @@ impl Clinic {
                 hearts.push(stop);
                 let (measured, pinned, places, ready) =
                     (measured.clone(), pinned.clone(), Arc::clone(&places), ready.clone());
-                // Spread over the second.
+                // Stagger the wearables' transmissions across each second.
                 let offset = Duration::from_millis(number as u64 * 617 % 1_000);
                 tokio::spawn(async move {
                     let place = places.acquire().await.unwrap();
@@ -95,37 +96,37 @@ impl Clinic {
         Self { clock, gateway, runtime, wearables, hearts, _folder: folder }
     }
 
-    /// The gateway.
+    /// Returns the running gateway.
     #[must_use]
     pub const fn gateway(&self) -> &Gateway {
         &self.gateway
     }
 
-    /// How many there are.
+    /// Returns the number of patients.
     #[must_use]
     pub const fn patients(&self) -> usize {
         self.hearts.len()
     }
 
-    /// Does something while the wearables send; they stand still when nothing is done.
+    /// Runs `work` on the wearables' runtime. The wearables send samples only during this call.
     pub fn run<T>(&self, work: impl Future<Output = T>) -> T {
         self.wearables.block_on(work)
     }
 
-    /// CPU time of all threads but this one.
+    /// Returns the gateway's CPU time: that of all threads except the caller's.
     #[must_use]
     pub fn cpu_time() -> Duration {
         past::cpu_time().saturating_sub(cpu_time::now())
     }
 
-    /// A heart stops, and its wearable says so; when it began to, and in how many bytes.
+    /// Makes a patient's wearable report asystole. Returns the time when sending began and the frame size in bytes.
     pub async fn stop_heart(&self, patient: usize) -> (Duration, usize) {
         let (sent, sending) = oneshot::channel();
         self.hearts[patient].send(sent).await.unwrap();
         sending.await.unwrap()
     }
 
-    /// Where the gateway's runtime sends back what comes on one connection.
+    /// Starts a TCP echo server for one connection on the gateway's runtime, and returns its address.
     #[must_use]
     pub fn echo(&self) -> SocketAddr {
         let listener = self.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -140,7 +141,7 @@ impl Clinic {
     }
 }
 
-/// Writes down pairings before there is a gateway.
+/// Writes the wearables' pairings to the database before the gateway starts.
 async fn pair(home: &Path, patients: usize) -> Vec<Arc<ClientIdentity>> {
     let data_dir = DataDir::open(home).unwrap();
     let key = keyfile::obtain(&data_dir).unwrap().key;
@@ -166,7 +167,7 @@ async fn pair(home: &Path, patients: usize) -> Vec<Arc<ClientIdentity>> {
     devices
 }
 
-/// The same when the heart has stopped.
+/// Changes the readings to those of a patient in asystole.
 fn stopped(mut quantities: Vec<Quantity>) -> Vec<Quantity> {
     for quantity in &mut quantities {
         if quantity.code == KnownQuantity::HEART_RATE.code {
@@ -196,7 +197,8 @@ pub(crate) async fn log_in(
     link
 }
 
-/// Sends a sample a second, and one more when the heart stops: a batch, or beside one that is not acknowledged yet a live sample.
+/// Runs a wearable that sends one sample per second, and an extra one at asystole. It sends a batch, or a live sample
+/// if the previous batch is still unacknowledged.
 async fn wear(
     mut link: ClientLink<TcpStream>,
     mut quantities: Vec<Quantity>,
@@ -216,7 +218,7 @@ async fn wear(
                     is_acknowledged |= matches!(event, Event::VitalsAcked(_));
                     continue;
                 }
-                // The gateway is gone.
+                // The connection to the gateway has closed.
                 Err(_) => return,
             },
             _ = second.tick() => None,

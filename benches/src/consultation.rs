@@ -1,5 +1,5 @@
-//! A patient's program at a real gateway with a ward of wearables: times with and without a picture on its way, and by the length of
-//! a conversation.
+//! Benchmarks a patient client on a busy gateway: latency with and without a photo upload, and the time to open
+//! conversations of different lengths.
 
 use std::{collections::BTreeSet, fmt::Write, fs, path::Path, sync::Arc, time::Duration};
 
@@ -44,7 +44,7 @@ use crate::{
     table,
 };
 
-/// Between two probes, so that they spread over all of a picture.
+/// Delay between latency probes, which spreads them over the whole upload.
 const PAUSE: Duration = Duration::from_millis(50);
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -52,21 +52,21 @@ fn by() -> By {
     By::program("a bench")
 }
 
-/// Waits for an event after this call.
+/// Subscribes immediately, and returns a future that waits for the next matching event.
 fn next(ward: &Ward, is_it: impl Fn(&WardEvent) -> bool) -> impl Future<Output = ()> {
     let mut events = ward.subscribe();
     async move {
         loop {
             match events.recv().await {
                 Ok(event) if is_it(&event) => return,
-                Err(RecvError::Closed) => panic!("the gateway has ended"),
+                Err(RecvError::Closed) => panic!("the gateway stopped unexpectedly"),
                 _ => {}
             }
         }
     }
 }
 
-/// A patient's computer, on threads of its own.
+/// A simulated patient's computer with its own runtime and data directory.
 struct Computer<'a> {
     clinic: &'a Clinic,
     runtime: Runtime,
@@ -74,14 +74,14 @@ struct Computer<'a> {
     folder: tempfile::TempDir,
 }
 
-/// Its program.
+/// A running patient client.
 struct Program {
     commands: mpsc::Sender<AgentCommand>,
     ended: JoinHandle<()>,
 }
 
 impl Computer<'_> {
-    /// Starts its program and waits for an event.
+    /// Starts the patient client and waits for a matching event.
     async fn start(&self, code: Option<PairingCode>, is_it: fn(&AgentEvent) -> bool) -> Program {
         let config = AgentConfig { id: None, doctor: None, code, asks_for_code: false, acknowledges: false };
         let (place, link) =
@@ -98,7 +98,8 @@ impl Computer<'_> {
         Program { commands, ended }
     }
 
-    /// A heart stops, and an emergency goes to this computer. How soon that is an alarm, a stored sample, and a receipt.
+    /// Triggers an asystole, then sends this client an emergency broadcast. Returns the latencies of the alarm, the
+    /// sample's commit and the broadcast's receipt.
     async fn probe(&self, heart: usize) -> [Duration; 3] {
         tokio::time::sleep(PAUSE).await;
         let (ward, clock, whose) = (self.clinic.gateway().ward(), self.clinic.clock, format!("P{heart:04}"));
@@ -159,7 +160,8 @@ impl Computer<'_> {
             let has_come = std::cell::OnceCell::new();
             program.commands.send(AgentCommand::Talk(Wish::Say(draft))).await.unwrap();
             let probing = async {
-                // Each heart stops once, and half of them are for comparing.
+                // Each patient can go into asystole only once, so reserve half of them for the baseline without an
+                // upload.
                 while has_come.get().is_none() && hearts.len() > busy.len() + 1 {
                     busy.push(self.probe(hearts.next().unwrap()).await);
                 }
@@ -177,13 +179,13 @@ impl Computer<'_> {
             }
         }
         let mut table = format!(
-            "| {} times each | median | with a picture | ratio | worst | with a picture |\n|---|---:|---:|---:|---:|---:|\n",
+            "| {} measurements each | median | median during upload | ratio | worst | worst during upload |\n|---|---:|---:|---:|---:|---:|\n",
             busy.len()
         );
         for (at, what) in [
-            "sample sent to alarm",
-            "sample sent to stored",
-            "emergency to its receipt, on the picture's link",
+            "from sample to alarm",
+            "from sample to commit",
+            "from emergency broadcast to the uploading patient's receipt",
         ]
         .iter()
         .enumerate()
@@ -202,13 +204,13 @@ impl Computer<'_> {
             )
             .unwrap();
         }
-        table + &format!("\nThe picture takes {:.1} s.\n", percentile(&took, 50).as_secs_f64())
+        table + &format!("\nThe median photo upload takes {:.1} s.\n", percentile(&took, 50).as_secs_f64())
     }
 
     async fn by_length(&self, mut program: Program, lengths: &[u64]) -> String {
         let (ward, clock) = (self.clinic.gateway().ward(), self.clinic.clock);
         let mut table = String::from(
-            "| messages | staff open the last 50 | ratio | the patient's program starts and shows them |\n|---:|---:|---:|---:|\n",
+            "| messages | staff open the last 50 | ratio | the patient app starts and shows them |\n|---:|---:|---:|---:|\n",
         );
         let (mut count, mut shortest) = (
             ward.messaging().messages(&self.patient, 1, None, &by()).await.unwrap().messages[0].number,
@@ -251,7 +253,7 @@ impl Computer<'_> {
             }
             drop(program.commands);
             program.ended.await.unwrap();
-            // A program would be a process, whose end frees its folder at once.
+            // Wait for the data directory's lock. A real client would release it immediately when its process exits.
             while DataDir::open(&self.folder.path().join("patient")).is_err() {
                 tokio::time::sleep(PAUSE).await;
             }
@@ -270,11 +272,11 @@ impl Computer<'_> {
     }
 }
 
-/// Tables in Markdown.
+/// Runs the consultation benchmark and returns Markdown tables.
 #[must_use]
 pub fn measure(wearables: usize, pictures: usize, lengths: &[u64]) -> String {
     let clinic = Clinic::open(wearables, STOOD_STILL);
-    // Not in memory, where commits cost nothing.
+    // Use the target directory: the default temporary directory may be in RAM, where commits are unrealistically fast.
     let folder = tempfile::tempdir_in(table::target()).unwrap();
     let (mut picture, file) = (vec![0; MAX_FILE as usize], folder.path().join("wound.jpg"));
     ChaCha8Rng::seed_from_u64(1).fill_bytes(&mut picture);
@@ -298,7 +300,7 @@ pub fn measure(wearables: usize, pictures: usize, lengths: &[u64]) -> String {
     clinic.run(Box::pin(async {
         let code = clinic.gateway().ward().pairing().invite(invitation).await.unwrap().code.parse().ok();
         let program = computer.start(code, |event| matches!(event, AgentEvent::Session { .. })).await;
-        // Until each wearable has shown a heart that beats.
+        // Wait until every wearable has reported a normal heartbeat.
         tokio::time::sleep(Duration::from_secs(5)).await;
         let times = computer.beside_pictures(&program, pictures, &file).await;
         format!("{times}\n{}", computer.by_length(program, lengths).await)

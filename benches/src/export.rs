@@ -1,4 +1,4 @@
-//! `gateway export` against a gateway that runs, beside what it takes merely to read the same samples out of their files.
+//! Benchmarks `gateway export` on a running gateway, against just reading the same samples from their files.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -14,7 +14,7 @@ use crate::{
     years::{field, patient},
 };
 
-/// A table of what so many hours of so many wearables take.
+/// Exports `hours` of samples from `beds` wearables, and returns the timings as a Markdown table.
 ///
 /// # Panics
 /// If the store or the disk fails, or a sample is missing.
@@ -26,12 +26,12 @@ pub fn measure(beds: u8, hours: u64) -> String {
     assert_eq!(read.sum::<u64>(), count);
     let reading = cpu_time().saturating_sub(before).as_secs_f64();
     let mut said = format!(
-        "| {count} samples of {beds} wearables | measured | over reading | goal |\n|---|---:|---:|---:|\n| read | {reading:.1} s | | |\n"
+        "| {count} samples from {beds} wearables | measured | ratio to reading | goal |\n|---|---:|---:|---:|\n| read | {reading:.1} s | | |\n"
     );
 
     let folder = ward.close();
     let (settings, out) = (folder.path().join("keep.toml"), folder.path().join("out/"));
-    // The simulated day is long ago.
+    // The simulated samples are old, so extend retention to stop the gateway from thinning or deleting them.
     fs::write(&settings, "thin_vitals_after = '3650d'\nkeep_vitals = '3650d'").unwrap();
     let gateway = |words: &str| {
         let mut command = Command::new(&program);
@@ -50,7 +50,7 @@ pub fn measure(beds: u8, hours: u64) -> String {
             &format!("| as {format}, {} MB | {took:.1} s | {:.1} | {goal} |\n", bytes >> 20, took / reading);
     }
     let most = field(&format!("/proc/{}/status", running.usage().0), "VmHWM:");
-    said + &format!("| the gateway's memory, at most | {} MB | | 100 MB |\n", most >> 10)
+    said + &format!("| peak gateway memory | {} MB | | 100 MB |\n", most >> 10)
 }
 
 async fn read(store: &Store, patient: PatientId) -> u64 {
@@ -64,7 +64,7 @@ async fn read(store: &Store, patient: PatientId) -> u64 {
     counted.await.unwrap()
 }
 
-/// How long it took, and how many bytes it wrote.
+/// Runs an export command and returns its duration and the number of bytes written.
 fn export(mut verb: Command, out: &Path, samples: u64) -> (Duration, u64) {
     let clock = Clock::start();
     let begin = clock.now().mono;

@@ -1,5 +1,5 @@
-//! A hospital's devices against mosquitto and a real gateway in this process, and against a bare loop. This thread is the devices; the time
-//! of all others is the gateway's.
+//! Benchmarks MQTT monitors publishing through mosquitto to an in-process gateway, against a baseline loop. The calling
+//! thread simulates the monitors; the CPU time of all other threads is attributed to the gateway.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -27,12 +27,12 @@ use tokio::{
 
 use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
 
-/// Of the table whose rows [`measure`] gives.
-pub const HEAD: &str = "| devices | readings a second | wrong tags a second | stored | all there after | CPU per reading | bare Ascon and insert | ratio | cores needed |\n\
+/// The table header for the rows that [`measure`] returns.
+pub const HEAD: &str = "| devices | readings per second | forged messages per second | stored | backlog cleared after | CPU per reading | baseline (Ascon and insert) | ratio | cores needed |\n\
                         |---|---|---|---|---|---|---|---|---|";
-/// Longest wait for what is on its way.
+/// Timeout for all published messages to be processed.
 const PATIENCE: Duration = Duration::from_secs(180);
-/// Writes to the broker in a second.
+/// Number of batches published to the broker per second.
 const TURNS: u32 = 100;
 
 fn vitals(rng: &mut ChaCha8Rng, clock: Clock) -> Vitals {
@@ -41,7 +41,7 @@ fn vitals(rng: &mut ChaCha8Rng, clock: Clock) -> Vitals {
     Vitals { values, time: Some(clock.now().wall), patient: None, simulated: true }
 }
 
-/// CPU time to decrypt a reading and insert it into an encrypted table, a hundred to a commit.
+/// Measures the baseline: CPU time to decrypt a reading and insert it into an encrypted table, at 100 rows per commit.
 fn bare(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock) -> Duration {
     let mut db = rusqlite::Connection::open(folder.join("bare.db")).unwrap();
     let table = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; CREATE TABLE readings (json BLOB)";
@@ -63,7 +63,8 @@ fn bare(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock) -> Duratio
     Clinic::cpu_time().saturating_sub(before) / (commits * 100)
 }
 
-/// A reading of each device in each second, and `wrong` ones of the dearest kind: all is right but the key.
+/// Each second, publishes one reading per device and `wrong` forged messages. The forgeries are valid except for their
+/// key, which makes them the most expensive kind to reject.
 async fn send(login: &Login, devices: &[(Bed, Key)], wrong: u32, seconds: u32, clock: Clock) {
     let (mut link, mut rng) =
         (Link::open(login, "devices", None).await.unwrap(), ChaCha8Rng::seed_from_u64(2));
@@ -94,10 +95,10 @@ fn config(folder: &Path, devices: &[(Bed, Key)], broker: &str, clock: Clock) -> 
     config
 }
 
-/// A row of the table. It stops if a reading is not stored, or a wrong message not counted.
+/// Runs the benchmark and returns a table row. Panics if a reading is not stored or a forged message is not counted.
 #[must_use]
 pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
-    // Not in memory, where commits cost nothing.
+    // Use the target directory: the default temporary directory may be in RAM, where commits are unrealistically fast.
     let place = tempfile::tempdir_in(table::target()).unwrap();
     let (folder, runtime, clock) = (place.path(), Runtime::new().unwrap(), Clock::start());
     let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
@@ -106,7 +107,7 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
     let Some(mut broker) =
         Mosquitto::start(folder, "certfile ca.crt\nkeyfile server.key\nmax_inflight_messages 4000")
     else {
-        return "SKIP: nothing is measured: apt-get install mosquitto".into();
+        return "SKIP: this benchmark needs mosquitto: apt-get install mosquitto".into();
     };
     let mut rng = ChaCha8Rng::seed_from_u64(3);
     let device =
@@ -134,13 +135,13 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
             }
             assert!(
                 clock.elapsed() - sent < PATIENCE,
-                "{} of {readings} are stored, {dropped} dropped",
+                "timed out with {} of {readings} readings stored and {dropped} dropped",
                 status.samples
             );
             sleep(Duration::from_millis(200)).await;
         }
     });
-    // Each sample is moved into a file once, and that is part of what it costs.
+    // Include compaction in the cost, since every sample is eventually moved into a file.
     while !runtime.block_on(gateway.ward().maintenance().compact()).unwrap().done {}
     let cpu = Clinic::cpu_time().saturating_sub(before);
     runtime.block_on(gateway.stop());

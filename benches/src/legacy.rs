@@ -1,7 +1,7 @@
-//! Old devices against a real gateway in this process, and against a bare loop. This thread is the devices; the time of all others is
-//! the server's.
+//! Benchmarks legacy devices sending to an in-process gateway, against a baseline loop. The calling thread simulates
+//! the devices; the CPU time of all other threads is attributed to the server.
 
-#![expect(clippy::disallowed_methods, reason = "devices keep their pace on a thread that has no runtime")]
+#![expect(clippy::disallowed_methods, reason = "the simulated devices sleep on a thread without an async runtime")]
 
 use std::{
     fs,
@@ -34,10 +34,10 @@ use tokio::{io::AsyncReadExt, net::TcpListener, runtime::Runtime};
 
 use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
 
-/// Of the table whose rows [`measure`] gives.
-pub const HEAD: &str = "| devices | records a second | stored | at the broker | all there after | CPU per record | bare TCP and AES | ratio | cores | in files |\n\
+/// The table header for the rows that [`measure`] returns.
+pub const HEAD: &str = "| devices | records per second | stored | at the broker | backlog cleared after | CPU per record | baseline (TCP and AES) | ratio | cores | file size per record |\n\
                         |---|---|---|---|---|---|---|---|---|---|";
-/// Longest wait for what is on its way.
+/// Timeout for all sent records to be stored and forwarded.
 const PATIENCE: Duration = Duration::from_secs(120);
 const IV: &str = "0123456789abcdef";
 
@@ -49,7 +49,8 @@ fn key(device: u32) -> Key {
     Key::of_text(&secret(device), IV).unwrap()
 }
 
-/// Sends so many records of each device at their pace, each in a segment of its own, spread over the period; how long that took.
+/// Sends `rounds` records per device at the real device's rate, staggered and one per TCP segment. Returns the elapsed
+/// time.
 fn send(to: SocketAddr, devices: u32, rounds: u32, clock: Clock) -> Duration {
     let connect = |device| {
         let stream = TcpStream::connect(to).unwrap();
@@ -74,7 +75,7 @@ fn send(to: SocketAddr, devices: u32, rounds: u32, clock: Clock) -> Duration {
     clock.now().mono.since(began)
 }
 
-/// CPU time for a record that is read, taken out of hexadecimal and decrypted, on the same runtime.
+/// Measures the baseline: CPU time to read, hex-decode and decrypt one record on the gateway's runtime.
 fn bare(runtime: &Runtime, devices: u32, rounds: u32, clock: Clock) -> Duration {
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap();
@@ -98,7 +99,7 @@ fn bare(runtime: &Runtime, devices: u32, rounds: u32, clock: Clock) -> Duration 
     Clinic::cpu_time().saturating_sub(before) / (devices * rounds)
 }
 
-/// mosquitto, and a subscriber that ends after so many messages.
+/// A mosquitto broker, and a subscriber that exits after the expected number of messages.
 struct Broker {
     port: String,
     _server: Mosquitto,
@@ -142,17 +143,17 @@ fn config(folder: &Path, devices: u32, broker: Option<&Broker>) -> Config {
     config
 }
 
-/// A row of the table. It stops if a record is not stored, or not at the broker.
+/// Runs the benchmark and returns a table row. Panics if a record is not stored or does not reach the broker.
 #[must_use]
 pub fn measure(devices: u32, seconds: u32, has_bridge: bool) -> String {
     raise_descriptor_limit();
-    // Not in memory, where commits cost nothing.
+    // Use the target directory: the default temporary directory may be in RAM, where commits are unrealistically fast.
     let folder = tempfile::tempdir_in(table::target()).unwrap();
     let (runtime, clock, rounds) = (Runtime::new().unwrap(), Clock::start(), seconds * 193 / 10);
     let (records, messages) = (devices * rounds, devices * (7 * rounds + 4 * rounds.div_ceil(50)));
     let mut broker = has_bridge.then(|| Broker::start(folder.path(), messages)).flatten();
     if has_bridge && broker.is_none() {
-        return "SKIP: the bridge is not measured: apt-get install mosquitto mosquitto-clients".into();
+        return "SKIP: the MQTT bridge benchmark needs mosquitto: apt-get install mosquitto mosquitto-clients".into();
     }
     let bare = bare(&runtime, devices, rounds.div_ceil(10), clock);
     let config = config(folder.path(), devices, broker.as_ref());
@@ -166,13 +167,13 @@ pub fn measure(devices: u32, seconds: u32, has_bridge: bool) -> String {
     while stored() != u64::from(records) || !broker.as_mut().is_none_or(Broker::has_all) {
         assert!(
             clock.now().mono.since(sent) < PATIENCE,
-            "not all arrived; {} of {records} are stored",
+            "timed out waiting for records; {} of {records} are stored",
             stored()
         );
         sleep(Duration::from_millis(100));
     }
     let after = clock.now().mono.since(sent);
-    // Each record is moved into a file once, and that is part of what it costs.
+    // Include compaction in the cost, since every record is eventually moved into a file.
     while !runtime.block_on(gateway.ward().maintenance().compact()).unwrap().done {}
     let cpu = Clinic::cpu_time().saturating_sub(before);
     let files = fs::read_dir(config.data_dir.join("samples")).unwrap();

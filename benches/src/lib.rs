@@ -1,11 +1,12 @@
-//! The system benchmarks, the speed goals and the report. What needs no gateway is in `bench_kit`.
+//! The system benchmarks, performance goals and report generator. Code that does not need the gateway is in
+//! `bench_kit`.
 
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::unwrap_used,
     clippy::missing_panics_doc,
-    reason = "a bench that cannot set itself up has nothing to measure"
+    reason = "a benchmark may panic if its setup fails"
 )]
 
 pub mod alarms;

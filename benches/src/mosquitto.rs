@@ -1,4 +1,4 @@
-//! A real broker on a free port, for as long as it is kept.
+//! Runs a mosquitto broker on a free port until it is dropped.
 
 use std::{
     fs::{self, File},
@@ -17,7 +17,7 @@ pub(crate) struct Mosquitto {
 }
 
 impl Mosquitto {
-    /// `None`: it is not installed.
+    /// Starts mosquitto. Returns `None` if it is not installed.
     pub(crate) fn start(folder: &Path, settings: &str) -> Option<Self> {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let usual = "user root\nallow_anonymous true\nmax_queued_messages 0\nlog_type information\nlog_type subscribe";
@@ -41,13 +41,13 @@ impl Mosquitto {
         self.process.id()
     }
 
-    /// Nobody waits for its log any more, and it must not wait for a reader.
+    /// Discards the rest of the broker's log, so that a full pipe cannot block it.
     pub(crate) fn drain_log(&self) {
         let mut log = File::from(self.log.get_ref().as_fd().try_clone_to_owned().unwrap());
         thread::spawn(move || io::copy(&mut log, &mut io::sink()));
     }
 
-    /// Waits for a line of its log that ends so; that of a subscription ends with the filter.
+    /// Waits for a broker log line that ends with `end`. A subscription's line ends with its topic filter.
     pub(crate) fn says(&mut self, end: &str) {
         (&mut self.log).lines().map_while(Result::ok).find(|line| line.ends_with(end)).unwrap();
     }

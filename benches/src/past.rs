@@ -1,4 +1,5 @@
-//! The cost of the store's everyday work after so many samples. Each sample's past has its logins and alerts, too.
+//! Measures common database operations with different amounts of stored history: samples, and a proportional number of
+//! logins and alerts.
 
 use std::{fmt::Write, time::Duration};
 
@@ -20,7 +21,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
-/// Samples in one transaction while a past is made.
+/// Samples per transaction while generating history.
 const AT_ONCE: usize = 5_000;
 const SAMPLES_PER_LOGIN: u64 = 1_000;
 const SAMPLES_PER_ALERT: u64 = 10_000;
@@ -31,10 +32,10 @@ pub(crate) const START: u64 = 1_790_000_000_000;
 type Operation = (&'static str, fn(&mut Past));
 
 const OPERATIONS: [Operation; 4] = [
-    ("a sample, stored", |past| past.append(1)),
+    ("storing a sample", |past| past.append(1)),
     ("a login", Past::log_in),
-    ("the last 10 samples and all clients", Past::list),
-    ("an alert, recorded", Past::raise_alert),
+    ("listing the last 10 samples and all clients", Past::list),
+    ("recording an alert", Past::raise_alert),
 ];
 
 /// A store with a patient and a wearable that has sent a sample each second.
@@ -45,7 +46,7 @@ struct Past {
     device: DeviceId,
     key: KeyId,
     signing: identity::SigningKey,
-    /// Samples so far.
+    /// Number of samples stored so far.
     seq: u64,
     logins: u64,
     alerts: u64,
@@ -54,13 +55,13 @@ struct Past {
     _folder: TempDir,
 }
 
-/// Measures each operation on stores with so many samples; a table in Markdown.
+/// Measures each operation on databases with the given sample counts, and returns a Markdown table.
 #[must_use]
 pub fn measure(pasts: &[u64]) -> String {
     let mut stores: Vec<Past> = pasts.iter().map(|samples| Past::of(*samples)).collect();
     let mut table = String::from("| CPU time of |");
     pasts.iter().for_each(|samples| write!(table, " after {samples} samples |").unwrap());
-    table += " most / least |\n|---|";
+    table += " slowest / fastest |\n|---|";
     table += &"---:|".repeat(pasts.len() + 1);
     for (name, work) in OPERATIONS {
         let times = medians(&mut stores, work);
@@ -68,7 +69,7 @@ pub fn measure(pasts: &[u64]) -> String {
         let least = times.iter().copied().fold(f64::MAX, f64::min);
         write!(table, "\n| {name} |").unwrap();
         times.iter().for_each(|time| write!(table, " {time:.0} us |").unwrap());
-        write!(table, " {:.2} |", most / least).unwrap();
+        write!(table, " {:.2} |", slowest / fastest).unwrap();
     }
     table + "\n"
 }
@@ -90,18 +91,18 @@ fn medians(stores: &mut [Past], work: fn(&mut Past)) -> Vec<f64> {
     rounds.into_iter().map(median).collect()
 }
 
-/// CPU time of all threads: the store works on its own.
+/// Returns the CPU time of the whole process, since the store runs on its own threads.
 pub(crate) fn cpu_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default()
 }
 
-/// A client with new keys.
+/// Creates a client record with a new login key.
 pub(crate) fn client(id: ClientId, rng: &mut ChaCha20Rng) -> PinnedClient {
     let login = LoginKey::generate(id.kind(), rng).unwrap().verifying_key();
     PinnedClient { id, login, receipts: None }
 }
 
-/// Pairs a client, as far as the store sees it.
+/// Records a client's pairing directly in the database.
 pub(crate) fn enrol(
     ledger: &Ledger<'_>,
     client: &PinnedClient,
@@ -179,7 +180,7 @@ impl Past {
         self.runtime.block_on(self.store.write(job)).unwrap();
     }
 
-    /// Stores so many samples, each in a batch of its own, in one transaction.
+    /// Stores `count` single-sample batches in one transaction.
     fn append(&mut self, count: usize) {
         let (device, mut batches) = (self.device, Vec::with_capacity(count));
         for _ in 0..count {
@@ -195,7 +196,7 @@ impl Past {
         });
     }
 
-    /// What a login leaves in the store.
+    /// Performs the database reads and writes of one login.
     fn log_in(&mut self) {
         self.logins += 1;
         let (id, now) = (ClientId::Patient(self.patient.clone()), self.now());

@@ -1,4 +1,4 @@
-//! Other limits over the samples of some wearables, beside what it takes merely to open the same files.
+//! Benchmarks previewing alarm limits on stored samples, against just opening the same sample files.
 
 use std::time::Duration;
 
@@ -19,10 +19,10 @@ use crate::{
 };
 
 const HOUR: u64 = 3_600;
-/// Seconds whose samples are written at once.
+/// Seconds of samples written per transaction.
 const AT_ONCE: u64 = 60;
 
-/// A table in Markdown.
+/// Runs the limit preview benchmark and returns a Markdown table.
 #[must_use]
 pub fn measure(beds: u8, hours: u64) -> String {
     let ward = a_past(beds, hours);
@@ -61,13 +61,13 @@ pub fn measure(beds: u8, hours: u64) -> String {
         format!("| {what} | {:.2} s | {:.2} s |\n", cpu.as_secs_f64(), wall.as_secs_f64())
     };
     let ratio = rehearsed.1.as_secs_f64() / opened.1.as_secs_f64();
-    format!("| {hours} h of {beds} wearables | CPU time | took |\n|---|---:|---:|\n")
-        + &row("files opened", opened)
-        + &row("other limits rehearsed", rehearsed)
-        + &format!("| the second over the first | {ratio:.1} | |\n")
+    format!("| {hours} h of {beds} wearables | CPU time | wall time |\n|---|---:|---:|\n")
+        + &row("open sample files", opened)
+        + &row("preview alarm limits", rehearsed)
+        + &format!("| preview / open | {ratio:.1} | |\n")
 }
 
-/// Opens what is stored, and looks at none of it.
+/// The baseline: opens a patient's sample files without evaluating the samples.
 async fn open(store: Store, patient: PatientId) {
     let mut after = Some(0);
     while let Some(cursor) = after {
@@ -84,7 +84,7 @@ async fn hear(store: Store, patient: PatientId) -> Duration {
     rehearse(&store, bed, UnixMillis(START)).await.unwrap().measured
 }
 
-/// What wearables sent once a second, in files.
+/// Generates `hours` of history at one sample per second for each bed, compacted into files.
 pub(crate) fn a_past(beds: u8, hours: u64) -> Ward {
     let mut ward = Ward::new(beds);
     for hour in 0..hours {

@@ -1,4 +1,4 @@
-//! The store over a long time: simulated wearables with all their quantities, by a simulated clock.
+//! Benchmarks long-term sample storage, using simulated time and wearables that report all quantities.
 
 use std::{
     fmt::Write,
@@ -26,27 +26,27 @@ use crate::{
 };
 
 const HOUR: u64 = 3_600;
-/// Samples of live wearables that share a commit: they wait up to 250 ms for each other.
+/// Commits per second for live samples, which wait up to 250 ms to share a commit.
 const COMMITS_A_SECOND: usize = 4;
-/// Samples in a batch while a long past is made.
+/// Samples per batch while generating long history.
 const IN_A_BATCH: usize = 60;
 
-/// How much is simulated.
+/// The scale of the storage benchmark.
 #[derive(Debug, Clone, Copy)]
 pub struct Size {
-    /// Live wearables, a sample a second each.
+    /// Number of live wearables, each sending one sample per second.
     pub wearables: u8,
-    /// For so long.
+    /// How long the live wearables send, in simulated seconds.
     pub seconds: u64,
-    /// Then one wearable goes on for so many days.
+    /// Days of history generated for one wearable after the live phase.
     pub days: u64,
 }
 
-/// A table in Markdown.
+/// Runs the storage benchmark and returns a Markdown table.
 #[must_use]
 pub fn measure(size: Size) -> String {
     let mut ward = Ward::new(size.wearables);
-    let mut table = String::from("| what | measured | goal |\n|---|---:|---:|\n");
+    let mut table = String::from("| metric | measured | goal |\n|---|---:|---:|\n");
     let mut row = |what: &str, measured: String, goal: &str| {
         writeln!(table, "| {what} | {measured} | {goal} |").unwrap();
     };
@@ -58,13 +58,13 @@ pub fn measure(size: Size) -> String {
     let samples = size.seconds * u64::from(size.wearables);
     let live = (written() - before) / samples;
     row(
-        &format!("written for each sample of {} live wearables", size.wearables),
+        &format!("disk writes per sample, with {} live wearables", size.wearables),
         format!("{live} bytes"),
         "4 096",
     );
     ward.keep_up(START + (size.seconds + HOUR) * 1_000);
     let bytes = size_of_files(&ward.folder.path().join("samples")) / samples;
-    row("on the disk for each, an hour later", format!("{bytes} bytes"), "100");
+    row("disk space per sample after one hour", format!("{bytes} bytes"), "100");
 
     let mut now = size.seconds;
     let first = ward.a_day(&mut now);
@@ -74,20 +74,20 @@ pub fn measure(size: Size) -> String {
     let last = ward.a_day(&mut now);
     let days = size.days.max(1);
     let ratio = last.as_secs_f64() / first.as_secs_f64();
-    row(&format!("CPU time of day {days} over that of the first"), format!("{ratio:.2}"), "1.2");
+    row(&format!("CPU time of day {days} relative to the first day"), format!("{ratio:.2}"), "1.2");
     let hour = ward.an_hour(now / 2);
     row(
-        &format!("any hour out of {days} days, read, CPU time"),
+        &format!("CPU time to read one hour out of {days} days"),
         format!("{:.1} ms", hour.as_secs_f64() * 1e3),
         "20 ms",
     );
     let start = ward.restart();
-    row("opened with all of it, CPU time", format!("{:.1} ms", start.as_secs_f64() * 1e3), "");
-    row("memory of the process then", format!("{} MB", memory() >> 20), "");
+    row("CPU time to open the full database", format!("{:.1} ms", start.as_secs_f64() * 1e3), "");
+    row("process memory after opening", format!("{} MB", memory() >> 20), "");
     table
 }
 
-/// Bytes that this process had written to a disk.
+/// Returns the number of bytes that this process has written to disk.
 fn written() -> u64 {
     field("/proc/self/io", "write_bytes:")
 }
@@ -114,9 +114,9 @@ fn size_of_files(folder: &Path) -> u64 {
 pub(crate) struct Ward {
     pub(crate) runtime: Runtime,
     store: Option<Store>,
-    /// An hour of what a device measures; then it begins again.
+    /// One hour of readings, replayed in a loop.
     hour: Vec<Vec<Quantity>>,
-    /// Each device's last number and the hash of its last batch.
+    /// Each device's id, last sequence number and last batch hash.
     pub(crate) devices: Vec<(DeviceId, u64, [u8; 32])>,
     folder: TempDir,
 }
@@ -133,7 +133,7 @@ pub(crate) fn patient(number: u8) -> PatientId {
 
 impl Ward {
     pub(crate) fn new(wearables: u8) -> Self {
-        // Not in memory, where nothing is written.
+        // Use the target directory: the default temporary directory may be in RAM, where no disk writes are counted.
         let folder = tempfile::tempdir_in(table::target()).unwrap();
         fs::set_permissions(&folder, PermissionsExt::from_mode(0o700)).unwrap();
         let (store, runtime) = (open(folder.path()), Builder::new_current_thread().build().unwrap());
@@ -155,13 +155,13 @@ impl Ward {
         self.store.as_ref().unwrap()
     }
 
-    /// The next batch of a device, whose last sample is taken at this second.
+    /// Builds a device's next batch of `count` samples, ending at `second`.
     pub(crate) fn batch(&mut self, device: usize, count: usize, second: u64) -> (DeviceId, VitalsBatch) {
         let (id, seq, previous) = &mut self.devices[device];
         let first = second + 1 - count as u64;
         let samples = (first..=second).map(|second| {
             *seq += 1;
-            // No two devices are at the same place of the hour.
+            // Give each device a different offset into the hour of readings.
             let quantities =
                 self.hour[(usize::try_from(second).unwrap() + device * 173) % self.hour.len()].clone();
             let since_boot_ms = 5_000 + second * 1_000 + second * 7_919 % 13;
@@ -190,7 +190,7 @@ impl Ward {
         self.runtime.block_on(append).unwrap();
     }
 
-    /// A sample of each wearable.
+    /// Stores one sample from each wearable.
     fn live(&mut self, second: u64) {
         let devices: Vec<usize> = (0..self.devices.len()).collect();
         for together in devices.chunks(devices.len().div_ceil(COMMITS_A_SECOND)) {
@@ -203,7 +203,7 @@ impl Ward {
         while self.runtime.block_on(self.store().keep_up(UnixMillis(now), false)).unwrap() {}
     }
 
-    /// A day of the first wearable; gives what it cost.
+    /// Stores a day of the first wearable's samples and returns the CPU time used.
     fn a_day(&mut self, now: &mut u64) -> Duration {
         let begin = cpu_time();
         for _ in 0..24 {
@@ -217,7 +217,7 @@ impl Ward {
         cpu_time().saturating_sub(begin)
     }
 
-    /// Reads an hour; the median of some.
+    /// Returns the median CPU time to read one hour of samples, over five different hours.
     fn an_hour(&self, second: u64) -> Duration {
         let read = |hour: u64| {
             let since = UnixMillis(START + (second / HOUR + hour) * HOUR * 1_000);
@@ -233,7 +233,7 @@ impl Ward {
         times[2]
     }
 
-    /// A gateway can be started on it.
+    /// Closes the store and returns a data directory that a gateway can start from.
     pub(crate) fn close(self) -> TempDir {
         let store = self.store.unwrap();
         let own = gateway::net::tls::new_identity(&"D001".parse().unwrap()).unwrap();

@@ -1,4 +1,5 @@
-//! The goals that are ratios. 256-bit and 320-bit exponentiations are AWS-LC's own, constant time, modulo 3072 bits.
+//! Performance goals expressed as a ratio to a baseline. The 256-bit and 320-bit baselines are AWS-LC's constant-time
+//! exponentiation with a 3072-bit modulus.
 
 use std::hint::black_box;
 
@@ -71,7 +72,7 @@ fn sign() -> Sides {
     }
 }
 
-/// What a signature hashes: the digest for the nonce, the seven HMACs of its DRBG, the challenge.
+/// Performs only the hashing of one signature: the nonce's digest, the seven HMACs of its DRBG, and the challenge.
 fn hashing_of_a_signature(public: &[u8], r: &[u8]) -> ([[u8; 32]; 7], [u8; 64]) {
     let parts: [&[u8]; 4] = [b"login", &KEY_IDS, public, &MESSAGE];
     let digest = sha256("elgamal/nonce", black_box(&parts));
@@ -113,7 +114,7 @@ fn kem() -> Sides {
     }
 }
 
-/// Over several keys, because verification takes as long as its numbers ask for.
+/// Measures Ed25519 verification over several keys, because its time depends on the input.
 fn ed25519_verify() -> Sides {
     let mut rng = rng();
     let message = framed("bench", &[&MESSAGE]);
@@ -172,7 +173,7 @@ fn open() -> Sides {
     }
 }
 
-/// As the login does it: a 384-byte secret and the exporter in, one key out.
+/// Measures HKDF as a login uses it: one key from a 384-byte secret and the TLS exporter.
 fn hkdf() -> Sides {
     let (salt, secret, exporter) = ([1; 32], [2; 384], [3; 32]);
     let ikm = [&384_u32.to_be_bytes(), &secret[..], &32_u32.to_be_bytes(), &exporter].concat();
@@ -205,7 +206,7 @@ fn resumed_login_at_gateway() -> Sides {
     Sides {
         subject: Operation::self_timed(move || resumed.resume(&session).gateway),
         reference: Operation::self_timed(move || full.log_in().gateway),
-        reference_name: "a full one",
+        reference_name: "a full login",
         on_top: None,
     }
 }
@@ -216,7 +217,7 @@ fn resumed_login() -> Sides {
     Sides {
         subject: Operation::new(move || resumed.resume(&session)),
         reference: Operation::new(move || full.log_in()),
-        reference_name: "a full one",
+        reference_name: "a full login",
         on_top: None,
     }
 }

@@ -1,6 +1,6 @@
-//! The goals, as ratios in one run. A ratio needs both sides measured at the same time: after a warm-up, subject and
-//! reference take turns in slices of some milliseconds of CPU time, so that whatever slows the machine slows both; the
-//! median slice of each counts, and the median of three such repeats.
+//! Checks the performance goals. After a warm-up, an operation and its baseline alternate in slices of a few
+//! milliseconds of CPU time, so that machine load affects both equally. The result is the ratio of their median slices,
+//! taken as the median of three repeats.
 
 mod goals;
 mod signals;
@@ -21,24 +21,24 @@ use crate::{
     table::{self, readable},
 };
 
-/// CPU time of one slice.
+/// Minimum CPU time of one measurement slice.
 const SLICE: Duration = Duration::from_millis(6);
-/// Slices of each side in a repeat.
+/// Number of measurement slices per operation in each repeat.
 const SLICES: usize = 25;
 const REPEATS: usize = 3;
 
-/// A goal and what was measured.
+/// A performance goal and its measured result.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Outcome {
-    /// What is asked.
+    /// The goal's name.
     pub goal: String,
-    /// What was measured: a ratio, or a time.
+    /// The measured ratio or time.
     pub measured: f64,
-    /// What it may be at most.
+    /// The highest value that meets the goal.
     pub limit: f64,
-    /// `x` for a ratio, `ms`, `us`.
+    /// The unit: `x` for a ratio, otherwise `ms` or `us`.
     pub unit: String,
-    /// Both times behind a ratio.
+    /// An explanation of the result, such as the two times that form a ratio.
     pub detail: String,
 }
 
@@ -58,7 +58,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// The outcomes with their verdicts, for programs.
+/// Returns the results as JSON, including whether each goal is met.
 #[must_use]
 pub fn json(outcomes: &[Outcome]) -> Value {
     let row = |Outcome { goal, measured, limit, unit, detail }: &Outcome| {
@@ -73,20 +73,20 @@ fn file() -> PathBuf {
     table::target().join("benches/goals.json")
 }
 
-/// Keeps the outcomes for the document.
+/// Saves the results for the generated report.
 pub fn save(outcomes: &[Outcome]) {
     fs::create_dir_all(file().parent().unwrap()).unwrap();
     fs::write(file(), serde_json::to_vec(outcomes).unwrap()).unwrap();
 }
 
-/// What was kept last, and when.
+/// Returns the last saved results and the time they were saved.
 #[must_use]
 pub fn saved() -> Option<(Vec<Outcome>, SystemTime)> {
     let outcomes = serde_json::from_slice(&fs::read(file()).ok()?).ok()?;
     Some((outcomes, fs::metadata(file()).ok()?.modified().ok()?))
 }
 
-/// Measures all goals whose names contain `filter`, telling each as it is known.
+/// Measures the goals whose names contain `filter`, passing each result to the callback as it completes.
 pub fn run(filter: &str, mut tell: impl FnMut(&Outcome)) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for goal in goals::ratios().into_iter().filter(|goal| goal.name.contains(filter)) {
@@ -108,7 +108,7 @@ pub fn run(filter: &str, mut tell: impl FnMut(&Outcome)) -> Vec<Outcome> {
     outcomes
 }
 
-/// Something that can be done a number of times, and the CPU time that it took.
+/// A closure that runs an operation a given number of times and returns the CPU time used.
 struct Operation(Box<dyn FnMut(u32) -> Duration>);
 
 impl Operation {
@@ -122,7 +122,7 @@ impl Operation {
         }))
     }
 
-    /// Work that uses up what must be prepared for it; the preparation is not counted.
+    /// Creates an operation that consumes a fresh input on each run. Preparing the input is not timed.
     fn prepared<S, T>(
         mut prepare: impl FnMut() -> S + 'static,
         mut work: impl FnMut(S) -> T + 'static,
@@ -137,18 +137,18 @@ impl Operation {
         }))
     }
 
-    /// Work that says itself how much of it counts.
+    /// Creates an operation that measures and returns its own CPU time.
     fn self_timed(mut work: impl FnMut() -> Duration + 'static) -> Self {
         Self(Box::new(move |times| (0..times).map(|_| work()).sum()))
     }
 
-    /// How often it fits into a slice; warms it up on the way.
+    /// Warms up the operation and returns the number of iterations that fill a measurement slice.
     fn times_in_a_slice(&mut self) -> u32 {
         (0..20).map(|power| 1 << power).find(|times| (self.0)(*times) >= SLICE).unwrap_or(1 << 20)
     }
 }
 
-/// A subject that may cost at most `limit` times its reference, plus what is allowed on top.
+/// A performance goal: an operation may cost at most `limit` times its baseline, plus an optional allowance.
 struct Ratio {
     name: &'static str,
     limit: f64,
@@ -178,13 +178,13 @@ impl Ratio {
             _ => f64::NAN,
         }));
         let time = |side: usize| readable(median(repeats.iter().map(|times| times[side])));
-        let less = on_top_name.map(|name| format!(" less {} of {name}", time(2))).unwrap_or_default();
-        let detail = format!("{}{less}, against {} of {reference_name}", time(0), time(1));
+        let less = on_top_name.map(|name| format!(" less {} for {name}", time(2))).unwrap_or_default();
+        let detail = format!("{}{less}, against {} for {reference_name}", time(0), time(1));
         Outcome { goal: self.name.into(), measured, limit: self.limit, unit: "x".into(), detail }
     }
 }
 
-/// The median time of one execution for each side, in nanoseconds, the sides taking turns.
+/// Runs the operations alternately and returns the median time per iteration of each, in nanoseconds.
 fn medians(sides: &mut [(u32, Operation)]) -> Vec<f64> {
     let mut slices = vec![Vec::new(); sides.len()];
     for _ in 0..SLICES {

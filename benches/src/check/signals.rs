@@ -1,10 +1,10 @@
-//! The signal processing's CPU time for each second of signal.
+//! Checks the goal for signal-processing CPU time per second of signal.
 
 use super::{Operation, Outcome, REPEATS, median, medians};
 use instructions::wearer::{Wearer, Worn};
 
 pub(super) const NAME: &str = "1 s of ECG 360 Hz and PPG 100 Hz";
-/// 5 000 times real time.
+/// CPU time allowed per second of signal: 5 000 times faster than real time.
 const LIMIT_US: f64 = 200.0;
 
 pub(super) fn measure() -> Outcome {

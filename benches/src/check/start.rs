@@ -1,5 +1,5 @@
-//! The gateway's CPU time from start to ready: the release program on a new data folder and on one that exists, all its
-//! threads, from `exec` to the line that says it is listening.
+//! Measures the start-up CPU time of the gateway's release build, with a new and an existing data directory. It covers
+//! all threads from `exec` to the `listening` event.
 
 use std::{
     fs,
@@ -13,11 +13,11 @@ use super::{Outcome, median};
 pub(super) const NAME: &str = "gateway's start";
 const LIMIT_MS: f64 = 200.0;
 const STARTS: usize = 3;
-/// Milliseconds in a clock tick of `/proc`, which Linux fixes for user space.
+/// Milliseconds per clock tick in `/proc`, a constant for Linux user space.
 const TICK_MS: f64 = 10.0;
 
-/// Builds the release program, as `cargo build --release` does: with the package named it would be compiled once more.
-/// `VITALWARD_PROGRAMS` names a folder that has one.
+/// Returns the gateway executable in `VITALWARD_PROGRAMS` if that is set, or else builds it like
+/// `cargo build --release`. The build names no package, because that would force a recompilation.
 pub(crate) fn program() -> PathBuf {
     if let Some(folder) = std::env::var_os("VITALWARD_PROGRAMS") {
         return PathBuf::from(folder).join("gateway");
@@ -42,7 +42,7 @@ pub(super) fn measure() -> [Outcome; 2] {
         measured: median(starts.iter().map(|pair| pair[index])),
         limit: LIMIT_MS,
         unit: "ms".into(),
-        detail: format!("CPU time of all threads until it listens, median of {STARTS} starts, to 10 ms"),
+        detail: format!("CPU time of all threads until the gateway listens, median of {STARTS} starts, 10 ms resolution"),
     })
 }
 
@@ -60,10 +60,10 @@ fn start(gateway: &Path, folder: &Path) -> f64 {
     let spent = ready.then(|| cpu_ms(child.id()));
     child.kill().unwrap();
     child.wait().unwrap();
-    spent.expect("the gateway says that it listens")
+    spent.expect("the gateway exited before it was listening")
 }
 
-/// `utime` and `stime` of a process, the 14th and 15th fields of its `stat`.
+/// Returns a process's CPU time in milliseconds: `utime` plus `stime`, fields 14 and 15 of its `stat` file.
 fn cpu_ms(process: u32) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
     let (_, after_name) = stat.rsplit_once(')').unwrap();

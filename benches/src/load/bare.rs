@@ -1,5 +1,6 @@
-//! The limit of this machine: tokio, rustls and SQLCipher as the gateway has them, and no logic. On its TLS port a client says one byte and
-//! has it back; all that a client says after that goes to all others. On its plain port each frame is inserted and, after the commit, answered.
+//! The baseline ("bare") server: tokio, rustls and SQLCipher configured as in the gateway, without application logic.
+//! Its TLS port echoes a client's first byte, then relays further data to all clients. Its plain port inserts each
+//! frame into a database and acknowledges it after the commit.
 
 use std::{io, path::Path, sync::Arc, thread};
 
@@ -20,13 +21,14 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-/// Rows to a commit, at most: as many as the gateway's.
+/// Maximum rows per commit, the same as in the gateway.
 const GROUP: usize = 256;
 
 type Row = (Vec<u8>, oneshot::Sender<()>);
 
-/// Serves with the certificate of a folder until it is killed. Its first line names its two addresses.
-#[expect(clippy::print_stdout, reason = "whoever started it reads where it listens")]
+/// Runs the baseline server with the certificate in `folder` until it is killed. It first prints its TLS and plain
+/// addresses.
+#[expect(clippy::print_stdout, reason = "the parent process reads the listening addresses from stdout")]
 pub fn serve(folder: &Path) {
     let certificate = CertificateDer::from_pem_file(folder.join("cert.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_file(folder.join("key.pem")).unwrap();
@@ -82,7 +84,7 @@ async fn insert(mut stream: TcpStream, rows: mpsc::Sender<Row>) -> io::Result<()
     Ok(())
 }
 
-/// A thread that gives all rows that wait one commit.
+/// Spawns a writer thread that commits the queued rows in batches.
 fn store(folder: &Path) -> mpsc::Sender<Row> {
     let mut db = rusqlite::Connection::open(folder.join("bare.db")).unwrap();
     let table =

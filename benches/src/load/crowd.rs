@@ -1,6 +1,6 @@
-//! Patients' computers by the thousand: the product's endpoint over its TLS, with heartbeats, probes, tickets, receipts and its waits
-//! between tries. They share one core where real ones have one each. So the first who gets a broadcast opens it for all, whose bytes are the
-//! same; each signs a receipt of their own.
+//! Simulates thousands of patient clients using the real protocol endpoint and TLS, including heartbeats, probes,
+//! tickets, receipts and reconnection backoff. Unlike real clients they share one core, so each broadcast is decrypted
+//! once and cached. Every client still signs its own receipt.
 
 use std::{
     collections::HashMap,
@@ -41,7 +41,7 @@ use super::{marks::Marks, site::Door};
 
 type Lost = Box<dyn Error + Send + Sync>;
 
-/// How far patients go with an emergency that comes. Held back, their work is in no figure of the gateway's.
+/// How far the clients may proceed with an incoming alert. Pausing them keeps their work out of the gateway's timings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
     Note,
@@ -55,15 +55,15 @@ pub(super) struct Crowd {
     clients: Vec<Arc<ClientIdentity>>,
     clock: Clock,
     tickets: Mutex<HashMap<usize, Ticket>>,
-    /// By the bodies of their frames.
+    /// Cache of decrypted alerts, keyed by frame body.
     opened: Mutex<HashMap<Vec<u8>, Alert>>,
     pub(super) step: watch::Sender<Step>,
-    /// Who has the group key.
+    /// When each client completed its login by receiving the group key.
     pub(super) entered: Marks,
     pub(super) alerted: Marks,
     pub(super) signed: Marks,
     pub(super) full_logins: AtomicUsize,
-    /// Sessions that ended though nobody wanted that.
+    /// Number of sessions that ended unexpectedly.
     pub(super) lost: AtomicUsize,
 }
 
@@ -85,7 +85,8 @@ impl Crowd {
         })
     }
 
-    /// Some log in, so many at once, with their tickets if they have some. Their links break when the tasks are ended.
+    /// Connects a range of clients, `at_once` at a time, resuming sessions where they have tickets. Aborting the
+    /// returned tasks drops the connections.
     pub(super) fn come(self: &Arc<Self>, who: Range<usize>, at_once: usize, on: &Handle) -> JoinSet<()> {
         let (places, mut tasks) = (Arc::new(Semaphore::new(at_once)), JoinSet::new());
         for number in who {
@@ -108,7 +109,7 @@ impl Crowd {
         tasks
     }
 
-    /// One connection to its end. The place is given back when the patient is in.
+    /// Runs one connection until it closes. The login permit in `place` is released once the client has logged in.
     async fn attend(&self, number: usize, place: &mut Option<SemaphorePermit<'_>>) -> Result<(), Lost> {
         let Connection { mut stream, secured } =
             dial(&self.settings, Trust::Pinned(self.pinned.tls_spki)).await?;

@@ -1,4 +1,4 @@
-//! What is asked of the gateway under load.
+//! The gateway's performance goals under load.
 
 use std::hint::black_box;
 
@@ -8,12 +8,12 @@ use host::entropy::system_rng;
 use super::{Figures, median, ms, rows::Row, ward::Measured};
 use crate::{cpu_time, reference};
 
-/// What the gateway cannot do without, in this run.
+/// The cost of the gateway's unavoidable cryptographic operations, measured in this run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Units {
-    /// Of 256 bits, modulo 3072.
+    /// Time of one exponentiation with a 256-bit exponent and a 3072-bit modulus.
     pub(super) exponentiation_ms: f64,
-    /// Of an Ed25519 signature.
+    /// Time to verify one Ed25519 signature.
     pub(super) verification_us: f64,
 }
 
@@ -38,7 +38,8 @@ fn time_ms(mut work: impl FnMut()) -> f64 {
     median((0..300).map(once).collect())
 }
 
-/// `peers`: the bare server, mosquitto and nats-server. Why goals are missed, and what the floors are, is in docs/load.md.
+/// Builds the result rows for patient clients. `peers` holds the results of the baseline server, mosquitto and
+/// nats-server. docs/load.md explains the missed goals and the lower bounds.
 pub(super) fn of_patients(
     ours: &Measured,
     peers: &[Option<Figures>; 3],
@@ -91,7 +92,7 @@ pub(super) fn of_patients(
     ]
 }
 
-/// Of the gateway and of the bare server: microseconds for a sample, and samples in a second.
+/// Builds the result rows for samples from each server's CPU microseconds per sample and samples per second.
 pub(super) fn of_samples([ours, heard, bare]: [[f64; 2]; 3]) -> Vec<Row> {
     vec![
         Row::new("sample stored, CPU", ours[0], "us")

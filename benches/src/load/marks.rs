@@ -1,11 +1,11 @@
-//! When something first happened to each client.
+//! Records when each client first reaches a milestone, such as logging in.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use host::Clock;
 use tokio::{sync::watch, time::timeout};
 
-/// Longest wait for anything: a run that hangs says what it waited for.
+/// Timeout for every wait, so that a stalled run reports which milestone it was waiting for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(240);
 
 pub(super) struct Marks {
@@ -29,7 +29,7 @@ impl Marks {
         self.times.send_modify(BTreeMap::clear);
     }
 
-    /// Waits until it has happened to so many.
+    /// Waits until `count` clients have reached the milestone, and returns their times.
     pub(super) async fn of(&self, count: usize) -> BTreeMap<usize, Duration> {
         let mut times = self.times.subscribe();
         timeout(PATIENCE, times.wait_for(|times| times.len() >= count)).await.map(drop).ok();
@@ -38,7 +38,7 @@ impl Marks {
         times
     }
 
-    /// The same, and when it did to the last of them.
+    /// Waits until `count` clients have reached the milestone, and returns the latest time.
     pub(super) async fn last_of(&self, count: usize) -> Duration {
         self.of(count).await.into_values().max().unwrap_or_default()
     }

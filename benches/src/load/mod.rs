@@ -1,5 +1,5 @@
-//! The gateway under load, beside servers that do less. Each is a process of its own and has its turn; this process is all their clients, on one
-//! thread, from one address.
+//! Load-tests the gateway and, for comparison, simpler servers. Each server runs in its own process and is measured in
+//! turn. This process simulates all clients, on one thread and from one address.
 
 pub mod bare;
 mod crowd;
@@ -29,59 +29,59 @@ use self::{
 pub use self::{rows::Table, slope::slope};
 use crate::{check, table};
 
-/// Bytes of a broadcast.
+/// Size of a broadcast in bytes.
 const MESSAGE: usize = 256;
-/// Clients that log in at once where logins are timed.
+/// Number of concurrent logins while logins are timed.
 const AT_ONCE: usize = 64;
-/// Before a measurement, so that a server has done with the last.
+/// Delay before each measurement, so that the server can finish earlier work.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// How much load.
+/// The scale of the load test.
 #[derive(Debug, Clone, Copy)]
 pub struct Size {
-    /// In session.
+    /// Number of connected patient clients.
     pub patients: usize,
-    /// That send samples.
+    /// Number of wearables sending samples.
     pub wearables: usize,
-    /// Of each wearable in a round.
+    /// Samples per wearable in each round.
     pub samples: u64,
-    /// Of broadcasts and of samples; the median counts.
+    /// Number of broadcast and sample rounds; the median is reported.
     pub rounds: usize,
 }
 
-/// A part of the table.
+/// A part of the load test that can be run alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Part {
-    /// Logins, memory and broadcasts
+    /// Measure patient logins, memory use and broadcasts
     Patients,
-    /// Samples
+    /// Measure the storage of wearable samples
     Wearables,
 }
 
-/// What every server is asked.
+/// The measurements taken on every server.
 #[derive(Debug, Clone, Copy)]
 struct Figures {
-    /// CPU time for each client.
+    /// Server CPU time per login.
     login_ms: f64,
     broadcast_us: f64,
     idle_kib: f64,
-    /// Until the last client has a broadcast.
+    /// Time until the last client receives a broadcast.
     last_ms: f64,
 }
 
-/// Builds the gateway of this tree.
+/// Builds the gateway from this source tree and returns the executable's path.
 #[must_use]
 pub fn gateway() -> PathBuf {
     check::start::program()
 }
 
-/// Measures a build of the gateway and the others.
+/// Load-tests the gateway executable `program` and the comparison servers.
 #[must_use]
 pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
     let (most, needed) = (raise_descriptor_limit(), size.patients.max(3 * size.wearables) + 500);
     assert!(
         most >= needed,
-        "{most} files may be open, and it takes {needed}: raise `ulimit -n`, or lower --patients"
+        "the open file limit is {most}, but {needed} are needed: raise `ulimit -n`, or lower --patients"
     );
     let (clock, runtime, mut table) = (Clock::start(), runtime(), Table::default());
     let folder = tempfile::tempdir_in(table::target()).unwrap();
@@ -110,7 +110,7 @@ pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
             size,
             clock,
         ))));
-        table.notes.push(format!("{} wearables, each with one sample on its way.", size.wearables));
+        table.notes.push(format!("{} wearables, each with one sample in flight.", size.wearables));
     }
     table
 }

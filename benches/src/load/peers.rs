@@ -1,4 +1,4 @@
-//! The servers that the gateway is compared with, and as much of their protocols as it takes to subscribe and to publish over TLS.
+//! The comparison servers, with minimal clients that subscribe and publish over TLS.
 
 use std::{any::Any, env, fs, io, net::SocketAddr, path::Path, process::Command, sync::Arc};
 
@@ -29,22 +29,22 @@ pub(super) enum Kind {
     Nats,
 }
 
-/// A server that runs until this is dropped.
+/// A comparison server that runs until this value is dropped.
 pub(super) struct Peer {
     kind: Kind,
     address: SocketAddr,
-    /// Where the bare one takes rows.
+    /// The baseline server's plain TCP address, which accepts samples.
     pub(super) plain: Option<SocketAddr>,
     pub(super) usage: Usage,
     _process: Box<dyn Any>,
 }
 
 impl Peer {
-    /// `None`: it is not installed.
+    /// Starts a comparison server. Returns `None` if it is not installed.
     pub(super) fn start(kind: Kind, folder: &Path) -> Option<Self> {
-        // Of the same kind as the gateway's.
+        // Use the same key type as the gateway's certificate.
         let key = Ed25519KeyPair::generate().unwrap().to_pkcs8v1().unwrap();
-        // Made by rcgen, it would be in a form that OpenSSL 3.0 does not read.
+        // Import the key, because rcgen generates keys in a format that OpenSSL 3.0 cannot read.
         let key = rcgen::KeyPair::try_from(key.as_ref()).unwrap();
         let certificate = rcgen::CertificateParams::new(["localhost".into()]).unwrap().self_signed(&key);
         fs::write(folder.join("cert.pem"), certificate.unwrap().pem()).unwrap();
@@ -75,7 +75,7 @@ impl Peer {
         Some(Self { kind, address, plain, usage: process.usage(), _process: Box::new(process) })
     }
 
-    /// Logins, memory and broadcasts.
+    /// Measures the server's login cost, memory use and broadcast performance.
     pub(super) async fn measure(&self, size: Size, clock: Clock) -> Figures {
         let (kind, address, count) = (self.kind, self.address, size.patients);
         let marks = Arc::new([Marks::new("have subscribed", clock), Marks::new("have the message", clock)]);
@@ -90,7 +90,7 @@ impl Peer {
                 marks[0].set(number);
                 let mut buffer = [0; 2 * MESSAGE];
                 while let Ok(count @ 1..) = stream.read(&mut buffer).await {
-                    // What else servers say is shorter.
+                    // Only the broadcast is this long; the servers' control messages are shorter.
                     if count >= MESSAGE {
                         marks[1].set(number);
                     }
@@ -135,14 +135,14 @@ impl Kind {
     async fn subscribe(self, address: SocketAddr) -> io::Result<TlsStream<TcpStream>> {
         let mut stream = connect(address).await?;
         if self == Self::Nats {
-            // It introduces itself before TLS.
+            // NATS sends an INFO line before the TLS handshake.
             read_until(&mut stream, b"\r\n").await?;
         }
         let tls = TlsConnector::from(client_config(Trust::Anyone).unwrap());
         let mut stream = tls.connect("localhost".try_into().unwrap(), stream).await?;
         let (hello, answer): (&[u8], &[u8]) = match self {
             Self::Bare => (b"!", b"!"),
-            // CONNECT without a name or a keep-alive, SUBSCRIBE to `w`; SUBACK.
+            // Send MQTT CONNECT (no client id or keep-alive) and SUBSCRIBE to topic `w`, then expect SUBACK.
             Self::Mosquitto => {
                 (b"\x10\x0c\0\x04MQTT\x04\x02\0\0\0\0\x82\x06\0\x01\0\x01w\0", b"\x90\x03\0\x01\0")
             }
@@ -158,14 +158,15 @@ impl Kind {
         let text = [b'x'; MESSAGE];
         match self {
             Self::Bare => text.into(),
-            // PUBLISH of 259 bytes.
+            // An MQTT PUBLISH packet with a remaining length of 259 bytes.
             Self::Mosquitto => [b"\x30\x83\x02\0\x01w", &text[..]].concat(),
             Self::Nats => [format!("PUB w {MESSAGE}\r\n").as_bytes(), &text, b"\r\n"].concat(),
         }
     }
 }
 
-/// A connection that ends with a reset: tens of thousands of them would use up the ports by lingering.
+/// Opens a connection that closes with a TCP reset, since tens of thousands of lingering sockets would exhaust the
+/// ports.
 pub(super) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;

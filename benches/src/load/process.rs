@@ -1,4 +1,4 @@
-//! A server as a process of its own, and what the kernel says that it uses.
+//! Runs a server as a child process and reads its CPU and memory use from `/proc`.
 
 use std::{
     collections::BTreeMap,
@@ -12,20 +12,21 @@ use std::{
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Ends when it is dropped.
+/// A child process that is killed when dropped.
 pub(crate) struct Process(Child);
 
 impl Process {
-    /// Starts a program and reads its output until `ready` finds something in a line. `None`: it is not installed.
+    /// Starts a program and reads its output until `ready` matches a line. Returns `None` if the program is not
+    /// installed.
     pub(crate) fn start<T>(command: &mut Command, ready: impl Fn(&str) -> Option<T>) -> Option<(Self, T)> {
         let mut process = Self(command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().ok()?);
         let mut output = BufReader::new(process.0.stdout.take()?);
         let found = (&mut output).lines().map_while(Result::ok).find_map(|line| ready(&line));
         thread::spawn(move || io::copy(&mut output, &mut io::sink()));
-        Some((process, found.expect("a server says where it listens")))
+        Some((process, found.expect("the server exited without printing its address")))
     }
 
-    /// Starts a program whose output goes nowhere.
+    /// Starts a program and discards its output.
     pub(super) fn unheard(command: &mut Command) -> Self {
         Self(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
     }
@@ -45,19 +46,20 @@ impl Drop for Process {
     }
 }
 
-/// Of the process with this id.
+/// Reads the resource usage of the process with this id.
 #[derive(Clone, Copy)]
 pub(crate) struct Usage(pub(crate) u32);
 
 impl Usage {
-    /// Its resident memory, without the pages of its program.
+    /// Returns the process's resident memory in KiB, excluding file-backed pages such as its code.
     pub(super) fn kib(self) -> f64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.0)).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
         line.trim_end_matches("kB").trim().parse().unwrap()
     }
 
-    /// Its CPU time while something is done. That is told, as `perf report` takes it of a recording by the monotonic clock.
+    /// Returns the CPU time that the process uses while `work` runs. Also prints the `perf report` arguments that
+    /// select this interval in a recording made with the monotonic clock.
     #[expect(clippy::print_stderr, reason = "progress")]
     pub(super) async fn during(self, what: &str, work: impl Future) -> Duration {
         let now = || Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap().as_secs_f64();
@@ -70,7 +72,7 @@ impl Usage {
         spent
     }
 
-    /// Nanoseconds of each thread. The figure of the whole process counts hundredths of a second.
+    /// Returns each thread's CPU time in nanoseconds. The process-wide counter has a resolution of only 10 ms.
     fn threads(self) -> BTreeMap<OsString, u64> {
         let time = |thread: fs::DirEntry| {
             let figures = fs::read_to_string(thread.path().join("schedstat")).ok()?;

@@ -1,11 +1,12 @@
-//! The table: each figure beside those of the other servers, its goal, and what `--check` holds where the goal is not reached.
+//! The load test's result table: each gateway result, those of the other servers, its goal, and the regression limit
+//! that `--check` enforces if the goal is missed.
 
 use std::fmt::Write;
 
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// A limit, and how it comes about.
+/// An upper limit and a description of how it is derived.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Bound {
     pub(super) at_most: f64,
@@ -21,7 +22,7 @@ pub(super) struct Row {
     mosquitto: Option<f64>,
     nats: Option<f64>,
     goal: Option<Bound>,
-    /// Stands in for a goal that lies below what the gateway cannot do without.
+    /// The regression limit, enforced instead of a goal that is below the gateway's unavoidable cost.
     held: Option<Bound>,
 }
 
@@ -38,7 +39,7 @@ impl Row {
         Self { goal: Some(Bound { at_most, is: is.into() }), ..self }
     }
 
-    /// A goal of so many times the bare server's figure.
+    /// Sets the goal to `ratio` times the baseline server's result.
     pub(super) fn times(self, ratio: f64) -> Self {
         let at_most = self.bare.unwrap() * ratio;
         self.goal(at_most, &format!("{ratio} x bare"))
@@ -89,22 +90,22 @@ impl Row {
     }
 }
 
-/// All that was measured in one run.
+/// The results of one load test.
 #[derive(Debug, Default)]
 pub struct Table {
     pub(super) rows: Vec<Row>,
-    /// What it was measured with, and what was skipped.
+    /// Notes on the test conditions and skipped servers.
     pub(super) notes: Vec<String>,
 }
 
 impl Table {
-    /// Whether each figure meets its goal, or the bound that stands in for it.
+    /// Whether every result meets its goal or, failing that, its regression limit.
     #[must_use]
     pub fn holds(&self) -> bool {
         self.rows.iter().all(Row::holds)
     }
 
-    /// For people.
+    /// Renders the results as Markdown.
     #[must_use]
     pub fn markdown(&self) -> String {
         let mut table = String::from(
@@ -116,7 +117,7 @@ impl Table {
         table
     }
 
-    /// For programs.
+    /// Returns the results as JSON.
     #[must_use]
     pub fn json(&self) -> Value {
         let row = |row: &Row| {
@@ -133,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_goal_that_is_missed_is_called_so_though_the_check_holds() {
+    fn missed_goal_is_reported_even_within_regression_limit() {
         let table = |gateway, held: Option<f64>| {
             let row = Row::new("x", gateway, "us").beside([Some(10.0), None, None]).times(1.3);
             Table {

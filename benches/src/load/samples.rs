@@ -1,4 +1,5 @@
-//! Wearables that send the 17 quantities of somebody who is well, the next batch when the last is acknowledged.
+//! Simulated wearables that send a healthy patient's 17 quantities, waiting for each batch's acknowledgement before the
+//! next.
 
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
@@ -29,7 +30,7 @@ use super::{
 };
 use crate::clinic;
 
-/// Devices that each send until they have so many samples acknowledged as are wanted.
+/// Simulated wearables that each send until the requested number of samples is acknowledged.
 pub(super) struct Devices {
     count: usize,
     clock: Clock,
@@ -38,7 +39,7 @@ pub(super) struct Devices {
     tasks: JoinSet<()>,
 }
 
-/// What one of them needs.
+/// The state of one simulated wearable.
 struct Device {
     number: usize,
     clock: Clock,
@@ -56,7 +57,7 @@ impl Devices {
         run: impl Fn(Device) -> F,
     ) -> Self {
         let (wanted, quantities) = (watch::Sender::new(0), crate::worn::calm());
-        let done = Arc::new(Marks::new("wearables have all acknowledged", clock));
+        let done = Arc::new(Marks::new("wearables have had all samples acknowledged", clock));
         let device = |number| Device {
             number,
             clock,
@@ -70,7 +71,7 @@ impl Devices {
         Self { count, clock, wanted, done, tasks }
     }
 
-    /// In session with the gateway; `most`: samples that a batch may have.
+    /// Connects the wearables to the gateway. `most` is the maximum number of samples per batch.
     pub(super) async fn at(door: &Door, most: u64, clock: Clock) -> Self {
         let places = Arc::new(Semaphore::new(AT_ONCE));
         let devices = Self::start(door.clients.len(), clock, |device| {
@@ -92,7 +93,8 @@ impl Devices {
         devices
     }
 
-    /// Each sends so many more, each in a batch of its own; CPU time in microseconds for one, and how many were stored in a second.
+    /// Makes each wearable send `samples` more samples, one per batch. Returns the server's CPU microseconds per sample
+    /// and the samples stored per second.
     async fn round(&self, samples: u64, usage: Usage) -> [f64; 2] {
         sleep(PAUSE).await;
         self.done.clear();
@@ -104,7 +106,7 @@ impl Devices {
         [each(ms(spent.await) * 1e3, count), 1e3 / each(ms(self.clock.elapsed() - begin), count)]
     }
 
-    /// Each takes a sample whenever so long has passed, until one of them has lost its session.
+    /// Makes each wearable send a sample at the interval `every`, until one loses its session.
     pub(super) async fn keep_sending(&mut self, every: Duration) {
         let mut tick = interval(every);
         while self.tasks.try_join_next().is_none() {
@@ -115,7 +117,7 @@ impl Devices {
 }
 
 impl Device {
-    /// At most so many of the samples that are wanted; `None`: there are none.
+    /// Builds a batch of up to `most` outstanding samples, or returns `None` if all have been sent.
     fn batch(&mut self, most: u64) -> Option<VitalsBatch> {
         let (now, last) = (self.clock.now(), (*self.wanted.borrow_and_update()).min(self.sent + most));
         if last == self.sent {
@@ -152,7 +154,7 @@ impl Device {
         }
     }
 
-    /// The same bytes to the bare server.
+    /// Sends the wearable's batches to the baseline server instead of the gateway.
     async fn insert(mut self, address: SocketAddr) {
         let mut stream = connect(address).await.unwrap();
         loop {
@@ -165,8 +167,8 @@ impl Device {
     }
 }
 
-/// CPU time in microseconds for a sample, and samples in a second: of the gateway, of one whose event lines are read, and of the bare
-/// server. They take turns.
+/// Returns CPU microseconds per sample and samples per second for three servers, measured in turn: the gateway, a
+/// gateway whose event output is read, and the baseline server.
 pub(super) async fn measure(program: &Path, folder: &Path, size: Size, clock: Clock) -> [[f64; 2]; 3] {
     let (mut sites, mut sides) = (Vec::new(), Vec::new());
     for lines in [Lines::Discarded, Lines::Read] {

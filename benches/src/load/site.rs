@@ -1,5 +1,5 @@
-//! The program `gateway` on a folder in which many are paired. Each has keys of their own; the pairings are written into the store
-//! before it starts.
+//! Runs the `gateway` executable with many paired clients. Each has its own keys, and the pairings are written to the
+//! database before start-up.
 
 use std::{net::SocketAddr, path::Path, process::Command, sync::Arc, time::Duration};
 
@@ -23,20 +23,20 @@ use tokio::time::sleep;
 use super::process::{Process, Usage};
 use crate::{past, table};
 
-/// With all that an alert has besides, its frame is as long as the message of the other servers.
+/// Alert text sized so that its frame is as long as the message sent through the comparison servers.
 const TEXT: &str = "Fire in the east wing. Leave by the west stairs. Nurses will meet you at the door of the garden, by the old oak.";
 
-/// A port, and those who may come there.
+/// A gateway port and the clients paired to connect to it.
 pub(super) struct Door {
     pub(super) address: SocketAddr,
     pub(super) pinned: PinnedGateway,
     pub(super) clients: Vec<Arc<ClientIdentity>>,
 }
 
-/// What becomes of the gateway's event lines.
+/// How the gateway's event output on stdout is handled.
 #[derive(Clone, Copy)]
 pub(super) enum Lines {
-    /// As with a service, and with a gateway that was started in a terminal.
+    /// Event output is discarded, as when the gateway runs as a service or in a terminal.
     Discarded,
     Read,
 }
@@ -50,9 +50,11 @@ pub(super) struct Site {
 }
 
 impl Site {
-    /// With so many patients' computers and so many wearables; the first of each are the first patient's.
+    /// Starts a gateway with the given numbers of paired patient clients and wearables. The nth of each belongs to the
+    /// nth patient.
     pub(super) async fn open(program: &Path, computers: usize, wearables: usize, lines: Lines) -> Self {
-        // Not in memory, where commits cost nothing.
+        // Use the target directory: the default temporary directory may be in RAM, where commits are unrealistically
+        // fast.
         let folder = tempfile::tempdir_in(table::target()).unwrap();
         let home = folder.path().join("data");
         let (doctor, data_dir) = ("D001".parse().unwrap(), DataDir::open(&home).unwrap());
@@ -90,7 +92,7 @@ impl Site {
                 Ok(mut control) => break control.request(&Request::Status {}).await.unwrap(),
                 Err(_) => sleep(Duration::from_millis(50)).await,
             }
-            assert!(!process.has_ended(), "the gateway starts");
+            assert!(!process.has_ended(), "the gateway exited during start-up");
         };
         let (tls, plain) =
             (status.patients_listen.parse().unwrap(), status.wearables_listen.parse().unwrap());
@@ -104,17 +106,18 @@ impl Site {
         }
     }
 
-    /// What `gateway alert` does: an emergency to all, and the report when all receipts are stored.
-    #[expect(clippy::print_stderr, reason = "beside the progress")]
+    /// Sends an emergency broadcast to all patients, like `gateway alert`, and returns the report once all receipts are
+    /// stored.
+    #[expect(clippy::print_stderr, reason = "the warning belongs with the progress output on stderr")]
     pub(super) async fn alert(&self) -> AlertReport {
         let (text, wait_ms, expires_ms) = (TEXT.into(), 120_000, 3_600_000);
         let request = Request::Alert { text, to: None, wait_ms, expires_ms, cancels: None, message: false };
         let mut control = Client::connect(&self.folder.path().join("data")).await.unwrap();
         let report: AlertReport = control.request(&request).await.unwrap();
-        assert_eq!(report.decrypted, self.patients.clients.len(), "every receipt has come");
+        assert_eq!(report.decrypted, self.patients.clients.len(), "every patient must return a receipt");
         if !report.recorded {
             eprintln!(
-                "the disk stalled: an alert went out before it was recorded, so this round says little"
+                "the disk stalled: an alert was sent before it was recorded, so this round is unreliable"
             );
         }
         report

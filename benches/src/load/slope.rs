@@ -1,4 +1,5 @@
-//! Whether the gateway's memory grows while it works: each patient's computer is in session, and each wearable sends ten samples a second.
+//! Checks the gateway for memory growth while all patient clients are connected and each wearable sends ten samples per
+//! second.
 
 use std::{path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -14,10 +15,12 @@ use super::{
 };
 
 const READINGS: u32 = 60;
-/// KiB in an hour that count as none: an allocator's own ups and downs. A leak of one byte for each sample of 200 patients is seven times as much.
+/// Memory growth tolerated as allocator noise, in KiB per hour. Leaking one byte per sample with 200 patients would be
+/// seven times as much.
 const NONE: f64 = 1_024.0;
 
-/// Tells each reading and the slope; whether that is none.
+/// Reports each memory reading and the growth rate through the callback. Returns whether the growth is within
+/// tolerance.
 pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnMut(&str)) -> bool {
     let clock = Clock::start();
     let readings = runtime().block_on(async {
@@ -38,19 +41,19 @@ pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnM
             () = read => {}
             () = wearables.keep_sending(Duration::from_millis(100)) => panic!("a wearable lost its session"),
         }
-        assert_eq!(crowd.lost.load(Relaxed), 0, "no patient lost a session");
+        assert_eq!(crowd.lost.load(Relaxed), 0, "no patient may lose a session");
         readings
     });
-    // Caches fill in the first half.
+    // Ignore the first half of the run, while caches are still filling.
     let slope = median_slope(&readings[readings.len() / 2..]);
     let verdict = if slope <= NONE { "met" } else { "MISSED" };
     tell(&format!(
-        "slope of the second half: {slope:.0} KiB an hour; up to {NONE} counts as none: {verdict}"
+        "memory growth in the second half of the run: {slope:.0} KiB per hour; limit {NONE}: {verdict}"
     ));
     slope <= NONE
 }
 
-/// The median of the slopes between any two points (Theil and Sen): one moment at which much is held does not move it.
+/// Returns the Theil-Sen slope: the median over all pairs of points, which a single spike does not affect.
 fn median_slope(points: &[(f64, f64)]) -> f64 {
     let from = |(at, (x, y)): (usize, &(f64, f64))| {
         points[..at].iter().map(|(before_x, before_y)| (y - before_y) / (x - before_x)).collect::<Vec<_>>()
@@ -63,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peak_is_no_slope_and_steady_growth_is() {
+    fn median_slope_ignores_spikes_and_detects_growth() {
         let points = |values: [f64; 6]| (0..6).map(f64::from).zip(values).collect::<Vec<_>>();
         assert_eq!(median_slope(&points([5.0, 5.0, 5.0, 5.0, 5.0, 90.0])), 0.0);
         assert_eq!(median_slope(&points([5.0, 7.0, 9.0, 90.0, 13.0, 15.0])), 2.0);

@@ -1,4 +1,4 @@
-//! What is done to the gateway with patients: logins, rest, broadcasts, and a network that fails.
+//! The patient load scenario: logins, an idle period, broadcasts and network failures.
 
 use std::{
     path::Path,
@@ -21,39 +21,39 @@ use super::{
     site::{Lines, Site},
 };
 
-/// Logins whose CPU time is taken. With more, it would include what those in session cost meanwhile.
+/// Number of logins timed. With more, the result would include the cost of serving clients that are already connected.
 const TIMED_LOGINS: usize = 1_000;
-/// A round of probes, and two of heartbeats.
+/// Length of the idle measurement, covering one round of probes and two of heartbeats.
 const REST: Duration = Duration::from_secs(10);
 
-/// What only the gateway is asked.
+/// The gateway's load results, including measurements that do not apply to the comparison servers.
 #[derive(Debug)]
 pub(super) struct Measured {
     pub(super) common: Figures,
     pub(super) resumed_ms: f64,
-    /// Until all were in by full logins.
+    /// Time for all patients to complete a full login.
     pub(super) all_in_s: f64,
-    /// CPU time for a patient in a second in which nothing happens.
+    /// Gateway CPU time per idle patient per second.
     pub(super) idle_us: f64,
-    /// CPU time for a patient from the alert to its report, and the time between them.
+    /// Gateway CPU time per patient from an alert to its delivery report. `reported_ms` is the elapsed time.
     pub(super) receipt_us: f64,
     pub(super) reported_ms: f64,
     pub(super) disturbed: Disturbed,
     pub(super) all_back_s: f64,
-    /// How many of them did not get in with their ticket.
+    /// Number of reconnecting clients that needed a full login instead of resuming with their ticket.
     pub(super) back_by_full_login: usize,
     pub(super) lost: usize,
 }
 
-/// A broadcast to one half while the other comes back.
+/// Broadcast latency while half of the clients are reconnecting.
 #[derive(Debug)]
 pub(super) struct Disturbed {
     pub(super) p99_ms: f64,
-    /// The longest that one of the others was in without having it.
+    /// The longest time that a reconnecting client waited for the broadcast after logging in.
     pub(super) after_login_ms: f64,
 }
 
-/// `beside` is another thread, for those who log in while others are timed.
+/// Runs the patient load scenario. `beside` is a second runtime, for clients that log in while others are being timed.
 pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &Handle) -> Measured {
     let (count, here) = (size.patients, Handle::current());
     let (half, timed) = (count / 2, TIMED_LOGINS.min(count / 2));
@@ -70,7 +70,7 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
     crowd.entered.clear();
     first = crowd.come(0..timed, AT_ONCE, &here);
     let resumed = usage.during("resumed logins", crowd.entered.of(timed)).await;
-    assert_eq!(crowd.full_logins.load(Relaxed), timed, "each has resumed");
+    assert_eq!(crowd.full_logins.load(Relaxed), timed, "every client must resume without a full login");
 
     let begin = clock.elapsed();
     let mut second = crowd.come(timed..half, AT_ONCE, &here);
@@ -116,7 +116,8 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
     }
 }
 
-/// Microseconds of CPU for each and milliseconds until all have it; the same until it is reported, less the time in which patients sign.
+/// Sends one broadcast. Returns CPU microseconds per patient and elapsed milliseconds, first until delivery and then
+/// until the delivery report. The clients' signing time is excluded.
 async fn broadcast(site: &Site, crowd: &Arc<Crowd>, clock: Clock) -> [f64; 4] {
     let count = site.patients.clients.len();
     crowd.alerted.clear();
@@ -133,7 +134,7 @@ async fn broadcast(site: &Site, crowd: &Arc<Crowd>, clock: Clock) -> [f64; 4] {
     let (out, last) = tokio::select! {
         biased;
         measured = until_signed => measured,
-        _ = &mut alert => unreachable!("no receipt was sent"),
+        _ = &mut alert => unreachable!("the report cannot arrive before any receipt is sent"),
     };
     let begin = clock.elapsed();
     crowd.step.send_replace(Step::Send);
@@ -142,7 +143,8 @@ async fn broadcast(site: &Site, crowd: &Arc<Crowd>, clock: Clock) -> [f64; 4] {
     [each(ms(out) * 1e3, count), ms(last), each(ms(out + back) * 1e3, count), ms(reported)]
 }
 
-/// The alert is raised when a tenth of those behind the first `present` are back. All answer at once.
+/// Measures a broadcast sent while `present` clients are connected and a tenth of the rest have reconnected. All
+/// clients send their receipts immediately.
 async fn disturb(site: &Site, crowd: &Crowd, present: usize, clock: Clock) -> Disturbed {
     let count = site.patients.clients.len();
     crowd.entered.of((count - present).div_ceil(10)).await;
