@@ -1,4 +1,4 @@
-//! What a person types behind `wearable evaluate`.
+//! Command-line arguments of `wearable evaluate`.
 
 use std::path::PathBuf;
 
@@ -6,32 +6,32 @@ use clap::Args;
 
 use crate::{Options, goals::Set, plot::Span};
 
-/// What a person typed behind `evaluate`.
+/// Score the firmware's signal processing against reference recordings
 #[derive(Debug, Clone, Args)]
 #[command(
-    after_help = "Folders it knows below --recordings: mitdb, mitdb60s, nstdb, uwoxi, oxiwear, troika, bidmc, cinc2015 (what\n\
-                  follows an underscore in a folder's name is of no matter). The shipped excerpts are always played.\n\
-                  The set rhythm plays the records listed in cases.csv, in --recordings or its folder rhythms.\n\
-                  Ends with 0; with 3 if a file was refused; with 1 if --check is given and a goal is missed."
+    after_help = "Recognised directories under --recordings: mitdb, mitdb60s, nstdb, uwoxi, oxiwear, troika, bidmc, cinc2015.\n\
+                  Anything after an underscore in a directory name is ignored. The shipped excerpts are always played.\n\
+                  --set rhythm plays the records listed in cases.csv, in --recordings or its rhythms subdirectory.\n\
+                  Exit status: 0 on success, 3 if a file was rejected, 1 if --check is given and a goal is missed."
 )]
 pub struct EvaluateArgs {
-    /// Where recordings with reference answers lie; without, ../shared/recordings if there is such a folder
+    /// Directory of annotated recordings [default: ../shared/recordings, if it exists]
     #[arg(long, value_name = "DIR", env = "VITALWARD_RECORDINGS")]
     pub recordings: Option<PathBuf>,
 
-    /// Only this set of figures; may be given several times
+    /// Evaluate only this set of metrics; can be repeated
     #[arg(long, value_enum, value_name = "SET")]
     pub set: Vec<Set>,
 
-    /// Only this record: FOLDER/NAME as in the result, or NAME
+    /// Evaluate only this record, given as FOLDER/NAME or NAME
     #[arg(long, value_name = "RECORD")]
     pub record: Option<String>,
 
-    /// A line for each record, below the table
+    /// List each record's results below the table
     #[arg(long)]
     pub records: bool,
 
-    /// One JSON object in place of the table
+    /// Print one JSON object instead of the table
     #[arg(long)]
     pub json: bool,
 
@@ -39,26 +39,26 @@ pub struct EvaluateArgs {
     #[arg(long, value_name = "DIR")]
     pub detections: Option<PathBuf>,
 
-    /// Fail if a goal is missed
+    /// Exit with status 1 if a goal is missed
     #[arg(long)]
     pub check: bool,
 
-    /// Draw a part of --record: signals, beats, what was withheld and why, values beside the truth
+    /// Plot part of --record: signals, beats, measured and reference values, and reasons for missing readings
     #[arg(long, value_name = "FILE.svg", requires = "record", conflicts_with = "json")]
     pub plot: Option<PathBuf>,
 
-    /// Second of the record with which the picture begins
+    /// Start of the plot, in seconds into the record
     #[arg(long, value_name = "SECOND", default_value = "0", requires = "plot", value_parser = parse_second)]
     pub from: f64,
 
-    /// Seconds of it to draw, 1 to 3600
+    /// Length of the plot in seconds, 1 to 3600
     #[arg(long, value_name = "N", default_value = "20", requires = "plot", value_parser = parse_seconds)]
     pub seconds: f64,
 }
 
 fn parse_second(text: &str) -> Result<f64, String> {
     let second = text.parse().ok().filter(|second| (0.0..=1e6).contains(second));
-    second.ok_or_else(|| format!("{text:?} is no second of a record"))
+    second.ok_or_else(|| format!("{text:?} is not a number of seconds between 0 and 1000000"))
 }
 
 fn parse_seconds(text: &str) -> Result<f64, String> {
@@ -67,7 +67,7 @@ fn parse_seconds(text: &str) -> Result<f64, String> {
 }
 
 impl EvaluateArgs {
-    /// What to evaluate. Colours only where they are read.
+    /// Converts the arguments to evaluation options. `colours` enables coloured output.
     #[must_use]
     pub fn into_options(self, colours: bool) -> Options {
         let Self { recordings, set: sets, record, records: each, json, detections, check, .. } = self;

@@ -1,11 +1,9 @@
-//! Detections and references as the CSV files that `score.py` reads, and a manifest for `score.py run`.
+//! Exports detections and reference data as CSV files for `score.py`, with a manifest for `score.py run`.
 //!
-//! Owns the names of files and columns. Knows no score.
-//!
-//! `DIR/folder/name.csv` has the columns `time_s,type,value,quality`. Types: `beat`; `hr`, from the ECG or, where a
-//! record has none, from the PPG; `pulse`, from the PPG of a record that has both; `spo2`; `rr`; `alarm_on` and
-//! `alarm_off` for a saturation below 90 %. Times are those of the signal, except for alarms. Beats that the device does
-//! not count on have quality 0; `name.trusted.csv` has the others only.
+//! `DIR/folder/name.csv` has the columns `time_s,type,value,quality`. The types are `beat`; `hr`, from the ECG or,
+//! without one, from the PPG; `pulse`, from the PPG of a record that has both; `spo2`; `rr`; and `alarm_on` and
+//! `alarm_off` for a saturation below 90 %. Times are corrected for the firmware's delay, except for alarms. Beats that
+//! the firmware does not trust have quality 0 and are omitted from `name.trusted.csv`.
 
 use std::{
     fmt::Write as _,
@@ -19,7 +17,7 @@ use super::{
     score::{DESATURATION, Series, TrueBeats},
 };
 
-/// A folder that detections are written to.
+/// Writes detections to an export directory.
 #[derive(Debug)]
 pub struct Export {
     folder: PathBuf,
@@ -27,22 +25,22 @@ pub struct Export {
 }
 
 impl Export {
-    /// Makes the folder.
+    /// Creates the export directory.
     ///
     /// # Errors
-    /// The operating system's, and a path with a comma, which a manifest cannot say.
+    /// Fails on an I/O error, or if the path contains a comma or newline, which the manifest cannot represent.
     pub fn to(folder: &Path) -> io::Result<Self> {
         if folder.to_string_lossy().contains([',', '\n']) {
-            return Err(io::Error::other("a folder with a comma in its path cannot be listed in a manifest"));
+            return Err(io::Error::other("the manifest cannot list a path with a comma or newline; choose another directory"));
         }
         fs::create_dir_all(folder)?;
         Ok(Self { folder: folder.canonicalize()?, manifest: String::new() })
     }
 
-    /// Writes what was detected in a record and what is true of it.
+    /// Writes a record's detections and reference data.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails if a file cannot be written.
     pub fn add(&mut self, record: &Record, played: &Played) -> io::Result<()> {
         let path = |suffix: &str| self.folder.join(format!("{}{suffix}", record.name));
         let detections = path(".csv");
@@ -86,10 +84,10 @@ impl Export {
         Ok(())
     }
 
-    /// Writes the manifest.
+    /// Writes `manifest.csv`.
     ///
     /// # Errors
-    /// The operating system's.
+    /// Fails if the file cannot be written.
     pub fn finish(self) -> io::Result<()> {
         fs::write(self.folder.join("manifest.csv"), self.manifest)
     }
@@ -99,7 +97,7 @@ fn line(mode: &str, detections: &Path, reference: &Path, arguments: &str) -> Str
     format!("{mode},{},{},{arguments}\n", detections.display(), reference.display())
 }
 
-/// What a quantity is called in the file of a record.
+/// Returns a quantity's name in the `type` column of a record's CSV file.
 const fn kind(quantity: Quantity, record: &Record) -> &'static str {
     match quantity {
         Quantity::PulseRate if record.signals.ecg.is_some() => "pulse",

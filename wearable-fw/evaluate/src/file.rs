@@ -1,35 +1,35 @@
-//! Files that come from anyone: read whole within a limit, and taken apart as bytes or integers. Knows no recording: `record` says
-//! which columns and channels a file has.
+//! Reads untrusted files within a size limit, as bytes, text or interleaved samples. `record` interprets their
+//! contents.
 
 use std::path::Path;
 
 use wearable::recording::MAX_FILE;
 pub use wearable::recording::{BadFile, Fault};
 
-/// All bytes of a regular file.
+/// Reads a whole regular file.
 ///
 /// # Errors
-/// [`Fault::Unreadable`], [`Fault::Header`] for a folder, device or pipe.
+/// [`Fault::Unreadable`] if reading fails, or [`Fault::Header`] for a directory, device or pipe.
 pub fn read(path: &Path) -> Result<Vec<u8>, Fault> {
-    // Asked before opening: nobody named this file, and opening a pipe would wait for its writer.
+    // Check the file type first: the path comes from a directory scan, and opening a pipe would block.
     if !path.metadata()?.is_file() {
         return Err(Fault::Header("is not a regular file".into()));
     }
     Ok(host::file::read(path, MAX_FILE)?)
 }
 
-/// All of a text file.
+/// Reads a whole text file.
 ///
 /// # Errors
-/// Those of [`read`], and [`Fault::Unreadable`] for what is no text.
+/// As [`read`], and [`Fault::Unreadable`] if the contents are not text.
 pub fn read_text(path: &Path) -> Result<String, Fault> {
     Ok(host::file::text(&read(path)?)?)
 }
 
-/// Interleaved little-endian 16-bit values: one array per sample of all channels.
+/// Splits interleaved little-endian 16-bit data into samples, each with one value per channel.
 ///
 /// # Errors
-/// [`Fault::Torn`].
+/// [`Fault::Torn`] if the data ends in the middle of a sample.
 pub fn interleaved<const CHANNELS: usize>(bytes: &[u8]) -> Result<Vec<[[u8; 2]; CHANNELS]>, Fault> {
     let torn = Fault::Torn { bytes: bytes.len(), sample: 2 * CHANNELS };
     let (values, rest) = bytes.as_chunks::<2>();
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn torn_samples_are_refused() {
+    fn truncated_samples_are_rejected() {
         assert_eq!(interleaved::<2>(&[1, 0, 2, 0]).unwrap(), [[[1, 0], [2, 0]]]);
         for torn in [&[1_u8][..], &[1, 0], &[1, 0, 2], &[1, 0, 2, 0, 3]] {
             assert!(matches!(interleaved::<2>(torn), Err(Fault::Torn { sample: 4, .. })), "{torn:?}");
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn only_regular_files_of_some_size_are_read() {
+    fn read_rejects_directories_missing_and_oversized_files() {
         let dir = tempfile::tempdir().unwrap();
         assert!(matches!(read(dir.path()), Err(Fault::Header(_))));
         assert!(matches!(read(&dir.path().join("none")), Err(Fault::Unreadable(_))));

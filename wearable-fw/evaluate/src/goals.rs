@@ -1,109 +1,107 @@
-//! What is measured, how good it should be, and how good the best open software is on recordings of the same kinds.
-//!
-//! Owns the table of goals and peers. Knows no record and no measured figure.
+//! The evaluation metrics, their goals, and the results of the best open-source software on similar recordings.
 
 use clap::ValueEnum;
 use serde::Serialize;
 
 pub use crate::rhythm::Measure;
 
-/// A group of figures, as `--set` names it.
+/// A group of metrics, selected with `--set`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Set {
-    /// Beats and heart rate in half-hour and one-minute ECGs.
+    /// Beat detection and heart rate in 30-minute and one-minute ECGs.
     Ecg,
-    /// Beats in an ECG with electrode motion noise.
+    /// Beat detection in ECGs with electrode motion noise.
     Noise,
-    /// Saturation in clips of a finger sensor.
+    /// Oxygen saturation in short finger sensor recordings.
     Spo2,
     /// Pulse rate at rest.
     Pulse,
     /// Pulse rate while running.
     Running,
-    /// Breathing from the pulse and from impedance.
+    /// Respiratory rate from the PPG and from chest impedance.
     Respiration,
-    /// Falls of the saturation, semi-synthetic.
+    /// Detection of oxygen desaturation in semi-synthetic recordings.
     Desaturation,
-    /// What is said around a false alarm.
+    /// Readings around a bedside monitor's false alarm.
     Alarm,
-    /// What it costs.
+    /// Memory use and processing speed.
     Cost,
     /// Rhythm alarms, from the recording to the gateway's alarm rules.
     Rhythm,
 }
 
-/// One figure.
+/// A metric in the evaluation report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Metric {
-    /// Beats found, half-hour set.
+    /// Percentage of reference beats detected in the 30-minute ECGs.
     EcgSensitivity,
-    /// Detections that are beats, half-hour set.
+    /// Percentage of detections that are real beats in the 30-minute ECGs.
     EcgPredictivity,
-    /// Both in one, half-hour set.
+    /// F1 score of beat detection in the 30-minute ECGs.
     EcgF1,
-    /// Misplacement of beats, half-hour set.
+    /// 95th percentile of the beat timing error in the 30-minute ECGs.
     EcgTiming,
-    /// Mistakes in the record with most of them, half-hour set.
+    /// Number of missed and false beats in the worst 30-minute ECG.
     EcgWorst,
-    /// One-minute set.
+    /// F1 score of beat detection in the one-minute ECGs.
     EcgMinuteF1,
-    /// Against the rate of the reference beats.
+    /// Mean absolute error of the heart rate, relative to the reference beats.
     HeartRate,
-    /// All records with noise.
+    /// F1 score of beat detection over all noisy ECGs.
     NoiseF1,
-    /// Of the beats that the device counts on, in the record with most mistakes.
+    /// Percentage of trusted detections that are real beats in the noisiest ECG.
     NoiseGatedPredictivity,
-    /// Share of the true beats that it finds and counts on, there.
+    /// Percentage of reference beats detected and trusted in the noisiest ECG.
     NoiseGatedCoverage,
-    /// Error of the saturation.
+    /// Root mean square error of the oxygen saturation.
     Spo2Arms,
-    /// Clips with a value or a reason.
+    /// Percentage of clips that end with a saturation value or a reason for withholding it.
     Spo2Answered,
-    /// At rest.
+    /// Mean absolute error of the pulse rate at rest.
     PulseMae,
-    /// At rest.
+    /// Percentage of the time at rest with a pulse rate reading.
     PulseCoverage,
-    /// Running.
+    /// Mean absolute error of the pulse rate while running.
     RunningMae,
-    /// From the pulse.
+    /// Mean absolute error of the respiratory rate derived from the PPG.
     RespirationMae,
-    /// From impedance.
+    /// Mean absolute error of the respiratory rate derived from chest impedance.
     ImpedanceMae,
-    /// Episodes found.
+    /// Percentage of desaturation episodes detected.
     DesaturationFound,
-    /// The slowest alarm.
+    /// The longest delay from a desaturation to its alarm.
     DesaturationDelay,
-    /// Alarms without an episode.
+    /// Number of false desaturation alarms.
     DesaturationFalse,
     /// Beats counted in the shipped ECG.
     ShippedBeats,
     /// Mean pulse rate in the shipped PPG.
     ShippedPulse,
-    /// Seconds in which an ECG with an alarm has no beat and the pulse goes on.
+    /// Seconds of the alarm recordings in which the ECG shows no beat but the PPG shows a pulse.
     ContradictedAsystole,
-    /// Memory of the ECG.
+    /// Size of the ECG processor's state in bytes.
     EcgState,
-    /// Memory of everything.
+    /// Size of all signal-processing state in bytes.
     MonitorState,
-    /// Times real time.
+    /// Processing speed as a multiple of real time.
     Speed,
-    /// A figure of the rhythm set.
+    /// A metric of rhythm alarm performance.
     Rhythm(Measure),
 }
 
-/// What a figure should be.
+/// The target value of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Goal {
-    /// This or less.
+    /// The metric must not exceed this value.
     AtMost(f64),
-    /// This or more.
+    /// The metric must be at least this value.
     AtLeast(f64),
 }
 
 impl Goal {
-    /// Whether a figure is as good.
+    /// Whether `value` meets the goal.
     #[must_use]
     pub fn is_met(self, value: f64) -> bool {
         match self {
@@ -113,34 +111,34 @@ impl Goal {
     }
 }
 
-/// The best other software.
+/// The best result of other open-source software on a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Peer {
-    /// Its figure on the same kind of recording.
+    /// The other software's result on the same kind of recording.
     pub value: f64,
-    /// Whose it is.
+    /// The name of the other software or method.
     pub source: &'static str,
 }
 
-/// What a metric is to people.
+/// A metric's identifier, display format and goal.
 #[derive(Debug, Clone, Copy)]
 pub struct Description {
-    /// In JSON; stable.
+    /// The metric's stable identifier in JSON output.
     pub id: &'static str,
-    /// In the table.
+    /// The metric's label in the table.
     pub title: &'static str,
-    /// Behind the value.
+    /// The unit shown after the value.
     pub unit: &'static str,
-    /// Decimals shown.
+    /// Number of decimal places shown.
     pub decimals: usize,
-    /// If there is one.
+    /// The metric's target value, if it has one.
     pub goal: Option<Goal>,
-    /// If one is known.
+    /// The best result of other software, if known.
     pub peer: Option<Peer>,
 }
 
 impl Metric {
-    /// Name, unit, goal and peer.
+    /// Returns the metric's name, unit, goal and comparison result.
     #[must_use]
     pub const fn description(self) -> Description {
         use Goal::{AtLeast, AtMost};
@@ -194,7 +192,7 @@ impl Metric {
                     .goal(AtMost(0.7))
             }
             Self::DesaturationFound => {
-                row("desaturation.found", "Falls below 90 % found *", "%", 1).goal(AtLeast(100.0))
+                row("desaturation.found", "Desaturations below 90 % found *", "%", 1).goal(AtLeast(100.0))
             }
             Self::DesaturationDelay => {
                 row("desaturation.slowest", "Slowest alarm *", "s", 1).goal(AtMost(20.0))
@@ -206,15 +204,15 @@ impl Metric {
                 row("alarm.contradicted", "No beat in the ECG, but a pulse", "s", 0)
             }
             Self::Rhythm(measure) => measure.description(),
-            Self::EcgState => row("cost.ecg_state", "State of the ECG", "B", 0).goal(AtMost(2048.0)),
-            Self::MonitorState => row("cost.state", "State of everything", "B", 0),
+            Self::EcgState => row("cost.ecg_state", "Memory, ECG processing", "B", 0).goal(AtMost(2048.0)),
+            Self::MonitorState => row("cost.state", "Memory, all signal processing", "B", 0),
             Self::Speed => {
                 row("cost.speed", "ECG 360 Hz + PPG 100 Hz, real time", "x", 0).goal(AtLeast(5000.0))
             }
         }
     }
 
-    /// Where it belongs.
+    /// Returns the set that this metric belongs to.
     #[must_use]
     pub const fn set(self) -> Set {
         match self {

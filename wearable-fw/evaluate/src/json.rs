@@ -1,8 +1,8 @@
-//! The result for programs: one object whose keys stay what they are.
+//! The evaluation result as a JSON object with stable keys.
 //!
 //! ```text
 //! format      "vitalward-evaluation 1"
-//! recordings  the folder, or null
+//! recordings  the directory, or null
 //! figures     [{id, set, title, unit, value|null, coverage_pct|null, records, record|null, goal|null, met|null, peer|null}]
 //! records     [{name, seconds, scored, beats|null, trusted_beats|null, trends{}, episodes|null, answer|null, said{}}]
 //! refused     [{file, why}]
@@ -21,7 +21,7 @@ use super::{
     score::{Beats, Trend},
 };
 
-/// What the keys above promise.
+/// The name and version of the JSON format.
 pub const FORMAT: &str = "vitalward-evaluation 1";
 
 #[must_use]

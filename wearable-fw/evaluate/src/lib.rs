@@ -1,12 +1,11 @@
-//! `wearable evaluate`: the firmware's signal processing over recordings with known answers.
+//! `wearable evaluate`: scores the firmware's signal processing against annotated recordings.
 //!
-//! Owns the verb from the folder of recordings to the result. It plays what lies in the folder through the very code of
-//! the device ([`play`]), compares with the references ([`score`], by the rules of EC57 for beats), and shows the
-//! figures beside the project's goals and the best open peers ([`goals`]). It knows kinds of recordings ([`record`])
-//! and no record.
+//! The command plays each recording ([`record`]) through the real firmware code ([`play`]) and compares the output with
+//! the reference data ([`score`], using EC57's rules for beats). It reports the metrics next to the project's goals and
+//! the best open-source results ([`goals`]).
 //!
-//! A recording's way: [`record::find`] -> [`record::Found::read`] -> [`play::play`] -> [`report::Scores::of`] ->
-//! [`report::figures`] -> [`table`] or [`json`]; [`export`] writes it for other scorers.
+//! The pipeline is [`record::find`] -> [`record::Found::read`] -> [`play::play`] -> [`report::Scores::of`] ->
+//! [`report::figures`] -> [`table`] or [`json`]. [`export`] writes the detections for external scorers.
 
 pub mod cli;
 pub mod export;
@@ -46,47 +45,47 @@ use self::{
     table::Colours,
 };
 
-/// What to evaluate and what to do with it.
+/// Selects the recordings to evaluate and the output to produce.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Where recordings lie; without, only the shipped ones are played.
+    /// The directory of recordings. If `None`, only the shipped excerpts are played.
     pub recordings: Option<PathBuf>,
-    /// Only these sets; empty for all.
+    /// The sets of metrics to evaluate; empty means all.
     pub sets: Vec<Set>,
-    /// Only this record.
+    /// Restricts the evaluation to the record with this name.
     pub record: Option<String>,
-    /// JSON in place of the table.
+    /// Whether to print JSON instead of the table.
     pub json: bool,
-    /// A line for each record.
+    /// Whether to list each record's results.
     pub each: bool,
     /// Whether a missed goal is a failure.
     pub check: bool,
-    /// A picture of the record, and of which part of it.
+    /// The output path and time span of a plot of the selected record.
     pub plot: Option<(PathBuf, Span)>,
-    /// Where to write detections.
+    /// The directory to export detections to as CSV.
     pub detections: Option<PathBuf>,
     /// Whether the table may be coloured.
     pub colours: bool,
 }
 
-/// Everything that was played.
+/// The results accumulated from the records played so far.
 #[derive(Default)]
 struct Evaluation {
     scored: Vec<Scored>,
     refused: Vec<BadFile>,
     export: Option<Export>,
-    /// What was drawn, in words.
+    /// A summary line for the plot, if one was written.
     drawn: Option<String>,
 }
 
-/// Evaluates and shows the result on `out`, what is wrong on `complaints`.
+/// Runs the evaluation, writing results to `out` and warnings to `complaints`.
 ///
 /// # Errors
-/// [`Stop`] for a folder that cannot be read or written, or an output that is closed.
+/// [`Stop`] if a directory cannot be read or written, the record selection is invalid, or an output is closed.
 pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write) -> Result<Exit, Stop> {
     let root = options.recordings.as_deref();
     let shipped =
-        made::shipped().map_err(|error| Stop::new(Exit::Failed, format!("shipped recording: {error}")))?;
+        made::shipped().map_err(|error| Stop::new(Exit::Failed, format!("cannot load a shipped recording: {error}")))?;
     let export =
         options.detections.as_deref().map(|folder| Export::to(folder).map_err(|e| failed(folder, &e)));
     let mut evaluation = Evaluation { export: export.transpose()?, ..Evaluation::default() };
@@ -99,7 +98,7 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
             let folder = root.display();
             writeln!(
                 complaints,
-                "!!! NO RECORDING OF A KNOWN KIND in {folder}: wearable evaluate --help lists its folders"
+                "!!! NO RECORDING OF A KNOWN KIND in {folder}; for the expected subdirectories, run: wearable evaluate --help"
             )
             .map_err(|error| closed(&error))?;
         }
@@ -139,13 +138,13 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
     };
     shown.map_err(|error| closed(&error))?;
     let missed = figures.iter().any(|figure| figure.is_met() == Some(false));
-    // A goal that nothing was held against is not met.
+    // `--check` must fail if there were no recordings to test the goals against.
     let only_shipped = scored.iter().all(|scored| scored.collection == Collection::Shipped);
     let unchecked =
         root.is_some() && !rhythms.has_recordings() && (only_shipped || options.sets.contains(&Set::Rhythm));
     if options.check && unchecked {
         let kind = if only_shipped { "" } else { "rhythm " };
-        writeln!(complaints, "--check: no {kind}recording of that folder was played")
+        writeln!(complaints, "--check failed: no {kind}recording from the --recordings directory was evaluated")
             .map_err(|error| closed(&error))?;
     }
     Ok(match (refused.is_empty(), options.check && (missed || unchecked)) {
@@ -156,8 +155,8 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
 }
 
 const ONLY_SHIPPED: &str = "\
-!!! ONLY THE SHIPPED EXCERPTS ARE EVALUATED: neither --recordings nor VITALWARD_RECORDINGS says where recordings
-!!! with reference answers lie. Most figures below need them.";
+!!! ONLY THE SHIPPED EXCERPTS ARE EVALUATED. Most metrics below need annotated recordings:
+!!! give their directory with --recordings or VITALWARD_RECORDINGS.";
 
 fn show(
     out: &mut impl Write,
@@ -187,7 +186,7 @@ fn closed(error: &io::Error) -> Stop {
 }
 
 impl Options {
-    /// By its full name or the part behind the folder.
+    /// Whether a record is selected. `--record` matches its name with or without the directory.
     fn wants(&self, name: &str) -> bool {
         self.record.as_deref().is_none_or(|wanted| {
             name == wanted || name.split_once('/').is_some_and(|(_, stem)| stem == wanted)
@@ -199,7 +198,7 @@ impl Options {
     }
 }
 
-/// The sets that a collection has figures in.
+/// Returns the sets of metrics that a collection of recordings contributes to.
 const fn sets_of(collection: Collection) -> &'static [Set] {
     match collection {
         Collection::Shipped => &[Set::Ecg, Set::Pulse],
@@ -215,8 +214,7 @@ const fn sets_of(collection: Collection) -> &'static [Set] {
 }
 
 impl Evaluation {
-    /// Every record of a folder, one after the other; a broken one is refused and the others go on. Whether there was
-    /// anything.
+    /// Evaluates every record under `root`, noting invalid ones and continuing. Returns whether any record was found.
     fn add_folder(&mut self, root: &Path, options: &Options) -> Result<bool, Stop> {
         let (found, bad) =
             record::find(root).map_err(|bad| Stop::new(Exit::Usage, format!("--recordings {bad}")))?;
@@ -270,10 +268,10 @@ impl Evaluation {
         Ok(())
     }
 
-    /// The first record of the name is drawn; a second one would overwrite it.
+    /// Writes a record's plot. Fails if a second record matches, since it would overwrite the first plot.
     fn draw(&mut self, record: &Record, played: &Played, path: &Path, span: Span) -> Result<(), Stop> {
         if self.drawn.is_some() {
-            let several = format!("more than one record matches, {} too: give FOLDER/NAME", record.name);
+            let several = format!("more than one record matches, including {}; use --record FOLDER/NAME", record.name);
             return Err(Stop::new(Exit::Usage, several));
         }
         if span.from >= played.seconds {
@@ -285,7 +283,7 @@ impl Evaluation {
         fs::write(path, picture).map_err(|error| failed(path, &error))?;
         let Marks { found, missed, invented } = marks;
         let beats = match (&record.signals.ecg, &record.truth.beats) {
-            (Some(_), Some(_)) => format!(": {found} beats found, {missed} missed, {invented} invented"),
+            (Some(_), Some(_)) => format!(": {found} beats found, {missed} missed, {invented} false"),
             (Some(_), None) => format!(": {found} beats"),
             (None, _) => String::new(),
         };

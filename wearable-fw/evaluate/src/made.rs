@@ -1,9 +1,8 @@
-//! Records that are made and not read: the shipped excerpts, and patients whose saturation falls.
+//! Records built in memory: the shipped excerpts and semi-synthetic desaturations.
 //!
-//! Owns how they are made. The fall is semi-synthetic: waveform, breathing and disturbances are those of a real finger,
-//! and the saturation that its owner's oximeters showed is put into two wavelengths through the inverse of the
-//! firmware's calibration, as `recording::replay` does it. So it shows whether and how fast the chain follows; it
-//! says nothing of how well the calibration holds for people.
+//! A desaturation record takes its waveform, breathing and artefacts from a real finger. The subject's reference
+//! saturation is encoded into two wavelengths by inverting the firmware's calibration, as in `recording::replay`. This
+//! tests whether and how quickly the firmware tracks a desaturation, but not whether its calibration is accurate.
 
 use wearable::recording::{Fault, Recording, finger_counts};
 
@@ -14,13 +13,13 @@ use super::{
     truth::Truth,
 };
 
-/// Seconds of light whose mean counts as no pulse: longer than a breath, shorter than a change of posture.
+/// Averaging window for the PPG baseline: longer than a breath, shorter than a change of posture.
 const LEVEL_SECONDS: f64 = 10.0;
 
-/// The ECG and PPG that the simulated wearable plays, on an arm that lies still as the simulated patient's does.
+/// Returns the ECG and PPG excerpts that the simulated wearable plays, with a motionless accelerometer.
 ///
 /// # Errors
-/// None for the recordings as shipped.
+/// Fails only if the shipped recordings are invalid.
 pub fn shipped() -> Result<[Record; 2], Fault> {
     let (ecg, ppg) = (Recording::shipped_ecg()?, Recording::shipped_ppg()?);
     let ordinary = 970;
@@ -43,7 +42,7 @@ fn record(name: &str, collection: Collection, signals: Signals) -> Record {
     Record { name: name.into(), collection, signals, truth: Truth::default() }
 }
 
-/// The same finger with the saturation that its owner had, in light that shows it.
+/// Converts a camera PPG record into a red and infrared record that encodes the subject's reference saturation.
 #[must_use]
 pub fn desaturation(camera: &Record) -> Option<Record> {
     let truth = camera.truth.unseen_spo2.clone()?;
@@ -58,7 +57,7 @@ pub fn desaturation(camera: &Record) -> Option<Record> {
 fn two_wavelengths(light: &Channel<[i32; 2]>, spo2: &Series) -> Option<Channel<[i32; 2]>> {
     let absorbance: Vec<f64> =
         light.samples.iter().map(|[_, infrared]| -f64::from((*infrared).max(1)).ln()).collect();
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a few hundred")]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the window is a few hundred samples")]
     let reach = (LEVEL_SECONDS / 2.0 * light.rate_hz) as usize;
     let sums: Vec<f64> = std::iter::once(0.0)
         .chain(absorbance.iter().scan(0.0, |sum, value| {
@@ -71,7 +70,7 @@ fn two_wavelengths(light: &Channel<[i32; 2]>, spo2: &Series) -> Option<Channel<[
         let (from, to) = (at.saturating_sub(reach), (at + reach).min(absorbance.len()));
         let level = (sums.get(to).unwrap_or(&0.0) - sums.get(from).unwrap_or(&0.0)) / (to - from) as f64;
         known = spo2.at(at as f64 / light.rate_hz).unwrap_or(known);
-        #[expect(clippy::cast_possible_truncation, reason = "logarithms of 18-bit counts; percent")]
+        #[expect(clippy::cast_possible_truncation, reason = "logarithms of 18-bit counts and percentages are small")]
         let (pulse, tenths) = (((value - level) * f64::from(1 << 20)) as i64, (known * 10.0).round() as i32);
         finger_counts(pulse, tenths, [0; 2])
     });
@@ -83,9 +82,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fall_in_saturation_is_put_into_the_light_and_the_pulse_stays() {
+    fn desaturation_changes_the_ratio_and_preserves_the_pulse() {
         let pulse = |sample: u32| (f64::from(sample) / 30.0 * 7.5).sin() * 0.01 * f64::from(1 << 20);
-        #[expect(clippy::cast_possible_truncation, reason = "a hundredth of 2^20")]
+        #[expect(clippy::cast_possible_truncation, reason = "the amplitude is only a hundredth of 2^20")]
         let samples = (0..1800).map(|sample| finger_counts(pulse(sample) as i64, 970, [0; 2]));
         let truth = Series::new((0..60).map(|s| (f64::from(s), if s < 30 { 97.0 } else { 85.0 })).collect());
         let camera = Record {

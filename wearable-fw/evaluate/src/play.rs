@@ -1,9 +1,8 @@
-//! A record through the firmware: every channel sample by sample in the order of time, and what the device then says.
+//! Plays a record through the firmware, sample by sample in time order, and collects its output.
 //!
-//! Owns the order and what is kept of the answers. It is the firmware's own [`Monitor`] that answers; nothing is
-//! looked up, filtered or corrected here. Times are those of the source: now less the delay that the firmware states. The
-//! ECG's last value stays for three seconds more, so that the beats that the device is deciding about come out; readings
-//! end with the record.
+//! The output comes unfiltered from the firmware's [`Monitor`]. Timestamps refer to the recording: the current time
+//! minus the delay that the firmware reports. Readings end with the record, but the last ECG value is held for three
+//! more seconds to flush pending beats.
 
 use wearable_core::dsp::{
     Measurement, Monitor, Reading, Readings, Reason, SampleRates, UnsupportedRate, ecg::Beat as Found,
@@ -16,15 +15,15 @@ use super::{
     signals::{Channel, Signals},
 };
 
-/// Longer than the device takes to decide about a beat.
+/// How long the last ECG value is held after the record ends. It exceeds the beat detector's delay.
 const AFTERWARDS_SECONDS: f64 = 3.0;
 
 /// A beat that the device reported.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Beat {
-    /// Of its R peak, seconds.
+    /// Time of the beat's R peak in seconds.
     pub time: f64,
-    /// Whether the device counts on it.
+    /// Whether the firmware considers the beat reliable.
     pub trusted: bool,
 }
 
@@ -34,55 +33,55 @@ impl Beat {
     }
 }
 
-/// What the device said at a moment.
+/// The firmware's readings at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Moment {
-    /// Seconds of signal so far.
+    /// Seconds of signal played so far.
     pub now: f64,
-    /// Everything it knows.
+    /// All of the firmware's current readings.
     pub readings: Readings,
 }
 
-/// Everything that the device said of a record.
+/// The firmware's output for a whole record.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Played {
-    /// How long it was.
+    /// Duration of the record in seconds.
     pub seconds: f64,
     pub beats: Vec<Beat>,
-    /// Each second, and at the end.
+    /// The readings after each second and at the end of the record.
     pub moments: Vec<Moment>,
 }
 
-/// A quantity that has one value at a time.
+/// A vital sign that is scored as a time series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Quantity {
-    /// From the ECG, per minute.
+    /// Heart rate from the ECG, in beats per minute.
     HeartRate,
-    /// From the PPG, per minute.
+    /// Pulse rate from the PPG, in beats per minute.
     PulseRate,
-    /// Percent.
+    /// Oxygen saturation in percent.
     Spo2,
-    /// Per minute.
+    /// Respiratory rate in breaths per minute.
     Respiration,
 }
 
-/// A reading as a number.
+/// A numeric reading with its time and quality.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Value {
-    /// When it was so, seconds.
+    /// The time that the reading describes, in seconds into the record.
     pub time: f64,
     pub value: f64,
-    /// 0 to 100.
+    /// Signal quality from 0 to 100.
     pub quality: u8,
 }
 
 impl Quantity {
     pub const ALL: [Self; 4] = [Self::HeartRate, Self::PulseRate, Self::Spo2, Self::Respiration];
 
-    /// The reading of this quantity.
+    /// Returns this quantity's reading at `moment`.
     ///
     /// # Errors
-    /// Why there is none.
+    /// The firmware's reason for having no reading.
     pub fn of(self, moment: &Moment) -> Result<Value, Reason> {
         fn value<T>(now: f64, reading: Reading<T>, tenths: impl Fn(T) -> u16) -> Result<Value, Reason> {
             let Measurement { value, quality, delay_ms, .. } = reading?;
@@ -100,7 +99,7 @@ impl Quantity {
 }
 
 impl Played {
-    /// All values of a quantity, in the order of time.
+    /// Returns all readings of a quantity in time order.
     #[must_use]
     pub fn values(&self, quantity: Quantity) -> Vec<Value> {
         let mut values: Vec<Value> =
@@ -109,25 +108,25 @@ impl Played {
         values
     }
 
-    /// The same, to score.
+    /// Returns a quantity's readings as a time series for scoring.
     #[must_use]
     pub fn series(&self, quantity: Quantity) -> Series {
         let points = self.values(quantity).into_iter().map(|value| (value.time, value.value));
         Series::new(points.collect()).unwrap_or_default()
     }
 
-    /// Times of the beats, of all or of those that the device counts on.
+    /// Returns the times of all detected beats, or only of those that the firmware trusts.
     #[must_use]
     pub fn beat_times(&self, only_trusted: bool) -> Vec<f64> {
         self.beats.iter().filter(|beat| beat.trusted || !only_trusted).map(|beat| beat.time).collect()
     }
 
-    /// When a monitor with the default limits would have raised and ended its alarm for a low saturation: below the
-    /// limit for as long as an episode has to last, up to the limit plus hysteresis. Times of arrival, not of the
-    /// signal: whoever waits for an alarm waits for its delay too.
+    /// Returns the times at which a low-saturation alarm would start (`true`) and end (`false`) with the default
+    /// limits. It starts after the minimum episode duration below the limit, and ends at the limit plus hysteresis. The
+    /// times include the firmware's delay, since staff would experience it too.
     #[must_use]
     pub fn desaturation_alarms(&self) -> Vec<(f64, bool)> {
-        // Without a reading nothing is known, and what was low stays so.
+        // Skip seconds without a reading, so that they do not end an active alarm.
         let known = self
             .moments
             .iter()
@@ -147,7 +146,7 @@ fn desaturation_alarms(values: impl Iterator<Item = (f64, f64)>) -> Vec<(f64, bo
             alarms.push((now, false));
             (raised, low_since) = (false, None);
         } else if !raised && value < DESATURATION.below {
-            // A value stands for its second.
+            // Subtract one because each value covers a whole second.
             if now - *low_since.get_or_insert(now) >= DESATURATION.hold - 1.0 {
                 alarms.push((now, true));
                 raised = true;
@@ -159,7 +158,7 @@ fn desaturation_alarms(values: impl Iterator<Item = (f64, f64)>) -> Vec<(f64, bo
     alarms
 }
 
-/// What one stream brings to a monitor, and when its next sample is due.
+/// A playback position in one signal channel.
 struct Stream<'record, T> {
     channel: Option<&'record Channel<T>>,
     next: usize,
@@ -170,7 +169,7 @@ impl<'record, T: Copy> Stream<'record, T> {
         Self { channel, next: 0 }
     }
 
-    /// Infinite when there is no more.
+    /// Returns the time of the next sample, or infinity at the end of the channel.
     fn due(&self) -> f64 {
         match self.channel {
             Some(channel) if self.next < channel.samples.len() => self.next as f64 / channel.rate_hz,
@@ -189,7 +188,7 @@ impl<'record, T: Copy> Stream<'record, T> {
     }
 }
 
-/// Sample rates as the firmware takes them: whole numbers.
+/// Rounds the channels' sample rates to the integers that the firmware requires.
 fn rates(signals: &Signals) -> SampleRates {
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturates")]
     fn whole<T>(channel: Option<&Channel<T>>, otherwise: u16) -> u16 {
@@ -204,10 +203,10 @@ fn rates(signals: &Signals) -> SampleRates {
     }
 }
 
-/// Plays a record from its first sample to its last.
+/// Plays a whole record through the firmware.
 ///
 /// # Errors
-/// [`UnsupportedRate`] for a channel that the firmware does not take.
+/// [`UnsupportedRate`] if the firmware does not support a channel's sample rate.
 pub fn play(record: &Record) -> Result<Played, UnsupportedRate> {
     let signals = &record.signals;
     let mut monitor = Monitor::new(rates(signals), Calibration::V1)?;
@@ -248,7 +247,7 @@ pub fn play(record: &Record) -> Result<Played, UnsupportedRate> {
     Ok(Played { seconds, beats, moments })
 }
 
-/// Beats that the device was still deciding about when the record ended: its last value stays for a while.
+/// Flushes the beats still pending at the end of a record by holding its last ECG value.
 fn still_undecided(monitor: &mut Monitor, ecg: &Channel<i32>) -> impl Iterator<Item = Beat> {
     let (seconds, last) = (ecg.seconds(), ecg.samples.last().copied().unwrap_or(0));
     let times = (0_u32..).map(move |sample| seconds + f64::from(sample) / ecg.rate_hz);
@@ -265,7 +264,8 @@ mod tests {
         Record { name: "x/y".into(), collection: Collection::Shipped, signals, truth: Truth::default() }
     }
 
-    /// A QRS of 1 mV and 80 ms each second, the last one `before_end` seconds before the end.
+    /// Generates an ECG with one QRS complex (1 mV, 80 ms) per second, the last one `before_end` seconds before the
+    /// end.
     fn ecg(rate_hz: f64, seconds: u32, before_end: f64) -> Channel<i32> {
         let times =
             (0_u32..).map(|sample| f64::from(sample) / rate_hz).take_while(|time| *time < seconds.into());
@@ -273,12 +273,12 @@ mod tests {
             let since = (time + before_end + 0.04) % 1.0 / 0.08;
             if since < 1.0 { 1000.0 * (since * std::f64::consts::PI).sin() } else { 0.0 }
         });
-        #[expect(clippy::cast_possible_truncation, reason = "at most 1000")]
+        #[expect(clippy::cast_possible_truncation, reason = "values are at most 1000")]
         Channel::new(rate_hz, qrs.map(|microvolt| microvolt as i32).collect::<Vec<_>>())
     }
 
     #[test]
-    fn beats_have_the_time_of_their_sample_up_to_the_last_one() {
+    fn beat_times_are_accurate_up_to_the_last_beat() {
         for rate_hz in [125.0, 250.0, 360.0] {
             let signals = Signals { ecg: Some(ecg(rate_hz, 30, 0.4)), ..Signals::default() };
             let played = play(&record(signals)).unwrap();
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn the_device_is_asked_each_second_and_at_the_end() {
+    fn readings_are_taken_each_second_and_at_the_end() {
         let seconds = |played: &Played| played.moments.iter().map(|moment| moment.now).collect::<Vec<_>>();
         let part = Channel::new(100.0, std::iter::repeat_n([60_000, 90_000], 250));
         let played = play(&record(Signals { light: Some(part), ..Signals::default() })).unwrap();
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_that_the_firmware_does_not_take_is_refused() {
+    fn unsupported_sample_rates_are_rejected() {
         let slow = Channel::new(10.0, std::iter::repeat_n(0, 100));
         assert!(play(&record(Signals { ecg: Some(slow), ..Signals::default() })).is_err());
         let wild = Channel::new(1e12, std::iter::repeat_n(0, 100));
@@ -312,10 +312,10 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_waits_as_long_as_an_episode_must_last_and_ends_with_it() {
+    fn desaturation_alarm_applies_delay_and_hysteresis() {
         assert_eq!(alarms([(0..30, 89.9), (30..40, 91.9), (40..50, 92.0)]), [(9.0, true), (40.0, false)]);
         assert_eq!(alarms([(0..9, 80.0), (9..10, 90.0), (10..19, 80.0)]), []);
-        // Where nothing was measured nothing was low.
+        // A gap in the readings does not count towards the alarm delay.
         assert_eq!(alarms([(0..5, 80.0), (60..69, 80.0)]), []);
     }
 

@@ -1,7 +1,5 @@
-//! A picture of a part of a record that a person can judge: signals, beats found, missed and invented, what the device
-//! withheld and why, and its values beside the truth.
-//!
-//! Owns the layout. Knows no file.
+//! Plots part of a record for visual review: signals; detected, missed and false beats; reasons for missing readings;
+//! and measured and reference values.
 
 use wearable_core::dsp::Reason;
 
@@ -26,10 +24,10 @@ const SIGNAL_HEIGHT: f64 = 150.0;
 const VALUE_HEIGHT: f64 = 92.0;
 const FOOT: f64 = 44.0;
 
-/// Which part of a record.
+/// A time range within a record.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Span {
-    /// Second it begins with.
+    /// Start time in seconds into the record.
     pub from: f64,
     pub seconds: f64,
 }
@@ -48,10 +46,10 @@ impl Span {
     }
 }
 
-/// What a picture shows, in numbers.
+/// The numbers of beats marked in a plot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Marks {
-    /// Beats found.
+    /// Number of detected beats, excluding false detections.
     pub found: usize,
     /// Reference beats without a detection.
     pub missed: usize,
@@ -59,7 +57,7 @@ pub struct Marks {
     pub invented: usize,
 }
 
-/// Draws a part of a record.
+/// Plots part of a record. Returns the SVG and its beat counts.
 #[must_use]
 pub fn draw(record: &Record, played: &Played, span: Span) -> (String, Marks) {
     let panels = panels(record);
@@ -104,7 +102,7 @@ impl Panel {
         }
     }
 
-    /// The quantity that is withheld where this panel is shaded.
+    /// The quantity whose missing readings are shaded in this panel.
     const fn withheld(self) -> Option<Quantity> {
         match self {
             Self::Ecg => Some(Quantity::HeartRate),
@@ -126,7 +124,7 @@ fn panels(record: &Record) -> Vec<Panel> {
         (Panel::Impedance, impedance),
         (Panel::Values(Quantity::HeartRate), ecg),
         (Panel::Values(Quantity::PulseRate), light),
-        // One wavelength shows no saturation.
+        // Omit saturation unless there is a reference for it: a single-wavelength recording cannot measure it.
         (Panel::Values(Quantity::Spo2), record.truth.spo2.is_some()),
         (Panel::Values(Quantity::Respiration), light || impedance),
     ]
@@ -136,7 +134,7 @@ fn panels(record: &Record) -> Vec<Panel> {
     .collect()
 }
 
-/// Lowest and highest of what a panel shows, and where on the paper that is.
+/// Maps a panel's value range to vertical pixel positions.
 #[derive(Debug, Clone, Copy)]
 struct Scale {
     low: f64,
@@ -147,7 +145,7 @@ struct Scale {
 }
 
 impl Scale {
-    /// A little wider than the values, and never of no height.
+    /// Creates a scale that covers `values` with a margin and spans at least `least`.
     fn around(values: impl IntoIterator<Item = f64>, least: f64, top: f64, height: f64) -> Self {
         let (low, high) = values
             .into_iter()
@@ -221,14 +219,14 @@ impl Picture<'_> {
         }
     }
 
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "seconds of a record")]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "times within a record are small and non-negative")]
     fn seconds(&self) -> impl Iterator<Item = u32> + use<> {
         let (from, to) = (self.span.from.ceil() as u32, self.span.to().floor() as u32);
         let step = if self.span.seconds > 120.0 { 5 } else { 1 };
         (from..=to).filter(move |second| second % step == 0)
     }
 
-    /// Where there is no reading it is shaded, with the reason where that begins.
+    /// Shades each interval without a reading, and labels it with the reason.
     fn withheld(&mut self, quantity: Quantity, top: f64, height: f64) {
         let mut silences: Vec<(f64, f64, Reason)> = Vec::new();
         let mut before = 0.0;
@@ -245,14 +243,14 @@ impl Picture<'_> {
             let (left, right) = (self.span.x(from), self.span.x(to));
             self.svg.rectangle((left, top), (right - left, height), "rejected");
             let words = snake_case(reason).replace('_', " ");
-            // A word that does not fit would run into the next.
+            // Omit a label that is wider than its interval, since it would overlap the next one.
             if right - left > 7.0 * words.len() as f64 {
                 self.svg.text((left + 4.0, top + height - 6.0), Anchor::Start, "why", &words);
             }
         }
     }
 
-    /// At most four points for each pixel: first, lowest, highest, last.
+    /// Draws a signal with at most four points per pixel column: first, lowest, highest and last.
     fn trace<T: Copy>(
         &mut self,
         channel: &Channel<T>,
@@ -264,14 +262,14 @@ impl Picture<'_> {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "saturates; get() takes any"
+            reason = "the cast saturates, and `get` checks the bounds"
         )]
         let place = |time: f64| (time * channel.rate_hz).max(0.0) as usize;
         let (first, end) = (place(self.span.from), place(self.span.to()).min(channel.samples.len()));
         let samples = channel.samples.get(first..end).unwrap_or_default();
         let values: Vec<f64> = samples.iter().map(|sample| value(*sample)).collect();
         let scale = Scale::around(values.iter().copied(), 1e-3, top, height);
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "samples for a pixel")]
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the number of samples per pixel is small and positive")]
         let group = (values.len() as f64 / (WIDTH - LEFT - RIGHT)).ceil().max(1.0) as usize;
         let span = self.span;
         let points = values.chunks(group).enumerate().flat_map(|(number, chunk)| {
@@ -286,7 +284,7 @@ impl Picture<'_> {
         scale
     }
 
-    /// Measured dots, and the truth as a dashed line.
+    /// Draws measured values as dots and the reference as a dashed line.
     fn values(&mut self, quantity: Quantity, top: f64, height: f64) -> Scale {
         let span = self.span;
         let inside = |time: f64| (span.from - 1.0..=span.to() + 1.0).contains(&time);
@@ -333,9 +331,9 @@ impl Picture<'_> {
         }
     }
 
-    /// A few round numbers.
+    /// Labels the vertical axis with a few round numbers.
     fn value_axis(&mut self, panel: Panel, scale: Scale) {
-        // Absorption and impedance have no zero of their own, and what is empty has no scale.
+        // Omit the axis for an empty panel, and for PPG and impedance, whose zero is arbitrary.
         if scale.is_empty || panel == Panel::Light || panel == Panel::Impedance {
             return;
         }
@@ -348,7 +346,7 @@ impl Picture<'_> {
         let mut tick = (scale.low / step).ceil() * step;
         while tick <= scale.high {
             let y = scale.y(tick);
-            // Adding zero takes the sign from a zero.
+            // Adding 0.0 turns -0.0 into 0.0.
             let label = format!("{:.decimals$}", (tick / step).round() * step + 0.0);
             self.svg.text((LEFT - 8.0, y + 4.0), Anchor::End, "note", &label);
             self.svg.line((LEFT - 4.0, y), (LEFT, y), "five");
@@ -408,13 +406,13 @@ impl Picture<'_> {
             if self.record.truth.beats.is_some() {
                 next(svg, &format!("{found} beats found"), &|svg, at| svg.circle(at, 4.5, "hit"));
                 next(svg, &format!("{missed} missed"), &|svg, at| svg.circle(at, 5.5, "missed"));
-                next(svg, &format!("{invented} invented"), &|svg, at| svg.cross(at, 5.0, "invented"));
+                next(svg, &format!("{invented} false"), &|svg, at| svg.cross(at, 5.0, "invented"));
             } else {
                 next(svg, &format!("{found} beats, no reference"), &|svg, at| svg.circle(at, 4.5, "hit"));
             }
             next(svg, "not trusted", &|svg, at| svg.circle(at, 4.5, "untrusted"));
         }
-        next(svg, "no reading (why)", &|svg, (x, y)| {
+        next(svg, "no reading (with reason)", &|svg, (x, y)| {
             svg.rectangle((x - 7.0, y - 6.0), (14.0, 12.0), "rejected");
         });
         next(svg, "measured", &|svg, at| svg.circle(at, 3.0, "value"));
@@ -442,19 +440,19 @@ mod tests {
     }
 
     #[test]
-    fn found_missed_and_invented_beats_are_marked_and_counted() {
+    fn plot_marks_and_counts_found_missed_and_false_beats() {
         let record = record();
         let (svg, marks) = draw(&record, &played(&record), Span { from: 10.0, seconds: 5.0 });
         assert_eq!(marks, Marks { found: 3, missed: 2, invented: 1 });
         let count = |what: &str| svg.matches(what).count();
-        // One more of each in the legend.
+        // The legend adds one more of each marker.
         assert_eq!((count("class=\"hit\""), count("class=\"untrusted\"")), (3, 2));
         assert_eq!((count("class=\"missed\""), count("class=\"inventedline\"")), (3, 1));
         assert!(svg.contains("mitdb/&lt;x&gt;, 10 s to 15 s") && svg.contains("2 missed"), "{svg}");
     }
 
     #[test]
-    fn what_was_withheld_is_shaded_with_the_reason() {
+    fn missing_readings_are_shaded_with_their_reason() {
         let mut record = record();
         record.signals.ecg = Some(Channel::new(100.0, std::iter::repeat_n(0, 3000)));
         let played = crate::play::play(&record).unwrap();
@@ -464,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_span_stays_a_small_picture_and_a_span_beyond_the_end_is_empty() {
+    fn plot_handles_long_and_out_of_range_spans() {
         let mut record = record();
         record.signals.ecg = Some(Channel::new(500.0, (0..900_000).map(|sample| sample % 777)));
         let played = Played { seconds: 1800.0, ..Played::default() };

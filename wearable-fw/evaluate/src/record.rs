@@ -1,19 +1,18 @@
-//! Recordings in a folder: which there are, what their channels mean to the firmware, and what is known to be true.
+//! Finds the recordings in a directory and loads their signals and reference data, one record at a time.
 //!
-//! Owns the folder names, and which file of a folder holds what (no record's name); [`super::signals`], [`super::truth`]
-//! and [`wfdb`] take the files apart. Knows neither readings nor scores. One record is in memory at a time.
+//! This module defines the directory layout. [`super::signals`], [`super::truth`] and [`wfdb`] parse the files.
 //!
-//! | folder | files | channels | truth |
+//! | directory | files | channels | reference |
 //! |---|---|---|---|
-//! | `mitdb`, `mitdb60s` | `.hea` + `.dat` (WFDB) | its first ECG lead | `.beats.csv` or `.atr` |
+//! | `mitdb`, `mitdb60s` | `.hea` + `.dat` (WFDB) | the first ECG lead | `.beats.csv` or `.atr` |
 //! | `nstdb` | `.i16`, 1/200 mV, 360 Hz | ECG with added noise | `.beats.csv` |
-//! | `uwoxi` | `.rgb.u16`, camera, 30 Hz | PPG | `.ref.csv` of the subject (name up to `_left`, `_right`) |
-//! | `oxiwear` | `.csv` | red, infrared, accelerometer | its first line |
-//! | `troika` | `.ppg2_acc3.i16`, 125 Hz | PPG, accelerometer, running | `.ref.csv` |
+//! | `uwoxi` | `.rgb.u16`, camera, 30 Hz | PPG | the subject's `.ref.csv` (name without `_left` or `_right`) |
+//! | `oxiwear` | `.csv` | red, infrared, accelerometer | the file's first line |
+//! | `troika` | `.ppg2_acc3.i16`, 125 Hz | PPG and accelerometer while running | `.ref.csv` |
 //! | `bidmc` | `.ii_pleth_resp.i16`, 125 Hz | ECG, PPG, impedance | `.breaths.csv` |
-//! | `cinc2015` | `.i16` + `.txt` | ECG, PPG around an alarm | none |
+//! | `cinc2015` | `.i16` + `.txt` | ECG and PPG around an alarm | none |
 //!
-//! What follows an underscore in a folder's name is of no matter.
+//! Anything after an underscore in a directory name is ignored.
 
 use std::path::{Path, PathBuf};
 
@@ -25,36 +24,36 @@ use super::{
     truth::{self, Truth},
 };
 
-/// More than any database has.
+/// Maximum number of files per directory, more than any supported data set has.
 const MAX_FILES: usize = 10_000;
 
-/// What kind of recording a folder holds.
+/// The data set that a recording belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Collection {
-    /// What the program brings along.
+    /// The excerpts embedded in the executable.
     Shipped,
-    /// `mitdb`: half an hour of ECG each.
+    /// `mitdb`: 30-minute ECGs.
     Ecg,
-    /// `mitdb60s`: a minute of ECG each.
+    /// `mitdb60s`: one-minute ECGs.
     EcgMinute,
     /// `nstdb`: ECG with electrode motion noise.
     Noise,
-    /// `uwoxi`: a finger on a camera, oxygen withheld.
+    /// `uwoxi`: camera PPG of a fingertip during induced hypoxaemia.
     Camera,
-    /// Made of `uwoxi`: its waveform, with the saturation put into two wavelengths.
+    /// Semi-synthetic records: `uwoxi` waveforms with the reference saturation encoded in two wavelengths.
     Desaturation,
-    /// `oxiwear`: a few seconds of a finger sensor each.
+    /// `oxiwear`: finger sensor clips of a few seconds each.
     Clips,
-    /// `troika`: a wrist on a treadmill.
+    /// `troika`: wrist PPG recorded while running on a treadmill.
     Running,
-    /// `bidmc`: intensive care.
+    /// `bidmc`: intensive care recordings with annotated breaths.
     Breathing,
-    /// `cinc2015`: around an alarm.
+    /// `cinc2015`: ECG and PPG recorded around a bedside monitor's alarm.
     Alarm,
 }
 
 impl Collection {
-    /// By the folder's name.
+    /// Identifies a data set by its directory name.
     fn of_folder(name: &str) -> Option<Self> {
         Some(match name.split('_').next()? {
             "mitdb" => Self::Ecg,
@@ -69,7 +68,7 @@ impl Collection {
         })
     }
 
-    /// How a record's main file ends.
+    /// The suffix of a record's main file.
     const fn suffix(self) -> &'static str {
         match self {
             Self::Shipped | Self::Desaturation => "",
@@ -83,29 +82,29 @@ impl Collection {
     }
 }
 
-/// A recording with its truth.
+/// A recording with its reference data.
 #[derive(Debug, Clone)]
 pub struct Record {
-    /// `folder/name`.
+    /// The record's name, as `directory/name`.
     pub name: String,
     pub collection: Collection,
     pub signals: Signals,
     pub truth: Truth,
 }
 
-/// A record that was found and not yet read.
+/// A record that has been located on disk but not yet read.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Found {
     pub collection: Collection,
-    /// `folder/name`.
+    /// The record's name, as `directory/name`.
     pub name: String,
     path: PathBuf,
 }
 
-/// The records below a folder, in the order of their kinds and names, and what could not be looked at.
+/// Returns the records under `root`, sorted by data set and name, and the paths that were rejected.
 ///
 /// # Errors
-/// [`BadFile`] if the folder itself cannot be read.
+/// [`BadFile`] if `root` itself cannot be read.
 pub fn find(root: &Path) -> Result<(Vec<Found>, Vec<BadFile>), BadFile> {
     let (mut found, mut bad) = (Vec::new(), Vec::new());
     for folder in entries(root).map_err(|fault| fault.of(root))? {
@@ -129,7 +128,7 @@ pub fn find(root: &Path) -> Result<(Vec<Found>, Vec<BadFile>), BadFile> {
                     found.push(Found { collection, name: format!("{folder}/{stem}"), path });
                 }
                 _ => bad.push(
-                    Fault::Header("is not named with letters, digits, dot, hyphen and underscore".into())
+                    Fault::Header("has an invalid name; use only letters, digits, dots, hyphens and underscores".into())
                         .of(&path),
                 ),
             }
@@ -151,7 +150,7 @@ fn entries(folder: &Path) -> Result<Vec<PathBuf>, Fault> {
     Ok(paths)
 }
 
-/// The last part of a path, if it can be shown and written anywhere as it is.
+/// Returns a path's file name if it is safe to display and to use in exported files.
 fn plain_name(path: &Path) -> Option<String> {
     let name = path.file_name()?.to_str()?;
     let plain = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
@@ -234,7 +233,7 @@ impl Found {
     }
 }
 
-/// The truth in a file, or none without the file.
+/// Parses a reference file, or returns empty reference data if the file does not exist.
 fn optional(path: &Path, parse: impl FnOnce(&str) -> Result<Truth, Fault>) -> Result<Truth, BadFile> {
     if !path.exists() {
         return Ok(Truth::default());

@@ -1,7 +1,5 @@
-//! Scores of each record, and the figures that many records give together.
-//!
-//! Owns which scores a record gets and how they add up: errors are pooled over records, never averaged over averages.
-//! Knows neither files nor how anything is shown.
+//! Scores each record and aggregates the scores into metrics. Errors are pooled across records rather than averaged per
+//! record.
 
 use std::collections::BTreeMap;
 
@@ -15,47 +13,47 @@ use super::{
     score::{Beats, DESATURATION, Episodes, Trend, mean, percent},
 };
 
-/// Trends count from here on: until then the device may settle.
+/// Initial period excluded from trend scores while the firmware settles.
 const SETTLING_SECONDS: f64 = 30.0;
 
-/// How a clip of a few seconds ended.
+/// The oxygen saturation result at the end of a short clip.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Answer {
-    /// With a value, this far from the truth.
+    /// The firmware reported a value, which differs from the reference by this amount.
     Value(f64),
-    /// Without one, and it was said why.
+    /// The firmware withheld the value and gave a reason.
     Flagged,
-    /// It was too short to say anything.
+    /// The clip was too short for any result.
     Unanswered,
 }
 
-/// What a record gave.
+/// The scores of one record.
 #[derive(Debug, Clone, Default)]
 pub struct Scores {
-    /// All detections.
+    /// Beat detection scores over all detections.
     pub beats: Option<Beats>,
-    /// Only those that the device counts on.
+    /// Beat detection scores over only the beats that the firmware trusts.
     pub trusted: Option<Beats>,
-    /// Values of each quantity that there is a truth for.
+    /// Measurement errors for each quantity that has reference data.
     pub trends: Vec<(Quantity, Trend)>,
-    /// Falls of the saturation.
+    /// Desaturation detection scores.
     pub episodes: Option<Episodes>,
-    /// Of a clip.
+    /// The final saturation result, if the record is a short clip.
     pub answer: Option<Answer>,
     /// Seconds with "no beat" from the ECG while the PPG had a pulse.
     pub contradicted_s: usize,
-    /// Beats reported.
+    /// Number of beats that the firmware reported.
     pub counted: usize,
-    /// For each quantity: seconds with a value, and seconds with each reason for none.
+    /// For each quantity: the seconds with a reading, and the seconds without one by reason.
     pub said: Vec<(Quantity, usize, BTreeMap<String, usize>)>,
     /// Mean of the pulse rates.
     pub mean_pulse: Option<f64>,
-    /// Seconds of signal.
+    /// Duration of the record in seconds.
     pub seconds: f64,
 }
 
 impl Scores {
-    /// Compares what the device said with what is known.
+    /// Scores the firmware's output against the record's reference data.
     #[must_use]
     pub fn of(record: &Record, played: &Played) -> Self {
         let truth = &record.truth;
@@ -94,7 +92,7 @@ impl Scores {
         }
     }
 
-    /// Whether anything was compared with a truth.
+    /// Whether the record had any reference data to score against.
     #[must_use]
     pub const fn is_scored(&self) -> bool {
         self.beats.is_some() || !self.trends.is_empty() || self.episodes.is_some()
@@ -110,7 +108,7 @@ impl Scores {
     }
 }
 
-/// What stands on the screen when the clip ends.
+/// Classifies the saturation reading at the end of a clip.
 fn answer(record: &Record, played: &Played) -> Option<Answer> {
     let truth = record.truth.spo2.as_ref()?;
     Some(match played.moments.last().map(|moment| Quantity::Spo2.of(moment)) {
@@ -152,7 +150,7 @@ fn said(record: &Record, played: &Played) -> Vec<(Quantity, usize, BTreeMap<Stri
         .collect()
 }
 
-/// `LowQuality` as `low_quality`.
+/// Formats a reason in snake case, such as `low_quality` for `LowQuality`.
 #[must_use]
 pub fn snake_case(reason: Reason) -> String {
     let mut words = String::new();
@@ -168,23 +166,23 @@ pub fn snake_case(reason: Reason) -> String {
 /// A record's name and kind with its scores.
 #[derive(Debug, Clone)]
 pub struct Scored {
-    /// `folder/name`.
+    /// The record's name, as `directory/name`.
     pub name: String,
     pub collection: Collection,
     pub scores: Scores,
 }
 
-/// One line of the result.
+/// The measured result of one metric, shown as a table row.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Figure {
     pub metric: Metric,
-    /// From so many records; 0 for what needs none.
+    /// Number of records that contributed; 0 for metrics that need none.
     pub records: usize,
-    /// Share of the reference that the value speaks of, percent.
+    /// Percentage of the reference data that the value covers.
     pub coverage: Option<f64>,
-    /// Nothing if there was no record for it.
+    /// The metric's value, or `None` if no suitable record was available.
     pub value: Option<f64>,
-    /// Which record it is, where one stands for all.
+    /// The record's name, if the metric describes a single record such as the worst one.
     pub record: Option<String>,
 }
 
@@ -198,23 +196,23 @@ impl Figure {
         self
     }
 
-    /// Whether the goal is met, where there is a goal and a value.
+    /// Whether the goal is met, or `None` without a goal or a value.
     #[must_use]
     pub fn is_met(&self) -> Option<bool> {
         Some(self.metric.description().goal?.is_met(self.value?))
     }
 }
 
-/// The measured speed of the firmware here.
+/// The firmware's processing speed on this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Speed {
-    /// Times real time.
+    /// Processing speed as a multiple of real time.
     pub times_real_time: f64,
-    /// Processor seconds for an hour of signal.
+    /// CPU seconds per hour of signal.
     pub cpu_s_per_hour: f64,
 }
 
-/// All figures of the chosen sets that the records allow; without a choice, of all.
+/// Computes the metrics of the given sets, or of all sets if `sets` is empty.
 #[must_use]
 pub fn figures(records: &[Scored], speed: Option<Speed>, sets: &[Set]) -> Vec<Figure> {
     let of = |collection: Collection| -> Vec<&Scored> {
@@ -290,7 +288,7 @@ fn most_mistakes<'a>(records: &[&'a Scored]) -> Option<(&'a Scored, &'a Beats)> 
     scored.max_by_key(|(_, beats)| beats.mistakes())
 }
 
-/// The noisiest is the one with most mistakes per beat.
+/// Computes the metrics for noisy ECGs. The record with the lowest F1 score counts as the noisiest.
 fn noise_figures(records: &[&Scored]) -> [Figure; 3] {
     let count = all_beats(records).count();
     let f1 = pooled(all_beats(records)).and_then(|beats| beats.f1());

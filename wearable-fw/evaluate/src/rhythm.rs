@@ -26,12 +26,12 @@ use self::{
 };
 use crate::{Options, file::BadFile, goals::Set, report::Figure};
 
-/// The result of the set; empty if it was not played.
+/// The results of the rhythm evaluation; empty if it was not run.
 #[derive(Default)]
 pub(crate) struct Rhythms {
     outcomes: Vec<Outcome>,
     rows: Vec<Row>,
-    /// Whether the folder has a list of cases.
+    /// Whether the recordings directory has a `cases.csv`.
     pub(crate) is_listed: bool,
 }
 
@@ -68,7 +68,7 @@ impl Rhythms {
         self.outcomes.is_empty()
     }
 
-    /// Whether anything but synthetic cases was played.
+    /// Whether any real recording was played, as opposed to only synthetic cases.
     pub(crate) fn has_recordings(&self) -> bool {
         self.outcomes.iter().any(|outcome| outcome.case.is_recorded())
     }
@@ -78,7 +78,7 @@ impl Rhythms {
     }
 }
 
-/// Uses all cores; the results are in the order of the cases.
+/// Plays the cases in parallel on all cores, and returns the results in the original order.
 fn play_all(cases: &[Case], folder: &Path) -> Vec<Result<Outcome, BadFile>> {
     let next = AtomicUsize::new(0);
     let play_next = || {

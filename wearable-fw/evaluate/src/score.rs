@@ -1,36 +1,36 @@
-//! How far detections are from the truth: beats as in ANSI/AAMI EC57, trends, and alarms for episodes.
+//! Scores detections against reference data: beats as in ANSI/AAMI EC57, trends, and episode alarms.
 //!
-//! Owns the rules and nothing else: it knows neither files nor goals. The rules are those of the scorer `score.py`
-//! that the project's figures are judged with; `tests/evaluate.rs` holds both against each other, figure by figure.
+//! The rules match the project's independent scorer, `score.py`. `tests/evaluate.rs` checks that both agree on every
+//! metric.
 
 use serde::Serialize;
 
 /// A reference beat within this many seconds of a detection is the same beat (EC57, 4.3.2).
 pub const BEAT_WINDOW: f64 = 0.150;
-/// A value older than this many seconds covers nothing.
+/// Maximum age in seconds at which a measurement still counts as current.
 pub const MAX_AGE: f64 = 5.0;
-/// Reference values further apart than this many seconds have a gap between them.
+/// Maximum interval in seconds across which reference values are interpolated.
 const MAX_GAP: f64 = 10.0;
 
-/// Values in order of time.
+/// A time series, sorted by time.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Series(Vec<(f64, f64)>);
 
 impl Series {
-    /// `None` if a time is before the one in front of it, or anything is not finite.
+    /// Creates a series. Returns `None` if the times are out of order or any number is not finite.
     #[must_use]
     pub fn new(points: Vec<(f64, f64)>) -> Option<Self> {
         let finite = points.iter().all(|(time, value)| time.is_finite() && value.is_finite());
         (finite && points.is_sorted_by(|a, b| a.0 <= b.0)).then_some(Self(points))
     }
 
-    /// (second, value).
+    /// Returns the points as (time in seconds, value).
     #[must_use]
     pub fn points(&self) -> &[(f64, f64)] {
         &self.0
     }
 
-    /// The value at a time, between two points by a straight line; none in a gap and none beyond a second of the ends.
+    /// Interpolates the value at `time` linearly. Returns `None` within a gap or more than a second outside the series.
     #[must_use]
     pub fn at(&self, time: f64) -> Option<f64> {
         let next = self.0.partition_point(|point| point.0 < time);
@@ -45,17 +45,17 @@ impl Series {
     }
 }
 
-/// Where the beats of a record truly are.
+/// A record's reference beat annotations.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TrueBeats {
-    /// Seconds, in order.
+    /// Beat times in seconds, in ascending order.
     pub beats: Vec<f64>,
-    /// Ventricular flutter or fibrillation, from..to in seconds: there is no beat to find.
+    /// Intervals of ventricular flutter or fibrillation in seconds. They have no beats and are not scored.
     pub excluded: Vec<(f64, f64)>,
 }
 
 impl TrueBeats {
-    /// What is scored: from the first to the last reference beat, since nobody looked beyond them.
+    /// Returns the scored time range, from the first to the last reference beat. The rest is not annotated.
     #[must_use]
     pub fn span(&self) -> (f64, f64) {
         let first = self.beats.first().map_or(0.0, |first| (first - BEAT_WINDOW).max(0.0));
@@ -68,21 +68,21 @@ impl TrueBeats {
     }
 }
 
-/// Beats found, missed and invented.
+/// Beat detection results: correct, missed and false detections.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Beats {
-    /// Reference beats found.
+    /// Number of reference beats detected.
     pub found: usize,
     /// Times of reference beats without a detection.
     pub missed: Vec<f64>,
     /// Times of detections without a reference beat.
     pub invented: Vec<f64>,
-    /// Detection minus reference of each pair, seconds.
+    /// Timing error of each matched beat in seconds (detection minus reference).
     pub errors: Vec<f64>,
 }
 
 impl Beats {
-    /// Pairs detections (in order) with reference beats, one to one.
+    /// Matches sorted detection times to reference beats, one to one.
     #[must_use]
     pub fn score(detected: &[f64], truth: &TrueBeats) -> Self {
         let (mut missed, mut invented, mut errors) = (Vec::new(), Vec::new(), Vec::new());
@@ -96,7 +96,7 @@ impl Beats {
                 missed.push(*reference);
                 references = others;
             } else if later.first().is_some_and(|next| {
-                // The closer of two, unless the next reference beat can have it.
+                // Prefer the next detection if it is closer, unless it could match the next reference beat.
                 (next - reference).abs() < error.abs()
                     && !others.first().is_some_and(|other| (next - other).abs() <= BEAT_WINDOW)
             }) {
@@ -109,7 +109,7 @@ impl Beats {
         }
         invented.extend(detections);
         missed.extend(references);
-        // Matched first and cut afterwards, so that the cut makes no errors of its own.
+        // Drop unscored intervals only after matching, so that their boundaries do not create errors.
         for times in [&mut missed, &mut invented] {
             times.retain(|time| truth.scores(*time));
         }
@@ -117,7 +117,7 @@ impl Beats {
         Self { found: scored - missed.len(), missed, invented, errors }
     }
 
-    /// Adds what another record gave.
+    /// Merges in another record's results.
     pub fn add(&mut self, other: &Self) {
         self.found += other.found;
         self.missed.extend(&other.missed);
@@ -125,56 +125,56 @@ impl Beats {
         self.errors.extend(&other.errors);
     }
 
-    /// Missed and invented.
+    /// Returns the number of missed beats plus false detections.
     #[must_use]
     pub const fn mistakes(&self) -> usize {
         self.missed.len() + self.invented.len()
     }
 
-    /// Share of the reference beats that were found, percent.
+    /// Percentage of reference beats that were detected.
     #[must_use]
     pub fn sensitivity(&self) -> Option<f64> {
         percent(self.found, self.found + self.missed.len())
     }
 
-    /// Share of the detections that are beats, percent.
+    /// Percentage of detections that are real beats.
     #[must_use]
     pub fn positive_predictivity(&self) -> Option<f64> {
         percent(self.found, self.found + self.invented.len())
     }
 
-    /// Harmonic mean of the two, percent.
+    /// F1 score in percent: the harmonic mean of sensitivity and positive predictivity.
     #[must_use]
     pub fn f1(&self) -> Option<f64> {
         percent(2 * self.found, 2 * self.found + self.mistakes())
     }
 
-    /// Median error, milliseconds.
+    /// Median beat timing error in milliseconds.
     #[must_use]
     pub fn bias_ms(&self) -> Option<f64> {
         quantile(self.errors.iter().copied(), 0.5).map(|seconds| seconds * 1000.0)
     }
 
-    /// 95th percentile of the absolute error, milliseconds.
+    /// 95th percentile of the absolute beat timing error in milliseconds.
     #[must_use]
     pub fn p95_ms(&self) -> Option<f64> {
         quantile(self.errors.iter().map(|error| error.abs() * 1000.0), 0.95)
     }
 }
 
-/// Measured values against reference values.
+/// The errors and coverage of a measured time series relative to its reference.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Trend {
-    /// Measured minus reference, where there is a reference.
+    /// The error (measured minus reference) of each measurement that has a reference value.
     pub errors: Vec<f64>,
-    /// Reference values with a fresh measurement.
+    /// Number of reference values that have a recent measurement.
     pub covered: usize,
-    /// Reference values.
+    /// Total number of reference values scored.
     pub asked: usize,
 }
 
 impl Trend {
-    /// Compares from `skip` seconds on; before, the device settles.
+    /// Compares measurements with the reference, ignoring the first `skip` seconds while the device settles.
     #[must_use]
     pub fn score(measured: &Series, truth: &Series, skip: f64) -> Self {
         let compared = measured.0.iter().filter(|point| point.0 >= skip);
@@ -188,7 +188,7 @@ impl Trend {
         Self { errors, covered: covered.count(), asked: asked.count() }
     }
 
-    /// Adds what another record gave.
+    /// Merges in another record's results.
     pub fn add(&mut self, other: &Self) {
         self.errors.extend(&other.errors);
         self.covered += other.covered;
@@ -226,41 +226,41 @@ impl Trend {
         quantile(self.errors.iter().map(|error| error.abs()), 0.95)
     }
 
-    /// Share of the reference values with a fresh measurement, percent.
+    /// Percentage of reference values that have a recent measurement.
     #[must_use]
     pub fn coverage(&self) -> Option<f64> {
         percent(self.covered, self.asked)
     }
 }
 
-/// What counts as an episode, and what as having noticed it.
+/// Defines a low-value episode, and which alarms count as detecting it.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct EpisodeRule {
-    /// It is one while the truth is below this.
+    /// An episode starts when the reference value falls below this threshold.
     pub below: f64,
-    /// Until it has reached this.
+    /// An episode ends when the reference value recovers to this threshold.
     pub clear: f64,
-    /// At least this many seconds.
+    /// Minimum duration of an episode in seconds.
     pub hold: f64,
-    /// An alarm belongs to it up to this many seconds before and after.
+    /// An alarm up to this many seconds before or after an episode counts as detecting it.
     pub within: f64,
 }
 
-/// Low saturation, as the default limits of the gateway have it.
+/// The definition of a desaturation episode, matching the gateway's default alarm limits.
 pub const DESATURATION: EpisodeRule = EpisodeRule { below: 90.0, clear: 92.0, hold: 10.0, within: 30.0 };
 
-/// Episodes noticed and alarms without one.
+/// Episode detection results, including false alarms.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Episodes {
-    /// In the truth.
+    /// Number of episodes in the reference data.
     pub episodes: usize,
-    /// With an alarm.
+    /// Number of episodes that raised an alarm.
     pub found: usize,
-    /// Alarms of no episode.
+    /// Number of alarms that match no episode.
     pub false_alarms: usize,
     /// Seconds from the beginning of each found episode to its first alarm.
     pub delays_s: Vec<f64>,
-    /// Hours of truth.
+    /// Duration of the reference data in hours.
     pub hours: f64,
 }
 
@@ -286,7 +286,7 @@ impl Episodes {
         Self { episodes: spans.len(), found: delays_s.len(), false_alarms, delays_s, hours }
     }
 
-    /// Adds what another record gave.
+    /// Merges in another record's results.
     pub fn add(&mut self, other: &Self) {
         self.episodes += other.episodes;
         self.found += other.found;
@@ -295,14 +295,14 @@ impl Episodes {
         self.hours += other.hours;
     }
 
-    /// The slowest alarm, seconds.
+    /// Returns the longest alarm delay in seconds.
     #[must_use]
     pub fn slowest_s(&self) -> Option<f64> {
         self.delays_s.iter().copied().max_by(f64::total_cmp)
     }
 }
 
-/// From..to of each episode, seconds.
+/// Returns the start and end of each episode in seconds.
 #[must_use]
 pub fn episodes(truth: &Series, rule: EpisodeRule) -> Vec<(f64, f64)> {
     let (mut spans, mut open, mut low_since) = (Vec::new(), None, None);
@@ -310,7 +310,7 @@ pub fn episodes(truth: &Series, rule: EpisodeRule) -> Vec<(f64, f64)> {
         match open {
             None if value < rule.below => {
                 let since = *low_since.get_or_insert(time);
-                // A value stands for its second.
+                // Subtract one because each value covers a whole second.
                 if time - since >= rule.hold - 1.0 {
                     open = Some(since);
                 }
@@ -327,26 +327,26 @@ pub fn episodes(truth: &Series, rule: EpisodeRule) -> Vec<(f64, f64)> {
     spans
 }
 
-/// `part` of `whole` in percent.
+/// Returns `part` as a percentage of `whole`, or `None` if `whole` is zero.
 #[must_use]
 pub fn percent(part: usize, whole: usize) -> Option<f64> {
     (whole > 0).then(|| 100.0 * part as f64 / whole as f64)
 }
 
-/// `None` of nothing.
+/// Returns the arithmetic mean, or `None` if there are no values.
 #[must_use]
 pub fn mean(values: impl Iterator<Item = f64>) -> Option<f64> {
     let (count, sum) = values.fold((0_u32, 0.0), |(count, sum), value| (count + 1, sum + value));
     (count > 0).then(|| sum / f64::from(count))
 }
 
-/// Linear between order statistics.
+/// Returns a quantile, interpolating linearly between the sorted values.
 #[must_use]
 pub fn quantile(values: impl Iterator<Item = f64>, share: f64) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     let place = values.len().checked_sub(1)? as f64 * share;
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "0 ..= len - 1")]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the index is between 0 and len - 1")]
     let below = place as usize;
     let low = values.get(below)?;
     let high = values.get(below + 1).unwrap_or(low);
@@ -369,7 +369,7 @@ mod tests {
     fn beats_are_paired_one_to_one_within_the_window() {
         let score = Beats::score(&[1.02, 1.10, 2.2, 2.95, 4.0], &truth(&[1.0, 2.0, 3.0, 4.0]));
         assert_eq!((score.found, score.missed.as_slice()), (3, &[2.0][..]));
-        assert_eq!(score.invented, [1.10, 2.2], "a second detection of a beat is an invented beat");
+        assert_eq!(score.invented, [1.10, 2.2], "a second detection of the same beat is false");
         assert_eq!(score.sensitivity(), Some(75.0));
         assert_eq!(score.positive_predictivity(), Some(60.0));
         assert!((score.f1().unwrap() - 66.666).abs() < 0.001);
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn the_closer_of_two_detections_is_the_beat_unless_the_next_beat_needs_it() {
+    fn closer_detection_wins_unless_it_matches_the_next_beat() {
         let closer = Beats::score(&[0.9, 1.0], &truth(&[1.0]));
         assert_eq!((closer.errors.as_slice(), closer.invented.as_slice()), (&[0.0][..], &[0.9][..]));
         let needed = Beats::score(&[0.9, 1.05], &truth(&[1.0, 1.15]));
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_scored_outside_the_reference_and_in_flutter() {
+    fn unannotated_and_flutter_intervals_are_not_scored() {
         let mut truth = truth(&[10.0, 11.0, 15.0, 16.0]);
         truth.excluded.push((11.5, 15.5));
         let score = Beats::score(&[2.0, 9.0, 10.0, 11.0, 12.0, 13.0, 16.0, 17.0], &truth);
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trend_is_compared_between_reference_values_but_not_across_a_gap() {
+    fn reference_is_interpolated_except_across_gaps() {
         let truth = series(&[(0.0, 60.0), (1.0, 62.0), (30.0, 80.0)]);
         assert_eq!(
             [0.5, -0.5, -2.0, 15.0, 30.5, 32.0].map(|time| truth.at(time)),
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_value_covers_nothing() {
+    fn stale_measurements_do_not_count_as_coverage() {
         let truth = series(&(0..20).map(|second| (f64::from(second), 60.0)).collect::<Vec<_>>());
         let score = Trend::score(&series(&[(2.0, 60.0)]), &truth, 0.0);
         assert_eq!((score.covered, score.asked), (6, 20));
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn an_episode_lasts_and_an_alarm_belongs_to_it_or_is_false() {
+    fn alarms_outside_sustained_episodes_are_false() {
         let low = |second: i32| match second {
             50..55 | 100..130 | 400..=420 => 85.0,
             130..135 => 91.0,
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_is_in_order_and_finite() {
+    fn series_rejects_unordered_and_non_finite_points() {
         assert_eq!(Series::new(vec![(1.0, 1.0), (0.0, 1.0)]), None);
         assert_eq!(Series::new(vec![(0.0, f64::NAN)]), None);
         assert_eq!(Series::new(vec![(f64::INFINITY, 1.0)]), None);

@@ -1,7 +1,5 @@
-//! Samples of a file in the units of the firmware: microvolt, counts of 18 bits, mg.
-//!
-//! Owns what the channels of each format mean. Knows neither folders nor names. A pulse that was recorded without its
-//! light becomes counts as an ordinary finger would give them.
+//! Parses each recording format into the firmware's units: microvolts, 18-bit sensor counts and mg. A pulse waveform
+//! without raw light levels is converted to the counts of a typical finger.
 
 use host::table::{Table, finite};
 use wearable::recording::{finger_counts, sensor_counts};
@@ -12,45 +10,46 @@ use super::{
     truth::Truth,
 };
 
-/// Saturation given to a pulse that was recorded in one wavelength, 0.1 %: ordinary, and never scored.
+/// Placeholder saturation for single-wavelength recordings, in units of 0.1 %. It is a normal value and is never
+/// scored.
 const NO_SPO2: i32 = 970;
 
-/// Samples at a constant rate.
+/// One signal, sampled at a constant rate.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Channel<T> {
-    /// Samples a second, as exactly as the source says.
+    /// The source's sample rate in Hz, unrounded.
     pub rate_hz: f64,
     pub samples: Vec<T>,
 }
 
 impl<T> Channel<T> {
-    /// Of these samples.
+    /// Creates a channel from its sample rate and samples.
     pub fn new(rate_hz: f64, samples: impl IntoIterator<Item = T>) -> Self {
         Self { rate_hz, samples: samples.into_iter().collect() }
     }
 
-    /// How long it is.
+    /// Returns the channel's duration in seconds.
     #[must_use]
     pub fn seconds(&self) -> f64 {
         self.samples.len() as f64 / self.rate_hz
     }
 }
 
-/// What the firmware's sensors would have brought.
+/// A record's signals, in the form that the firmware's sensors deliver.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Signals {
-    /// Microvolt.
+    /// ECG in microvolts.
     pub ecg: Option<Channel<i32>>,
-    /// Red, infrared; counts of 18 bits.
+    /// Red and infrared PPG in 18-bit sensor counts.
     pub light: Option<Channel<[i32; 2]>>,
-    /// x, y, z in mg.
+    /// Acceleration along x, y and z in milli-g.
     pub acceleration: Option<Channel<[i32; 3]>>,
-    /// Any unit.
+    /// Chest impedance in arbitrary units.
     pub impedance: Option<Channel<i32>>,
 }
 
 impl Signals {
-    /// How long the longest channel is.
+    /// Returns the duration of the longest channel in seconds.
     #[must_use]
     pub fn seconds(&self) -> f64 {
         let [ecg, impedance] =
@@ -61,7 +60,7 @@ impl Signals {
     }
 }
 
-/// A channel of at least a second.
+/// Creates a channel, rejecting one shorter than a second.
 pub(super) fn channel<T>(rate_hz: f64, samples: impl IntoIterator<Item = T>) -> Result<Channel<T>, Fault> {
     let channel = Channel::new(rate_hz, samples);
     if channel.seconds() < 1.0 { Err(Fault::Empty) } else { Ok(channel) }
@@ -71,13 +70,14 @@ fn int(value: [u8; 2]) -> i32 {
     i16::from_le_bytes(value).into()
 }
 
-/// 5 microvolt per count.
+/// Parses an `nstdb` ECG, stored at 5 microvolts per count.
 pub(super) fn noise(bytes: &[u8]) -> Result<Signals, Fault> {
     let samples = file::interleaved::<1>(bytes)?.into_iter().map(|[value]| 5 * int(value));
     Ok(Signals { ecg: Some(channel(360.0, samples)?), ..Signals::default() })
 }
 
-/// Red and, as the colour with the strongest pulse, green in place of infrared; 16 bits spread to 18.
+/// Parses a `uwoxi` camera recording, scaling 16 bits to 18. Green has the strongest pulse, so it substitutes for
+/// infrared.
 pub(super) fn camera(bytes: &[u8]) -> Result<Signals, Fault> {
     let counts = |value| 3 * i32::from(u16::from_le_bytes(value));
     let samples =
@@ -85,7 +85,7 @@ pub(super) fn camera(bytes: &[u8]) -> Result<Signals, Fault> {
     Ok(Signals { light: Some(channel(30.0, samples)?), ..Signals::default() })
 }
 
-/// Two lights of one colour stand for red and infrared.
+/// Parses a `troika` recording. Its two PPG channels have the same colour, but substitute for red and infrared.
 pub(super) fn running(bytes: &[u8]) -> Result<Signals, Fault> {
     let rows: Vec<[i32; 5]> = file::interleaved::<5>(bytes)?.into_iter().map(|row| row.map(int)).collect();
     let first = absorbances(rows.iter().map(|[first, ..]| f64::from(*first)));
@@ -96,7 +96,7 @@ pub(super) fn running(bytes: &[u8]) -> Result<Signals, Fault> {
     Ok(Signals { light: Some(light), acceleration: Some(acceleration), ..Signals::default() })
 }
 
-/// ECG in 0.1 microvolt.
+/// Parses a `bidmc` recording, whose ECG is stored in units of 0.1 microvolt.
 pub(super) fn breathing(bytes: &[u8]) -> Result<Signals, Fault> {
     let rows: Vec<[i32; 3]> = file::interleaved::<3>(bytes)?.into_iter().map(|row| row.map(int)).collect();
     Ok(Signals {
@@ -107,25 +107,26 @@ pub(super) fn breathing(bytes: &[u8]) -> Result<Signals, Fault> {
     })
 }
 
-/// A pulse of unknown scale, more is more blood, as a sensor would see it in two wavelengths.
+/// Converts a pulse waveform of arbitrary scale (higher means more blood) to red and infrared sensor counts.
 fn one_wavelength(pulse: impl Iterator<Item = f64> + Clone) -> Vec<[i32; 2]> {
     absorbances(pulse).into_iter().map(|pulse| finger_counts(pulse, NO_SPO2, [0; 2])).collect()
 }
 
-/// A pulse of unknown scale in Q20 of the light: an rms of 0.7 %, which is a perfusion index of 2 % (ordinary).
+/// Normalises a pulse waveform to Q20 fixed-point absorbance with an RMS of 0.7 %, which gives a typical perfusion
+/// index of 2 %.
 fn absorbances(pulse: impl Iterator<Item = f64> + Clone) -> Vec<i64> {
     const RMS_Q20: f64 = 0.007 * (1 << 20) as f64;
     let count = pulse.clone().count().max(1) as f64;
     let mean = pulse.clone().sum::<f64>() / count;
     let rms = (pulse.clone().map(|value| (value - mean).powi(2)).sum::<f64>() / count).sqrt().max(1.0);
-    #[expect(clippy::cast_possible_truncation, reason = "16-bit values over an rms of at least 1")]
+    #[expect(clippy::cast_possible_truncation, reason = "16-bit values divided by an RMS of at least 1 cannot overflow")]
     let absorbance = |value: f64| ((value - mean) / rms * RMS_Q20) as i64;
     pulse.map(absorbance).collect()
 }
 
-/// `# fs_hz=64.1 ref_spo2=95 ref_hr=73`, then a table.
+/// Parses an `oxiwear` clip: a header such as `# fs_hz=64.1 ref_spo2=95 ref_hr=73`, followed by a CSV table.
 pub(super) fn clip(text: &str) -> Result<(Signals, Truth), Fault> {
-    // A spreadsheet fills the line with separators, or quotes it.
+    // Spreadsheets may pad the header line with separators or quote it.
     let first = text.lines().next().unwrap_or_default().trim_matches(['"', ',', ';', '\t']);
     let said = |name: &str| {
         let field = first.split_whitespace().find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
@@ -133,7 +134,7 @@ pub(super) fn clip(text: &str) -> Result<(Signals, Truth), Fault> {
     };
     let rate_hz = said("fs_hz")?.ok_or_else(|| Fault::Header("does not begin with # fs_hz=".into()))?;
     if !(1.0..=1000.0).contains(&rate_hz) {
-        return Err(Fault::Line { line: 1, what: format!("{rate_hz} Hz is not 1 to 1000 Hz") });
+        return Err(Fault::Line { line: 1, what: format!("the sample rate of {rate_hz} Hz is outside the range 1 to 1000 Hz") });
     }
     let rows = Table::parse(text)?.numbers(["red", "ir", "ax_mg", "ay_mg", "az_mg"])?;
     #[expect(clippy::cast_possible_truncation, reason = "saturates")]
@@ -153,7 +154,7 @@ pub(super) fn clip(text: &str) -> Result<(Signals, Truth), Fault> {
     Ok((Signals { light: Some(light), acceleration: Some(acceleration), ..Signals::default() }, truth))
 }
 
-/// `fs=250 channels=['II', 'V', 'PLETH'] scale=1000/unit n=82500 ...`
+/// The metadata of a `cinc2015` record, such as `fs=250 channels=['II', 'V', 'PLETH'] scale=1000/unit n=82500 ...`.
 pub(super) struct Layout {
     rate_hz: f64,
     per_unit: f64,
@@ -164,7 +165,7 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn parse(text: &str) -> Result<Self, Fault> {
-        let wrong = |what: &str| Fault::Header(format!("does not say {what}"));
+        let wrong = |what: &str| Fault::Header(format!("must specify {what}"));
         let field = |name: &str| {
             let (_, rest) = text.split_once(name)?;
             rest.split([' ', '/', '\n']).next()?.parse::<f64>().ok().filter(|value| value.is_finite())
@@ -183,10 +184,10 @@ impl Layout {
         }
         let place = |wanted: &[&str]| names.iter().position(|name| wanted.contains(name));
         Ok(Self {
-            rate_hz: rate.ok_or_else(|| wrong("fs= of 1 to 10000"))?,
-            per_unit: scale.ok_or_else(|| wrong("scale= of 1 to 1000000"))?,
+            rate_hz: rate.ok_or_else(|| wrong("fs= between 1 and 10000"))?,
+            per_unit: scale.ok_or_else(|| wrong("scale= between 1 and 1000000"))?,
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "1 ..= 10^9")]
-            samples: count.ok_or_else(|| wrong("n= of 1 to 10^9"))? as usize,
+            samples: count.ok_or_else(|| wrong("n= between 1 and 10^9"))? as usize,
             ecg: place(&["I", "II", "III", "V", "MCL", "MLII", "ECG"]),
             pleth: place(&["PLETH", "PPG"]),
         })
@@ -197,10 +198,10 @@ impl Layout {
             file::interleaved::<3>(bytes)?.into_iter().map(|row| row.map(int)).collect();
         if rows.len() != self.samples {
             let (held, said) = (rows.len(), self.samples);
-            return Err(Fault::Header(format!("holds {held} samples, not the {said} of its .txt")));
+            return Err(Fault::Header(format!("contains {held} samples, but its .txt file declares {said}")));
         }
         let column = |place: usize| rows.iter().map(move |row| row.get(place).copied().unwrap_or(0));
-        #[expect(clippy::cast_possible_truncation, reason = "saturates, and beyond +-1 V is the rail")]
+        #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, and values beyond +-1 V count as clipped anyway")]
         let microvolt = |value: i32| (f64::from(value) * 1000.0 / self.per_unit).round() as i32;
         let ecg = self.ecg.map(|place| channel(self.rate_hz, column(place).map(microvolt))).transpose()?;
         let light = self.pleth.map(|place| one_wavelength(column(place).map(f64::from)));
@@ -219,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clip_has_its_truth_in_its_first_line() {
+    fn clip_header_provides_reference_values() {
         let rows: String = (0..64).map(|row| format!("{row},90000,80000,1,2,3,-1000\n")).collect();
         let table = format!("t_ms,ir,red,ambient,ax_mg,ay_mg,az_mg\n{rows}");
         let (signals, truth) = clip(&format!("# fs_hz=32 ref_spo2=95 ref_hr=73\n{table}")).unwrap();
@@ -235,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn interleaved_channels_come_apart_in_their_units() {
+    fn interleaved_channels_are_split_and_scaled() {
         let bytes = |row: &[i16]| -> Vec<u8> {
             row.iter().flat_map(|value| value.to_le_bytes()).collect::<Vec<u8>>().repeat(400)
         };
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_layout_names_its_channels() {
+    fn layout_selects_channels_by_name() {
         let text = "fs=250 channels=['II', 'V', 'PLETH'] scale=1000/unit n=500 comments=[]";
         let layout = Layout::parse(text).unwrap();
         let bytes: Vec<u8> = [500_i16, 1, 2].iter().flat_map(|value| value.to_le_bytes()).collect();
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pulse_of_any_scale_becomes_an_ordinary_finger() {
+    fn pulse_of_any_scale_is_normalised() {
         for scale in [1.0, 30_000.0] {
             let pulse = (0..500).map(|sample| scale * (f64::from(sample) / 10.0).sin());
             let counts = one_wavelength(pulse);
@@ -289,7 +290,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_a_parser_panic(
+        fn parsers_never_panic_on_arbitrary_bytes(
             bytes in proptest::collection::vec(any::<u8>(), 0..3000),
             words in "(fs=|scale=|n=|channels=\\[|'PLETH'|,|\\]|[0-9e.-]{1,4}| |#|fs_hz=|red,ir,ax_mg,ay_mg,az_mg|\n){0,40}",
         ) {

@@ -1,19 +1,18 @@
-//! What the firmware costs on this machine: an ECG at 360 Hz and a PPG at 100 Hz together, as a device has them.
-//!
-//! Owns the measurement. Figures of a host say nothing of a board but how two versions compare.
+//! Measures how fast the firmware processes a 360 Hz ECG and a 100 Hz PPG on this machine. The result is useful for
+//! comparing versions, but does not predict the speed on a board.
 
 use host::Clock;
 use wearable_core::dsp::{Monitor, SampleRates, UnsupportedRate, spo2::Calibration};
 
 use super::{record::Record, report::Speed};
 
-/// The fastest of so many runs counts: what disturbs a run only makes it slower.
+/// Number of timed runs. The fastest is reported, because interference can only slow a run down.
 const RUNS: usize = 5;
 
-/// Plays both records side by side, as long as the shorter one lasts.
+/// Times the processing of both records together, for the duration of the shorter one.
 ///
 /// # Errors
-/// [`UnsupportedRate`].
+/// [`UnsupportedRate`] if the firmware rejects the sample rates.
 pub fn measure(records: &[Record; 2]) -> Result<Option<Speed>, UnsupportedRate> {
     let [ecg, light] = records;
     let (Some(ecg), Some(light)) = (&ecg.signals.ecg, &light.signals.light) else { return Ok(None) };
@@ -47,7 +46,7 @@ pub fn measure(records: &[Record; 2]) -> Result<Option<Speed>, UnsupportedRate> 
         .then(|| Speed { times_real_time: seconds / wall, cpu_s_per_hour: cpu / seconds * 3600.0 }))
 }
 
-/// Processor time of this thread, where the system tells it (Linux, proc(5)).
+/// Returns this thread's CPU time in seconds, if available (Linux, proc(5)).
 fn cpu_seconds() -> Option<f64> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     text.split_whitespace().next()?.parse().ok().map(|nanoseconds: f64| nanoseconds / 1e9)

@@ -1,6 +1,4 @@
-//! The few shapes that a plot needs, as SVG text.
-//!
-//! Owns the escaping and the looks. Knows nothing of signals.
+//! A minimal SVG writer for plots, with styling and text escaping.
 
 use std::fmt::{self, Display, Write as _};
 
@@ -19,7 +17,7 @@ text{font:12px 'DejaVu Sans',Helvetica,Arial,sans-serif;fill:#334}\
 .invented{stroke:#e85d04;stroke-width:2.2}.inventedline{stroke:#e85d04;stroke-width:1;stroke-dasharray:2 3}\
 .alarm{stroke:#d62828;stroke-width:2}";
 
-/// A drawing in the making.
+/// An SVG document under construction.
 #[derive(Debug)]
 pub struct Svg {
     width: f64,
@@ -27,7 +25,7 @@ pub struct Svg {
     body: String,
 }
 
-/// Where a text is pinned.
+/// The horizontal alignment of text relative to its position.
 #[derive(Debug, Clone, Copy)]
 pub enum Anchor {
     Start,
@@ -36,7 +34,7 @@ pub enum Anchor {
 }
 
 impl Svg {
-    /// White paper of this size, in pixels.
+    /// Creates a white canvas of the given size in pixels.
     #[must_use]
     pub fn new(width: f64, height: f64) -> Self {
         let mut svg = Self { width, height, body: String::new() };
@@ -44,7 +42,7 @@ impl Svg {
         svg
     }
 
-    /// A rectangle from its upper left corner.
+    /// Draws a rectangle, given its upper left corner and size.
     pub fn rectangle(&mut self, (x, y): (f64, f64), (width, height): (f64, f64), class: &str) {
         let [x, y, width, height] = [x, y, width, height].map(Coordinate);
         self.add(format_args!(
@@ -76,7 +74,7 @@ impl Svg {
         self.line((x - reach, y + reach), (x + reach, y - reach), class);
     }
 
-    /// A text, whatever is in it.
+    /// Draws text, escaping any markup in it.
     pub fn text(&mut self, (x, y): (f64, f64), anchor: Anchor, class: &str, text: &str) {
         let anchor = match anchor {
             Anchor::Start => "start",
@@ -105,7 +103,7 @@ impl Svg {
     }
 }
 
-/// A tenth of a pixel is fine enough, and what is not finite is nowhere.
+/// Formats a coordinate to a tenth of a pixel. Non-finite values become 0.
 struct Coordinate(f64);
 
 impl Display for Coordinate {
@@ -115,7 +113,7 @@ impl Display for Coordinate {
     }
 }
 
-/// Text that can stand in XML: markup escaped, characters that XML 1.0 forbids replaced.
+/// Formats text for XML, escaping markup and replacing characters that XML 1.0 forbids.
 struct Escaped<'a>(&'a str);
 
 impl Display for Escaped<'_> {

@@ -1,6 +1,5 @@
-//! The result for people: a table that fits into 100 columns, and a line per record if asked for.
-//!
-//! Owns its looks. Colour only repeats what a word says.
+//! Prints the results as a table of at most 100 columns, optionally with a line per record. Colour never conveys
+//! information that the text lacks.
 
 use std::io::{self, Write};
 
@@ -11,7 +10,7 @@ use super::{
     score::percent,
 };
 
-/// Whether and how colours are shown.
+/// Whether the output uses ANSI colours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Colours(pub bool);
 
@@ -37,22 +36,22 @@ const fn title(set: Set) -> &'static str {
         Set::Pulse => "Pulse at rest",
         Set::Running => "Pulse in motion",
         Set::Respiration => "Respiration",
-        Set::Desaturation => "Desaturation (* semi-synthetic: real pulses, saturation put in)",
+        Set::Desaturation => "Desaturation (* semi-synthetic: real pulse waves with synthesised saturation)",
         Set::Alarm => "Around an alarm",
         Set::Cost => "Cost on this machine",
         Set::Rhythm => "Rhythm alarms (false: not justified by the annotations of the preceding 30 s)",
     }
 }
 
-/// Where the peers' figures come from.
+/// The table's footnote, which explains the peer and coverage columns.
 const FOOTNOTE: &str = "\
-Peers: other open software, run offline over recordings of these kinds; see docs/signals.md.
-Coverage: share of the reference that the figure speaks of. Not a medical device.";
+Peers: other open-source software, run offline on similar recordings; see docs/signals.md.
+Coverage: the percentage of the reference data that a result covers. Not a medical device.";
 
-/// All figures, grouped.
+/// Writes the table of metrics, grouped by set.
 ///
 /// # Errors
-/// The output's.
+/// Fails if writing to `out` fails.
 pub fn write(out: &mut impl Write, figures: &[Figure], colours: Colours) -> io::Result<()> {
     let head = format!(
         "{:<36}{:>5}{:>9}{:>12}  {:<9}{:<8}{}",
@@ -98,12 +97,12 @@ fn short(number: f64) -> String {
     format!("{number}")
 }
 
-/// A line for each record.
+/// Writes one line of results per record.
 ///
 /// # Errors
-/// The output's.
+/// Fails if writing to `out` fails.
 pub fn write_records(out: &mut impl Write, records: &[Scored], colours: Colours) -> io::Result<()> {
-    let note = colours.dim("(unscored: share of the time with a value)");
+    let note = colours.dim("(unscored records show the percentage of time with a reading)");
     writeln!(out, "\n{} {note}", colours.bold("Records"))?;
     let width = records.iter().map(|record| record.name.len()).max().unwrap_or(0).clamp(20, 30);
     for record in records {
@@ -119,19 +118,19 @@ fn details(record: &Scored, colours: Colours) -> String {
         let [se, ppv] =
             [beats.sensitivity(), beats.positive_predictivity()].map(|share| share.unwrap_or(0.0));
         let (missed, invented) = (beats.missed.len(), beats.invented.len());
-        parts.push(format!("Se {se:.2} PPV {ppv:.2}, {missed} missed, {invented} invented"));
+        parts.push(format!("Se {se:.2} PPV {ppv:.2}, {missed} missed, {invented} false"));
     }
     for (quantity, trend) in &scores.trends {
-        // A clip has one value; it says more than its mean.
+        // Omit the mean error for clips, whose final value is more informative.
         if let (None, Some(mae)) = (scores.answer, trend.mae()) {
             let coverage = trend.coverage().unwrap_or(0.0);
-            parts.push(format!("{} {mae:.2} off ({coverage:.0} %)", name(*quantity)));
+            parts.push(format!("{} MAE {mae:.2} ({coverage:.0} %)", name(*quantity)));
         }
     }
     if let Some(episodes) = &scores.episodes {
         let slowest = episodes.slowest_s().map_or_else(String::new, |delay| format!(", {delay:.0} s"));
         parts.push(format!(
-            "{} of {} falls found{slowest}, {} false",
+            "{} of {} drops found{slowest}, {} false",
             episodes.found, episodes.episodes, episodes.false_alarms
         ));
     }
@@ -152,7 +151,7 @@ fn details(record: &Scored, colours: Colours) -> String {
     parts.join("; ")
 }
 
-/// A quantity as people say it.
+/// Returns a quantity's display name.
 #[must_use]
 pub const fn name(quantity: Quantity) -> &'static str {
     match quantity {

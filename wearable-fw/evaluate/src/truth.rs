@@ -1,6 +1,4 @@
-//! References: what is known to be true of a record, and rates made of annotated beats and breaths.
-//!
-//! Owns the formats of the references and the windows of those rates. Knows no signal.
+//! Parses a record's reference data (ground truth), and derives rates from annotated beats and breaths.
 
 use host::table::{Table, finite};
 use wearable::recording::wfdb;
@@ -13,25 +11,25 @@ use super::{
 const MAX_ANNOTATORS: usize = 8;
 /// Beat codes of the MIT-BIH annotations (PhysioNet, "Annotation codes").
 pub(crate) const BEAT_CODES: &str = "NLRBAaJSVrFejnE/fQ?";
-/// Seconds over which reference beats become a heart rate.
+/// Window in seconds for deriving the heart rate from reference beats.
 const BEATS_WINDOW: f64 = 10.0;
-/// Seconds over which breaths become a respiration rate.
+/// Window in seconds for deriving the respiratory rate from annotated breaths.
 const BREATHS_WINDOW: f64 = 40.0;
 
-/// What is known of a record, as far as its files are there.
+/// A record's reference data. A field is `None` if the record's files do not provide it.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Truth {
-    /// Of the ECG.
+    /// The annotated ECG beats.
     pub beats: Option<TrueBeats>,
-    /// Made of the beats.
+    /// Heart rate derived from the annotated beats.
     pub heart_rate: Option<Series>,
-    /// Beats per minute.
+    /// Reference pulse rate in beats per minute.
     pub pulse_rate: Option<Series>,
-    /// Breaths per minute.
+    /// Reference respiratory rate in breaths per minute.
     pub respiration: Option<Series>,
-    /// Percent, that the record's light shows.
+    /// Reference saturation in percent, for a record whose PPG can measure it.
     pub spo2: Option<Series>,
-    /// Percent, that the patient had and one wavelength cannot show.
+    /// Reference saturation in percent, for a single-wavelength record whose PPG cannot measure it.
     pub unseen_spo2: Option<Series>,
 }
 
@@ -40,7 +38,7 @@ pub(super) fn beats(text: &str) -> Result<Truth, Fault> {
     for (line, [time, code]) in Table::parse(text)?.columns(["time_s", "symbol"])? {
         let time = finite(line, time)?;
         if time < last {
-            return Err(Fault::Line { line, what: "is earlier than the line above".into() });
+            return Err(Fault::Line { line, what: "the time is earlier than on the previous line".into() });
         }
         last = time;
         marks.push((time, code.to_owned()));
@@ -48,7 +46,7 @@ pub(super) fn beats(text: &str) -> Result<Truth, Fault> {
     Ok(marked(&marks))
 }
 
-/// Of the annotations of a WFDB record, which count in samples of this rate.
+/// Parses reference beats from WFDB annotations, whose times are sample numbers at `rate_hz`.
 pub(super) fn annotated(bytes: &[u8], rate_hz: f64) -> Result<Truth, Fault> {
     let mut marks: Vec<_> = wfdb::annotations(bytes)?
         .into_iter()
@@ -58,7 +56,7 @@ pub(super) fn annotated(bytes: &[u8], rate_hz: f64) -> Result<Truth, Fault> {
     Ok(marked(&marks))
 }
 
-/// Of annotations in the order of time.
+/// Builds the reference beats and heart rate from annotations sorted by time.
 fn marked(marks: &[(f64, String)]) -> Truth {
     let (mut truth, mut flutter) = (TrueBeats::default(), None);
     for (time, code) in marks {
@@ -77,7 +75,7 @@ fn marked(marks: &[(f64, String)]) -> Truth {
     Truth { heart_rate: Some(heart_rate), beats: Some(truth), ..Truth::default() }
 }
 
-/// Events per minute, each second, over the `window` seconds around it.
+/// Computes the events per minute at each second, over a centred window of `window` seconds.
 fn rates(events: &[f64], window: f64, counts: impl Fn(f64) -> bool) -> Series {
     let (Some(first), Some(last)) = (events.first(), events.last()) else { return Series::default() };
     let seconds = (0_u32..=1 << 20).map(f64::from);
@@ -99,7 +97,7 @@ fn rates(events: &[f64], window: f64, counts: impl Fn(f64) -> bool) -> Series {
 fn column(text: &str, time: &'static str, value: &'static str) -> Result<Series, Fault> {
     let mut points = Vec::new();
     for (line, [time, value]) in Table::parse(text)?.columns([time, value])? {
-        // The oximeters' and the capnometer's way to say nothing.
+        // The oximeters and the capnometer record a missing value as an empty field or NaN.
         if value.is_empty() || value.eq_ignore_ascii_case("nan") {
             continue;
         }
@@ -108,7 +106,7 @@ fn column(text: &str, time: &'static str, value: &'static str) -> Result<Series,
             points.push((time, value));
         }
     }
-    Series::new(points).ok_or_else(|| Fault::Header("is not in the order of time".into()))
+    Series::new(points).ok_or_else(|| Fault::Header("is not sorted by time".into()))
 }
 
 pub(super) fn oximeters(text: &str) -> Result<Truth, Fault> {
@@ -120,16 +118,16 @@ pub(super) fn oximeters(text: &str) -> Result<Truth, Fault> {
     })
 }
 
-/// The rate of a window is that of its middle.
+/// Parses reference pulse rates given per time window, placing each at its window's midpoint.
 pub(super) fn windows(text: &str) -> Result<Truth, Fault> {
     let rows = Table::parse(text)?.numbers(["t_start_s", "t_end_s", "hr_bpm"])?;
     let points = rows.into_iter().map(|[from, to, rate]| (f64::midpoint(from, to), rate));
     let series =
-        Series::new(points.collect()).ok_or_else(|| Fault::Header("is not in the order of time".into()))?;
+        Series::new(points.collect()).ok_or_else(|| Fault::Header("is not sorted by time".into()))?;
     Ok(Truth { pulse_rate: Some(series), ..Truth::default() })
 }
 
-/// Mean of the annotators, where all of them have a rate.
+/// Parses annotated breaths into a respiratory rate, averaged over the annotators wherever all of them provide one.
 pub(super) fn breaths(text: &str) -> Result<Truth, Fault> {
     let mut annotators: Vec<(String, Vec<f64>)> = Vec::new();
     for (line, [annotator, time]) in Table::parse(text)?.columns(["annotator", "time_s"])? {
@@ -139,7 +137,7 @@ pub(super) fn breaths(text: &str) -> Result<Truth, Fault> {
         } else if annotators.len() < MAX_ANNOTATORS {
             annotators.push((annotator.to_owned(), vec![time]));
         } else {
-            return Err(Fault::Line { line, what: format!("is of more than {MAX_ANNOTATORS} annotators") });
+            return Err(Fault::Line { line, what: format!("there are more than {MAX_ANNOTATORS} annotators") });
         }
     }
     let rates: Vec<Series> = annotators
@@ -180,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn reference_beats_become_a_heart_rate_but_not_across_flutter() {
+    fn heart_rate_is_derived_from_beats_outside_flutter() {
         let steady: Vec<f64> = (0..40).map(|beat| f64::from(beat) * 0.8).collect();
         let rate = rates(&steady, 10.0, |_| true);
         assert_eq!((rate.points()[0].0, rate.points().last().unwrap().0), (5.0, 26.0));
@@ -190,11 +188,11 @@ mod tests {
         let truth = points(beats(&text).unwrap().heart_rate);
         assert_eq!(truth.last().unwrap().0, 26.0);
         assert_eq!(rates(&[], 10.0, |_| true).points(), []);
-        assert_eq!(rates(&[1e300, 2e300], 10.0, |_| true).points(), [], "bounded for hostile times");
+        assert_eq!(rates(&[1e300, 2e300], 10.0, |_| true).points(), [], "huge timestamps must not cause unbounded work");
     }
 
     #[test]
-    fn two_annotators_of_breaths_are_averaged_where_both_have_a_rate() {
+    fn respiratory_rate_is_averaged_over_annotators() {
         let lines: String = (0..60)
             .flat_map(|breath| [(1, f64::from(breath) * 2.0), (2, f64::from(breath) * 2.5)])
             .map(|(annotator, time)| format!("{annotator},0,{time}\n"))
@@ -207,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn oximeters_may_be_silent_but_not_absurd() {
+    fn oximeter_data_allows_gaps_but_not_invalid_values() {
         let head = "t_s,spo2_med,pr_med,rr_co2\n";
         let truth = oximeters(&format!("{head}0,97.5,60,\n1,,61,nan\n2,98,0,14\n")).unwrap();
         assert_eq!(points(truth.unseen_spo2), [(0.0, 97.5), (2.0, 98.0)]);
@@ -220,7 +218,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_a_parser_panic(
+        fn parsers_never_panic_on_arbitrary_text(
             head in "(annotator|sample|time_s|symbol|t_s|pr_med|rr_co2|spo2_med|t_start_s|t_end_s|hr_bpm|,){0,9}\n",
             rows in "([0-9eE.-]{0,5}|NaN|N|\\[|\\]|,|\n){0,60}",
         ) {

@@ -1,5 +1,5 @@
-//! `wearable evaluate` over folders made here, over hostile ones, and, where they lie beside the repository or where
-//! `VITALWARD_RECORDINGS` says, over real recordings: then the scorer of those has to agree on every figure.
+//! Tests `wearable evaluate` on synthetic and malformed recordings. If real recordings are available, next to the
+//! repository or in `VITALWARD_RECORDINGS`, every metric is also compared with `score.py`.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -7,7 +7,7 @@
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
     clippy::print_stderr,
-    reason = "a test's own machinery may stop the test, makes its signals, and says loudly what it skips"
+    reason = "test helpers may panic, cast synthetic samples and print skip notices"
 )]
 
 use std::{
@@ -47,7 +47,7 @@ fn record<'a>(document: &'a Value, name: &str) -> &'a Value {
     document["records"].as_array().unwrap().iter().find(|record| record["name"] == name).expect(name)
 }
 
-/// Recordings of every kind, of a made-up patient with 75 beats and 15 breaths a minute.
+/// Synthetic recordings in every supported format, at 75 beats and 15 breaths per minute.
 mod made {
     use super::*;
 
@@ -57,7 +57,7 @@ mod made {
         (0..).map(move |sample| f64::from(sample) / rate_hz).take_while(|time| *time < SECONDS)
     }
 
-    /// A QRS of 1 mV and 80 ms at 0.4 s, 1.2 s, ...
+    /// A synthetic ECG with a QRS complex (1 mV, 80 ms) at 0.4 s and every 0.8 s after that.
     fn millivolt(time: f64) -> f64 {
         let since = (time + 0.44) % 0.8;
         let hump = |from: f64, width: f64| {
@@ -67,7 +67,7 @@ mod made {
         hump(0.0, 0.08) + 0.25 * hump(0.25, 0.16)
     }
 
-    /// -1..=1, breathing in rate, height and level.
+    /// A synthetic pulse wave in -1..=1, whose rate, amplitude and baseline vary with breathing.
     fn pulse(time: f64) -> f64 {
         let breath = (std::f64::consts::TAU * time / 4.0).sin();
         let turn = std::f64::consts::TAU * time / 0.8 + 0.15 * breath;
@@ -78,7 +78,7 @@ mod made {
         values.into_iter().flat_map(|value| (value.round() as i64 as u16).to_le_bytes()).collect()
     }
 
-    /// Pairs of 12-bit values in three bytes.
+    /// Encodes WFDB format 212, which packs two 12-bit values into three bytes.
     fn format_212(values: &[i32]) -> Vec<u8> {
         let pair = |pair: &[i32]| {
             let (a, b) = (pair[0], pair.get(1).copied().unwrap_or(0));
@@ -98,7 +98,7 @@ mod made {
         beats(folder, name);
     }
 
-    /// The same heart as a lead of its own beside one that shows nothing, in 16 bits, with its beats annotated.
+    /// Writes the synthetic ECG as a 16-bit WFDB record, with an extra flat channel and `.atr` beat annotations.
     pub(crate) fn annotated(folder: &Path, name: &str) {
         let rows = samples(360.0).flat_map(|time| [0.0, millivolt(time) * 200.0]);
         let lead = |lead: &str| format!("{name}.dat 16 200(0)/{lead}\n");
@@ -194,7 +194,7 @@ fn every_kind_of_recording_is_played_and_scored() {
         let is_scored = !name.starts_with("shipped") && !name.starts_with("cinc");
         assert_eq!(record(&document, name)["scored"], is_scored, "{name}");
     }
-    // A clean ECG and a clean finger; what the firmware makes of them exactly is not this test's matter.
+    // The bounds are loose, because this tests the evaluation pipeline rather than the firmware's accuracy.
     assert!(record(&document, "mitdb/a1")["beats"]["found"].as_u64().unwrap() > 90);
     assert!(figure(&document, "ecg.timing_p95")["value"].as_f64().unwrap() < 40.0);
     assert!(figure(&document, "pulse.mae")["value"].as_f64().unwrap() < 2.0);
@@ -204,7 +204,7 @@ fn every_kind_of_recording_is_played_and_scored() {
 }
 
 #[test]
-fn a_table_gives_the_same_result_however_it_was_saved() {
+fn csv_dialects_give_the_same_result() {
     let root = made::folder();
     let clip = fs::read_to_string(root.path().join("oxiwear_x/e1.csv")).unwrap();
     let (first, rows) = clip.split_once('\n').unwrap();
@@ -241,7 +241,7 @@ fn a_table_gives_the_same_result_however_it_was_saved() {
 }
 
 #[test]
-fn the_beats_of_a_record_come_out_of_its_annotations_and_its_ecg_is_found_among_other_signals() {
+fn multichannel_wfdb_record_is_scored_from_annotations() {
     let root = tempfile::tempdir().unwrap();
     made::wfdb(&root.path().join("mitdb"), "packed");
     made::annotated(&root.path().join("mitdb"), "words");
@@ -252,7 +252,7 @@ fn the_beats_of_a_record_come_out_of_its_annotations_and_its_ecg_is_found_among_
 }
 
 #[test]
-fn the_json_says_what_it_promises() {
+fn json_output_has_the_documented_keys() {
     let root = made::folder();
     let (_, document) = json(Options { recordings: Some(root.path().into()), ..Options::default() });
     assert_eq!(document["format"], "vitalward-evaluation 1");
@@ -290,7 +290,7 @@ fn the_json_says_what_it_promises() {
 }
 
 #[test]
-fn a_broken_file_is_refused_by_name_and_the_others_go_on() {
+fn invalid_files_are_reported_and_skipped() {
     let root = made::folder();
     let put = |file: &str, bytes: &[u8]| fs::write(root.path().join(file), bytes).unwrap();
     let data = fs::read(root.path().join("mitdb/a1.dat")).unwrap();
@@ -319,9 +319,9 @@ fn a_broken_file_is_refused_by_name_and_the_others_go_on() {
     let result = run(&options);
     assert_eq!(result.exit, Exit::InPart);
     for (file, why) in [
-        ("mitdb/cut.dat", "samples of the header"),
+        ("mitdb/cut.dat", "samples in the header"),
         ("mitdb/flipped.dat", "checksum"),
-        ("mitdb/nobytes.dat", "samples of the header"),
+        ("mitdb/nobytes.dat", "samples in the header"),
         ("mitdb/escape.hea", "plain file name"),
         ("mitdb/nanbeats.beats.csv", "line 2"),
         ("nstdb/odd.i16", "middle of a sample"),
@@ -341,11 +341,11 @@ fn a_broken_file_is_refused_by_name_and_the_others_go_on() {
     let (_, document) = json(options);
     assert_eq!(document["refused"].as_array().unwrap().len(), 15);
     assert_eq!(record(&document, "mitdb/a1")["scored"], true);
-    assert_eq!(record(&document, "uwoxi/lonely_left")["scored"], false, "no reference is no fault");
+    assert_eq!(record(&document, "uwoxi/lonely_left")["scored"], false, "a missing reference file is not an error");
 }
 
 #[test]
-fn without_recordings_the_shipped_excerpts_are_evaluated_and_that_is_said() {
+fn missing_recordings_fall_back_to_shipped_excerpts() {
     let result = run(&Options::default());
     assert_eq!(result.exit, Exit::Done);
     assert!(result.complaints.contains("ONLY THE SHIPPED EXCERPTS"), "{}", result.complaints);
@@ -357,7 +357,7 @@ fn without_recordings_the_shipped_excerpts_are_evaluated_and_that_is_said() {
     assert_eq!(
         run(&Options { check: true, ..options }).exit,
         Exit::Failed,
-        "no goal was held against anything"
+        "--check must fail without recordings"
     );
     let (_, document) = json(Options::default());
     assert!(document["recordings"].is_null());
@@ -368,7 +368,7 @@ fn without_recordings_the_shipped_excerpts_are_evaluated_and_that_is_said() {
 }
 
 #[test]
-fn the_table_fits_a_terminal_and_marks_goals_in_words() {
+fn table_fits_100_columns_and_is_readable_without_colour() {
     let root = made::folder();
     let options =
         Options { recordings: Some(root.path().into()), each: true, colours: true, ..Options::default() };
@@ -383,12 +383,12 @@ fn the_table_fits_a_terminal_and_marks_goals_in_words() {
 }
 
 #[test]
-fn sets_and_records_are_chosen() {
+fn set_and_record_options_filter_the_evaluation() {
     let root = made::folder();
     let recordings = Some(root.path().to_owned());
     let sets = vec![Set::Noise];
     let (_, document) = json(Options { recordings: recordings.clone(), sets, ..Options::default() });
-    assert_eq!(document["records"].as_array().unwrap().len(), 3, "the shipped ones and one of the set");
+    assert_eq!(document["records"].as_array().unwrap().len(), 3, "two shipped excerpts and one noise record");
     assert!(document["figures"].as_array().unwrap().iter().any(|figure| figure["set"] == "noise"));
     assert!(!document["figures"].as_array().unwrap().iter().any(|figure| figure["set"] == "spo2"));
     let one = Options { recordings: recordings.clone(), record: Some("f1".into()), ..Options::default() };
@@ -400,9 +400,9 @@ fn sets_and_records_are_chosen() {
 }
 
 #[test]
-fn a_missed_goal_fails_only_if_asked() {
+fn missed_goal_fails_only_with_check() {
     let root = made::folder();
-    // Noise where a reference says that there are beats.
+    // Replace the ECG with noise, leaving its reference beats in place.
     let noise =
         (0..32_400_u32).flat_map(|sample| ((sample.wrapping_mul(2_654_435_761) >> 20) as i16).to_le_bytes());
     fs::write(root.path().join("nstdb/c1.i16"), noise.collect::<Vec<_>>()).unwrap();
@@ -414,7 +414,7 @@ fn a_missed_goal_fails_only_if_asked() {
 }
 
 #[test]
-fn rhythm_cases_are_scored_by_their_alarms_and_failures_are_named() {
+fn rhythm_cases_are_scored_and_failures_listed() {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("rhythms");
     for name in ["healthy", "arrest"] {
@@ -463,7 +463,7 @@ fn rhythm_cases_are_scored_by_their_alarms_and_failures_are_named() {
     );
 }
 
-/// The recordings that real figures come from, or a loud word.
+/// Returns the directory of real recordings, or prints a skip notice if it is missing.
 fn real_recordings() -> Option<PathBuf> {
     let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/recordings");
     let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
@@ -475,7 +475,7 @@ fn real_recordings() -> Option<PathBuf> {
 }
 
 #[test]
-fn the_scorer_of_the_recordings_agrees_on_every_figure() {
+fn metrics_match_the_independent_scorer() {
     let Some(root) = real_recordings() else { return };
     let scorer = root.join("../tools/score.py");
     if !scorer.is_file() {
@@ -490,7 +490,7 @@ fn the_scorer_of_the_recordings_agrees_on_every_figure() {
     let output = match Command::new("python3").arg(&scorer).arg("run").arg(&manifest).output() {
         Ok(output) => output,
         Err(error) => {
-            eprintln!("!!! SKIP: python3 does not run: {error}");
+            eprintln!("!!! SKIP: cannot run python3: {error}");
             return;
         }
     };
@@ -505,7 +505,7 @@ fn the_scorer_of_the_recordings_agrees_on_every_figure() {
     println!("{compared} figures agree with score.py");
 }
 
-/// How many figures of a line of the manifest are those of the scorer.
+/// Asserts that the metrics for one manifest line match those of `score.py`, and returns how many were compared.
 fn agrees(asked: &str, said: &Value, document: &Value, folder: &Path) -> usize {
     let fields: Vec<&str> = asked.split(',').collect();
     let folder = folder.canonicalize().unwrap();
@@ -550,7 +550,7 @@ fn agrees(asked: &str, said: &Value, document: &Value, folder: &Path) -> usize {
     };
     let mut compared = 0;
     for (theirs, key, tolerance) in pairs {
-        // Nothing measured: the scorer then tells the count and the coverage only.
+        // Without measurements, `score.py` reports only the count and coverage.
         let Some(theirs) = said.get(theirs).and_then(Value::as_f64) else { continue };
         let ours = ours[*key].as_f64().unwrap_or_else(|| panic!("{asked}: {key} of {ours}"));
         assert!((theirs - ours).abs() <= tolerance + 1e-9, "{asked}: {key} {ours}, score.py {theirs}");

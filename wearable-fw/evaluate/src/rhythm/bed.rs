@@ -15,7 +15,7 @@ use serde::Serialize;
 use wearable::{act::Body, patient::Patient, recording::Recording, sampling::Wearer, scenario::Scenario};
 use wearable_core::sensing::quantities;
 
-/// One alarm, from its start or return until its condition ends. Times are seconds of the record.
+/// One alarm, from its start or recurrence until its condition ends. Times are seconds into the record.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Raised {
     #[serde(skip)]
@@ -28,7 +28,7 @@ pub(super) struct Raised {
 }
 
 impl Raised {
-    /// When it first had at least this priority.
+    /// Returns the time at which the alarm first reached at least `priority`.
     pub(super) const fn reached(&self, priority: Priority) -> Option<f64> {
         match priority {
             Priority::Low => Some(self.began_s),
@@ -42,15 +42,16 @@ impl Raised {
     }
 }
 
-/// What the ward saw.
+/// The alarms and rhythm findings produced while playing a case.
 #[derive(Debug, Default)]
 pub(super) struct Log {
     pub(super) alarms: Vec<Raised>,
-    /// The device's finding at the end of each second.
+    /// The device's rhythm finding at the end of each second.
     pub(super) findings: Vec<Result<Rhythm, Reason>>,
 }
 
-/// Plays recordings from their start. Each act takes effect at the start of its second.
+/// Plays recordings through the wearable and the alarm rules. Each change to the patient in `acts` applies at the start
+/// of its second.
 pub(super) fn play(
     recordings: Vec<Recording>,
     acts: &[(u32, Body)],
@@ -86,7 +87,7 @@ pub(super) fn play(
         alarms.judge_again(patient, Some(&watch), felt, now);
         log.findings.push(Rhythm::of(&sample.quantities).unwrap_or(Err(Reason::NO_SIGNAL)));
         alarms.take_changes().iter().for_each(|change| log.note(change, second.into()));
-        // A latched alarm is accepted at once, so that a return counts as another alarm with its own priority.
+        // Accept latched alarms immediately, so that a recurrence counts as a new alarm with its own priority.
         let latched: Vec<u64> =
             alarms.iter().filter(|alarm| alarm.gone.is_some()).map(|alarm| alarm.number).collect();
         for number in latched {

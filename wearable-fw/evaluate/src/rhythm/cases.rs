@@ -1,4 +1,4 @@
-//! The cases to play: the rows of `cases.csv`, and synthetic ones.
+//! The rhythm test cases: those listed in `cases.csv`, and synthetic ones.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -14,12 +14,12 @@ use super::{
 };
 use crate::file::{self, BadFile, Fault};
 
-/// Synthetic cases have a normal rhythm for this many seconds, and the abnormal one for as many again.
+/// Seconds of normal rhythm at the start of a synthetic case. The abnormal rhythm then lasts equally long.
 const SYNTHETIC_ONSET: u32 = 60;
 /// Seconds between the synthetic pulses before an arrest: 80 /min.
 const PULSE_INTERVAL: f64 = 0.75;
 
-/// The figures that a case counts towards.
+/// The category of a case, which determines the metrics that it contributes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Group {
     Vf,
@@ -29,7 +29,7 @@ pub(super) enum Group {
     Asystole,
     SyntheticArrest,
     SyntheticSlow,
-    /// A bedside monitor's alarm that experts judged. A long record continues after it.
+    /// A bedside monitor's alarm that experts labelled true or false. A long record continues after the alarm.
     Challenge {
         is_true: bool,
         is_arrest: bool,
@@ -40,30 +40,30 @@ pub(super) enum Group {
     OrdinaryWithoutFinger,
 }
 
-/// Where the signals come from. All but the last have a recorded ECG.
+/// The source of a case's pulse signal. Every variant except `Synthetic` uses a recorded ECG.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     RecordedPulse,
     PulseStops,
     PulseOfBeats,
     FingerOff,
-    /// The pulse that `--recording` adds to an ECG.
+    /// The synthetic pulse that the simulator's `--recording` option adds to an ECG.
     DefaultPulse,
     Synthetic(Body),
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Case {
-    /// `folder/name`.
+    /// The record's name, as `directory/name`.
     pub(super) name: String,
     pub(super) group: Group,
     pub(super) source: Source,
-    /// The labelled event, in seconds of the record.
+    /// Start of the labelled event, in seconds into the record.
     pub(super) onset: f64,
     pub(super) end: f64,
 }
 
-/// A case that was played.
+/// A played case with its resulting alarms and reference annotations.
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) case: Case,
@@ -71,7 +71,7 @@ pub(super) struct Outcome {
     pub(super) reference: Reference,
 }
 
-/// The list of cases in a folder, or in its subfolder `rhythms`, `rhythms_2` or the like.
+/// Finds `cases.csv` in `root`, or in a subdirectory whose name starts with `rhythms`.
 pub(super) fn find(root: &Path) -> Option<PathBuf> {
     let entries = root.read_dir().ok()?.flatten();
     let below = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("rhythms"));
@@ -88,14 +88,14 @@ pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
         if name.contains(char::is_control)
             || !Path::new(name).components().all(|part| matches!(part, Component::Normal(_)))
         {
-            return wrong(format!("record {name:?} is not a path within this folder"));
+            return wrong(format!("record {name:?} must be a relative path inside the directory of cases.csv"));
         }
         let source = match pulse.to_lowercase().as_str() {
             "recorded" => Source::RecordedPulse,
             "stops" => Source::PulseStops,
             "beats" => Source::PulseOfBeats,
             "none" => Source::FingerOff,
-            _ => return wrong(format!("pulse {pulse:?} is not recorded, stops, beats or none")),
+            _ => return wrong(format!("pulse {pulse:?} must be one of: recorded, stops, beats, none")),
         };
         let rhythm = rhythm.to_lowercase();
         if rhythm == "ordinary" {
@@ -124,7 +124,7 @@ pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
             ("vf", Some(1.0), _) => Group::Vf,
             ("vt", Some(1.0), _) => Group::Vt,
             ("asystole", Some(1.0), _) => Group::Asystole,
-            _ => return wrong(format!("no figure covers rhythm {rhythm:?} with truth {truth:?}")),
+            _ => return wrong(format!("the combination of rhythm {rhythm:?} and truth {truth:?} is not supported")),
         };
         let case = Case { name: name.into(), group, source, onset, end };
         cases.push(case.clone());

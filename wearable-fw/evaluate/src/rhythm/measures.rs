@@ -1,4 +1,4 @@
-//! The rhythm figures: their goals, how each is computed, and which records count against it.
+//! The rhythm alarm metrics: their goals, their computation, and the records that fail each one.
 
 use alarms::{Arrhythmia, Condition, Priority, Sign};
 use protocol::rhythm::Rhythm;
@@ -19,18 +19,18 @@ use crate::{
 
 /// An alarm from before the onset counts only if it lasts this many seconds into the episode.
 const STILL_RINGING: f64 = 10.0;
-/// The Challenge's weight of a missed true alarm.
+/// The weight of a missed true alarm in the score of the 2015 Computing in Cardiology Challenge.
 const MISS_WEIGHT: usize = 5;
 
-/// One figure of the rhythm set.
+/// A metric of rhythm alarm performance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Measure(usize);
 
 #[derive(Clone, Copy)]
 enum Method {
-    /// Share of episodes with a high alarm within so many seconds.
+    /// Percentage of episodes with a high-priority alarm within the given number of seconds.
     Within(Group, Credit, f64),
-    /// Median delay of a new high alarm, where there is one.
+    /// Median delay to a new high-priority alarm, over the episodes that raised one.
     MedianDelay(Group),
     ChallengeScore {
         is_long: bool,
@@ -39,21 +39,21 @@ enum Method {
     FalseHigh,
     /// Alarms per hour of ordinary ECG.
     Hourly(Group, fn(&Outcome, &Raised) -> bool),
-    /// Over episodes of at least so many seconds.
+    /// Sensitivity to atrial fibrillation, over episodes lasting at least the given number of seconds.
     AfSensitivity(f64),
     AfSpecificity,
 }
 
-/// Which high cardiac alarms count for an episode.
+/// Which high-priority cardiac alarms count as detecting an episode.
 #[derive(Clone, Copy)]
 pub(super) enum Credit {
     Any,
-    /// Only one that became high after the onset.
+    /// Only an alarm that reached high priority after the episode began.
     New,
     Named,
 }
 
-/// Identifier, title, goal and method.
+/// Each rhythm metric's identifier, title, goal and scoring method.
 #[rustfmt::skip]
 const MEASURES: &[(&str, &str, Option<Goal>, Method)] = {
     use {Credit::{Any, Named, New}, Method::{Hourly, Within}};
@@ -108,14 +108,14 @@ impl Measure {
     }
 }
 
-/// A figure and the records that count against it.
+/// A metric's result and the records that failed it.
 pub(super) struct Row {
     pub(super) figure: Figure,
-    /// Record and reason.
+    /// The name of each failing record, and the reason.
     pub(super) failing: Vec<(String, String)>,
 }
 
-/// What one record adds to a ratio.
+/// One record's contribution to a metric's numerator and denominator.
 struct Share {
     part: usize,
     whole: usize,
@@ -148,7 +148,7 @@ pub(super) fn rows(outcomes: &[Outcome]) -> Vec<Row> {
 }
 
 impl Method {
-    /// `None` if the record is not part of this figure.
+    /// Returns a record's contribution to this metric, or `None` if the metric does not apply to it.
     fn share(self, outcome: &Outcome) -> Option<Share> {
         let Outcome { case, log, .. } = outcome;
         let alarm = |priority| {
@@ -196,7 +196,7 @@ impl Method {
             (Self::AfSensitivity(least), Group::Ordinary) => {
                 af_agreement(outcome, true, |label, seconds| label == "(AFIB" && seconds >= least)?
             }
-            // Atrial flutter may be regular or irregular, and counts neither way.
+            // Exclude atrial flutter from the score, since it may be regular or irregular.
             (Self::AfSpecificity, Group::Ordinary) => {
                 af_agreement(outcome, false, |label, _| label != "(AFIB" && label != "(AFL")?
             }
@@ -205,7 +205,7 @@ impl Method {
     }
 }
 
-/// Seconds from the onset to the first high cardiac alarm within the episode.
+/// Seconds from an episode's onset to its first high-priority cardiac alarm.
 pub(super) fn delay(Outcome { case, log, .. }: &Outcome, credit: Credit) -> Option<f64> {
     let counts = |(raised, at): &(&Raised, f64)| {
         let is_new = *at > case.onset;
@@ -232,7 +232,8 @@ fn median_delay(outcomes: &[Outcome], group: Group) -> Option<f64> {
     Some(delays.get(delays.len() / 2)?.midpoint(*delays.get((delays.len() - 1) / 2)?))
 }
 
-/// Of the seconds whose annotated episode counts, those in which the device reports AF or not, as `expected`.
+/// Counts the seconds in which the device's atrial fibrillation finding equals `expected`, within the annotated
+/// episodes that `counts` selects.
 fn af_agreement(outcome: &Outcome, expected: bool, counts: impl Fn(&str, f64) -> bool) -> Option<Share> {
     let (mut part, mut whole) = (0, 0);
     for (second, finding) in (1_u32..).zip(&outcome.log.findings) {
@@ -257,7 +258,7 @@ fn is_false_high(outcome: &Outcome, raised: &Raised) -> bool {
     is_false(outcome, raised, Priority::High)
 }
 
-/// An alarm that reached high priority is judged at that priority.
+/// Whether a medium- or high-priority alarm is false, evaluated at the highest priority that it reached.
 fn is_false_call(outcome: &Outcome, raised: &Raised) -> bool {
     is_false(outcome, raised, raised.high_s.map_or(Priority::Medium, |_| Priority::High))
 }
@@ -266,7 +267,7 @@ fn is_false_low(outcome: &Outcome, raised: &Raised) -> bool {
     raised.medium_s.is_none() && is_false(outcome, raised, Priority::Low)
 }
 
-/// The synthetic pulse carries no breathing, so every such alarm is false.
+/// Whether this is a respiration alarm. These are always false, because the synthetic pulse contains no breathing.
 const fn is_respiration(_: &Outcome, raised: &Raised) -> bool {
     matches!(raised.condition, Condition::TooLow(Sign::Respiration) | Condition::TooHigh(Sign::Respiration))
 }
@@ -280,7 +281,7 @@ mod tests {
         reference::Reference,
     };
 
-    /// An episode from second 60 to 100, with high alarms from and to these seconds.
+    /// Builds an episode from second 60 to 100, with high-priority alarms during the given intervals.
     fn outcome(group: Group, alarms: &[(f64, f64)]) -> Outcome {
         let raised = |&(from, to): &(f64, f64)| Raised {
             number: 1,
@@ -302,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_alarm_is_never_new_and_counts_only_if_it_keeps_ringing() {
+    fn alarm_before_onset_counts_only_while_still_active() {
         let delays = |alarms: &[(f64, f64)]| {
             [Credit::Any, Credit::New, Credit::Named].map(|credit| delay(&outcome(Group::Vf, alarms), credit))
         };
@@ -312,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missed_challenge_alarm_weighs_five_times() {
+    fn missed_challenge_alarm_has_five_times_the_weight() {
         let case = |is_true, to| {
             outcome(Group::Challenge { is_true, is_arrest: true, is_long: true }, &[(40.0, to)])
         };

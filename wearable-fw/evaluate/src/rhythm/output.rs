@@ -1,4 +1,4 @@
-//! The details behind the rhythm figures, as text and JSON.
+//! Formats the per-record details of the rhythm metrics as text and JSON.
 
 use std::io::{self, Write};
 
@@ -13,7 +13,7 @@ use super::{
 const COLUMNS: usize = 100;
 
 impl Rhythms {
-    /// Lists the records that count against each figure.
+    /// Lists the records that failed each metric.
     pub(crate) fn write_failing(&self, out: &mut impl Write) -> io::Result<()> {
         for row in self.rows.iter().filter(|row| !row.failing.is_empty()) {
             writeln!(out, "\nRecords that count against \"{}\"", row.figure.metric.description().title)?;
@@ -46,7 +46,7 @@ impl Rhythms {
         Ok(())
     }
 
-    /// Adds the key `rhythm` to the result, if the set was played.
+    /// Adds the `rhythm` key to the JSON result, if rhythms were evaluated.
     pub(crate) fn add_to(&self, document: &mut Value) {
         let Some(document) = document.as_object_mut().filter(|_| !self.is_empty()) else { return };
         let failing = self.rows.iter().map(|row| {
@@ -71,7 +71,7 @@ impl Rhythms {
     }
 }
 
-/// Each second in which the device's finding changed.
+/// Returns each change in the device's rhythm finding, with its time in seconds.
 fn changes(log: &Log) -> impl Iterator<Item = (u32, String)> {
     let mut last = None;
     (1..).zip(&log.findings).filter(move |(_, finding)| last.replace(*finding) != Some(*finding)).map(

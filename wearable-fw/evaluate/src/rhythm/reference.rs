@@ -10,7 +10,7 @@ use crate::{
     truth::BEAT_CODES,
 };
 
-/// The cause of a true alarm lies within this many seconds before it.
+/// An alarm is true only if its cause is annotated within this many seconds before it.
 const LOOK_BACK: f64 = 30.0;
 
 #[derive(Debug, Clone, Copy)]
@@ -22,12 +22,12 @@ struct Beat {
 #[derive(Debug, Default)]
 pub(super) struct Reference {
     beats: Vec<Beat>,
-    /// Each episode's seconds and label, such as `(AFIB`.
+    /// Each rhythm episode's time range in seconds and its label, such as `(AFIB`.
     rhythms: Vec<(Range<f64>, String)>,
 }
 
 impl Reference {
-    /// Reads the `.atr` file beside a header.
+    /// Reads the `.atr` annotation file that belongs to a WFDB header.
     pub(super) fn read(header: &Path) -> Result<Self, BadFile> {
         let parsed = file::read_text(header).and_then(|text| wfdb::Header::parse(&text));
         let rate_hz = parsed.map_err(|fault| fault.of(header))?.rate_hz;
@@ -108,7 +108,7 @@ impl Reference {
     }
 }
 
-/// Whether the mean rate passed the standard limit over a stretch as long as that limit's delay.
+/// Whether the mean heart rate violated the default alarm limit for as long as that limit's delay.
 fn passes_limit(beats: &[Beat], condition: Condition, is_high: bool) -> bool {
     let Some(rule) = Limits::default().rule(Sign::HeartRate) else { return false };
     let (range, delay) = if is_high { (rule.far(), rule.held_far) } else { (rule.range, rule.held) };
@@ -125,7 +125,7 @@ fn span(beats: &[Beat]) -> f64 {
     beats.first().zip(beats.last()).map_or(0.0, |(first, last)| last.time - first.time)
 }
 
-/// Per minute.
+/// Returns the mean heart rate in beats per minute.
 fn rate(beats: &[Beat]) -> f64 {
     60.0 * (beats.len() as f64 - 1.0) / span(beats)
 }
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_is_true_only_if_recent_beats_meet_its_definition() {
+    fn alarm_is_true_only_if_recent_beats_justify_it() {
         let (medium, high) = (Some(Priority::Medium), Some(Priority::High));
         let vt = Condition::Rhythm(Arrhythmia::VentricularTachycardia);
         for (condition, run, expected) in [

@@ -25,14 +25,14 @@ use super::{
     reference::Reference,
 };
 
-/// Seconds before the VF, and from then to the latest acceptable alarm.
+/// Seconds of ordinary ECG before the fibrillation starts. The alarm must follow within `LIMIT` seconds.
 const ONSET: u32 = 20;
 const LIMIT: u32 = 30;
-/// The same where the amplifier is overloaded for most of the first 30 s.
+/// The alarm deadline in seconds when the amplifier is overloaded for most of the first 30 s.
 const OVERLOADED_LIMIT: u32 = 35;
 const HZ: u32 = 250;
 
-/// Name, gain, and the millivolts added at each time after the onset.
+/// An ECG disturbance: its name, its gain, and the millivolts added as a function of time since the onset.
 type Disturbance = (&'static str, f64, fn(f64) -> f64);
 
 const DISTURBANCES: [Disturbance; 11] = [
@@ -53,7 +53,7 @@ fn wave(per_minute: f64, time: f64) -> f64 {
     (TAU * per_minute / 60.0 * time).sin()
 }
 
-/// Pacing at 70 /min, with a shape sampled at [`HZ`].
+/// Generates pacemaker spikes at 70 /min from a shape sampled at [`HZ`].
 fn spike(shape: &[f64], time: f64) -> f64 {
     shape.get((time * f64::from(HZ)).round() as usize % 214).copied().unwrap_or(0.0)
 }
@@ -66,7 +66,7 @@ fn muscle_noise(seed: u64, time: f64) -> f64 {
     (sum - 2.0) * 3.0_f64.sqrt()
 }
 
-/// A record's ECG, in millivolts at each time.
+/// Loads a record's ECG as a function from time to millivolts.
 fn read(list: &Path, case: &Case) -> impl Fn(f64) -> f64 {
     let header = list.with_file_name(format!("{}.hea", case.name));
     let ecg = Recording::open(&header, &Hints { signal: Some("ecg".into()), rate_hz: None }).unwrap();
@@ -78,7 +78,7 @@ fn read(list: &Path, case: &Case) -> impl Fn(f64) -> f64 {
     }
 }
 
-/// Each signal starts at its own time 0.
+/// Plays the ECG `before`, then switches to `vf` at the onset. Each signal starts at its own time 0.
 fn play(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64, seconds: u32) -> bed::Log {
     let (onset, samples) = (f64::from(ONSET), (seconds + 2) * HZ);
     let mut file = format!(
@@ -94,7 +94,7 @@ fn play(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64, seconds: u32) -> b
     bed::play(vec![Recording::parse(&file).unwrap()], &[(0, Body::Finger(false))], seconds).unwrap()
 }
 
-/// Seconds to the first call of any kind, or infinity.
+/// Seconds from the onset to the first medium- or high-priority alarm of any kind, or infinity if there is none.
 fn call_delay(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64) -> f64 {
     let log = play(before, vf, ONSET + LIMIT);
     let delays =
@@ -102,14 +102,14 @@ fn call_delay(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64) -> f64 {
     delays.filter(|delay| *delay > 0.0).fold(f64::INFINITY, f64::min)
 }
 
-/// Seconds to a high cardiac alarm, or infinity.
+/// Seconds from the onset to a high-priority cardiac alarm, or infinity if there is none.
 fn alarm_delay(case: &Case, before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64) -> f64 {
     let play = |seconds: u32| {
         let (log, onset) = (play(&before, &vf, seconds), ONSET.into());
         let case = Case { onset, end: seconds.into(), ..case.clone() };
         delay(&Outcome { case, log, reference: Reference::default() }, Credit::New)
     };
-    // Most cases need only the shorter run.
+    // Try a short run first, since most cases raise the alarm within 10 s.
     play(ONSET + 10).or_else(|| play(ONSET + OVERLOADED_LIMIT)).unwrap_or(f64::INFINITY)
 }
 
@@ -138,7 +138,7 @@ fn disturbed_fibrillation_raises_an_alarm_in_time() {
 
     for (change, gain, artefact) in DISTURBANCES {
         let delays = episodes.iter().zip(&mut others).map(|((case, vf), before)| {
-            // An episode that is shorter than the limit repeats.
+            // Loop an episode that is shorter than the alarm deadline.
             let ecg = |time: f64| gain * vf(case.onset + time % (case.end - case.onset)) + artefact(time);
             (case.name.clone(), alarm_delay(case, before, ecg))
         });
