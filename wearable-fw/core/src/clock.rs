@@ -1,5 +1,5 @@
-//! The device's idea of time. It has no clock of its own: it counts milliseconds since its start, and learns the rest from
-//! a gateway that proved who it is. Until then its samples carry no wall-clock time; it is never guessed.
+//! Timekeeping without a real-time clock. The device counts milliseconds since boot and gets wall-clock time from an
+//! authenticated gateway. Until then, its samples have no wall-clock time.
 
 use core::{fmt, time::Duration};
 
@@ -9,62 +9,64 @@ use protocol::{
 };
 use thiserror::Error;
 
-/// No gateway can be earlier than this firmware (2025-01-01T00:00:00Z): it has lost its own clock.
+/// The earliest time accepted from a gateway (2025-01-01T00:00:00Z). An earlier time predates this firmware, so the
+/// gateway's clock must be wrong.
 pub const BUILD_FLOOR: UnixMillis = UnixMillis(1_735_689_600_000);
 
-/// The floor in flash follows the time learnt in steps of this, and by this much behind: a page is erased for it at most once a
-/// day, and a gateway's clock may be put back by a day.
+/// The stored time floor (earliest accepted time) advances in steps of this size and lags by the same amount. This
+/// limits flash erases to one a day and allows a gateway's clock to be set back by a day.
 const FLOOR_STEP_MS: u64 = 24 * 3_600_000;
 
-/// The step in which the floor in flash follows the time.
+/// The minimum step by which the stored time floor (earliest accepted time) advances.
 pub const FLOOR_STEP: Duration = Duration::from_millis(FLOOR_STEP_MS);
 
-/// A gateway's time is heard late, by as long as its answer took. One that is less than this behind the device's own sets no clock back:
-/// the next sample would be dated before the last.
+/// Tolerance for network delay. A gateway time that lags the device clock by less than this is ignored, so that sample
+/// timestamps do not go backwards.
 const LATE_MS: u64 = 2_000;
 
-/// A gateway's time that was not taken.
+/// The gateway's time was rejected because it is before the earliest time that the device accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "the gateway says {}, but it was {} before; check the gateway's clock. Until it says a later time this device has none. \
-     If it was ahead before and is right now, pair this device again.",
+    "the gateway's time {} is before the minimum {}, so the device clock is unset; check the gateway's clock. \
+     If it was ahead and has been corrected, pair this device again.",
     utc(*.said), utc(*.floor)
 )]
 pub struct BeforeFloor {
-    /// What the gateway said.
+    /// The time that the gateway reported.
     pub said: UnixMillis,
-    /// The earliest that is believed.
+    /// The earliest time that the device accepts.
     pub floor: UnixMillis,
 }
 
-/// Time since the start, and perhaps of day.
+/// Tracks time since boot and, once synchronised, wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub struct DeviceClock {
     booted: Monotonic,
     floor: UnixMillis,
-    /// Wall-clock time at the start.
+    /// Wall-clock time at boot, if known.
     started: Option<UnixMillis>,
-    /// Somebody refused this clock.
+    /// Whether a login was refused because of this clock's time.
     doubted: bool,
 }
 
 impl DeviceClock {
-    /// Starts counting. `floor`: a time that was certainly reached before, as [`Self::floor_to_keep`] gave it.
+    /// Starts the clock. `floor` is the earliest time to accept, as last returned by [`Self::floor_to_keep`].
     #[must_use]
     pub fn start(floor: UnixMillis, now: Monotonic) -> Self {
         Self { booted: now, floor: floor.max(BUILD_FLOOR), started: None, doubted: false }
     }
 
-    /// Milliseconds since the start.
+    /// Milliseconds since boot.
     #[must_use]
     pub const fn since_boot_ms(&self, now: Monotonic) -> u64 {
         now.0.saturating_sub(self.booted.0)
     }
 
-    /// Takes the time of the gateway's, just heard and verified.
+    /// Synchronises the clock with an authenticated time just received from the gateway.
     ///
     /// # Errors
-    /// [`BeforeFloor`]: now or before, the gateway's clock was wrong, and nobody knows when. There is no time then.
+    /// [`BeforeFloor`] if the time is too early. Either this time or a previous one was wrong, so the wall-clock time
+    /// is cleared.
     pub fn learn(&mut self, said: UnixMillis, now: Monotonic) -> Result<(), BeforeFloor> {
         if said < self.floor {
             self.started = None;
@@ -78,14 +80,15 @@ impl DeviceClock {
         Ok(())
     }
 
-    /// A person vouches for another gateway, or for the same one anew: what an earlier one said counts no more.
+    /// Clears the wall-clock time and the earliest accepted time. Used after pairing, when times from a previous
+    /// gateway no longer apply.
     pub const fn forget(&mut self) {
         self.floor = BUILD_FLOOR;
         self.started = None;
     }
 
-    /// Somebody, nobody knows who, refused this clock: the next login states no time, so that one with the pinned gateway
-    /// can set it. The clock stays as it is.
+    /// Marks the clock as unsynchronised after an unauthenticated peer rejected its time, without changing it. The next
+    /// login then claims no time, so that the pinned gateway can accept it and set the clock.
     pub const fn doubt(&mut self) {
         self.doubted = true;
     }
@@ -96,45 +99,45 @@ impl DeviceClock {
         self.sample_time(self.since_boot_ms(now)).wall
     }
 
-    /// The time of a sample taken so long after the start: never a guessed one.
+    /// Returns the timestamp for a sample taken at `since_boot_ms`. It includes wall-clock time only if that is known.
     #[must_use]
     pub fn sample_time(&self, since_boot_ms: u64) -> SampleTime {
         let wall = self.started.map(|started| UnixMillis(started.0.saturating_add(since_boot_ms)));
         SampleTime { since_boot_ms, wall }
     }
 
-    /// How far a gateway may judge this device's timestamps.
+    /// Returns the flag that indicates to a gateway whether this device's clock is synchronised.
     #[must_use]
     pub const fn flag(&self) -> ClockFlag {
         if self.started.is_some() && !self.doubted { ClockFlag::Synced } else { ClockFlag::None }
     }
 
-    /// For the protocol: the learnt time, or zero.
+    /// Returns the current time for the protocol. The wall-clock part is zero until the clock is set.
     #[must_use]
     pub fn now(&self, now: Monotonic) -> Now {
         Now { wall: self.wall(now).unwrap_or(UnixMillis(0)), mono: now }
     }
 
-    /// The floor for the next boots, when it should be written down again.
+    /// Returns a new time floor (earliest accepted time) if the stored one is due for an update.
     #[must_use]
     pub fn floor_to_keep(&self, now: Monotonic) -> Option<UnixMillis> {
         let floor = UnixMillis(self.wall(now)?.0.saturating_sub(FLOOR_STEP_MS));
         (floor.since(self.floor) >= FLOOR_STEP).then_some(floor)
     }
 
-    /// The floor was written down.
+    /// Raises the time floor after it has been stored in flash.
     pub fn keep_floor(&mut self, floor: UnixMillis) {
         self.floor = self.floor.max(floor);
     }
 }
 
-/// A time as a person reads it. A device knows no time zone.
+/// Formats a timestamp in UTC, because the device has no time zone.
 #[must_use]
 pub const fn utc(time: UnixMillis) -> Utc {
     Utc(time)
 }
 
-/// See [`utc`].
+/// A timestamp that displays in UTC; see [`utc`].
 #[derive(Debug, Clone, Copy)]
 pub struct Utc(UnixMillis);
 
@@ -148,7 +151,7 @@ impl fmt::Display for Utc {
         }
         #[expect(clippy::cast_possible_truncation, reason = "both fit, and 64-bit division costs flash")]
         let (days, seconds) = ((seconds / 86_400) as u32, (seconds % 86_400) as u32);
-        // Years begin in March here, so that a leap day is the last of its year; 1970-01-01 is day 719468 of them.
+        // Count years from March, so that a leap day is the last day of its year. 1970-01-01 is day 719468.
         let days = days + 719_468;
         let (era, day_of_era) = (days / 146_097, days % 146_097);
         let year_of_era =
@@ -172,11 +175,11 @@ mod tests {
     const TOLD: UnixMillis = UnixMillis(1_800_000_000_000);
 
     #[test]
-    fn the_time_is_never_guessed() {
+    fn wall_time_is_unknown_until_synchronised() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(7_000));
         assert_eq!((clock.flag(), clock.now(Monotonic(7_001)).wall), (ClockFlag::None, UnixMillis(0)));
         assert_eq!(clock.wall(Monotonic(9_000)), None);
-        assert!(clock.learn(UnixMillis(1_000), Monotonic(9_000)).is_err(), "1970 is not believed");
+        assert!(clock.learn(UnixMillis(1_000), Monotonic(9_000)).is_err(), "a time in 1970 is rejected");
         assert_eq!(clock.flag(), ClockFlag::None);
         clock.learn(TOLD, Monotonic(9_000)).unwrap();
         assert_eq!(clock.flag(), ClockFlag::Synced);
@@ -185,12 +188,12 @@ mod tests {
     }
 
     #[test]
-    fn time_does_not_fall_below_what_was_seen_in_an_earlier_boot() {
+    fn time_before_stored_floor_is_rejected() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
         clock.learn(TOLD, Monotonic(0)).unwrap();
         let floor = clock.floor_to_keep(Monotonic(1)).unwrap();
         clock.keep_floor(floor);
-        assert_eq!(clock.floor_to_keep(Monotonic(60_000)), None, "not at every login");
+        assert_eq!(clock.floor_to_keep(Monotonic(60_000)), None, "the floor is not rewritten at every login");
         let mut next = DeviceClock::start(floor, Monotonic(0));
         let said = UnixMillis(floor.0 - 1_000);
         let refused = next.learn(said, Monotonic(5)).unwrap_err();
@@ -200,21 +203,21 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_that_ran_ahead_and_was_corrected_leaves_no_wrong_time() {
+    fn large_backward_correction_clears_wall_time() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
         clock.learn(TOLD, Monotonic(0)).unwrap();
         clock.keep_floor(clock.floor_to_keep(Monotonic(1)).unwrap());
         let corrected = UnixMillis(TOLD.0 - 2 * FLOOR_STEP_MS);
         clock.learn(corrected, Monotonic(5)).unwrap_err();
         assert_eq!((clock.flag(), clock.wall(Monotonic(6))), (ClockFlag::None, None));
-        assert_eq!(clock.sample_time(6).wall, None, "no sample is dated by the time that was wrong");
+        assert_eq!(clock.sample_time(6).wall, None, "samples must not use the wrong time");
         clock.forget();
         clock.learn(corrected, Monotonic(7)).unwrap();
         assert_eq!(clock.wall(Monotonic(7)), Some(corrected));
     }
 
     #[test]
-    fn a_gateway_s_clock_that_is_put_back_is_followed() {
+    fn clock_follows_gateway_set_back_by_under_a_day() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
         clock.learn(TOLD, Monotonic(0)).unwrap();
         clock.keep_floor(clock.floor_to_keep(Monotonic(0)).unwrap());
@@ -225,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_answer_to_a_later_login_dates_no_sample_before_the_last() {
+    fn slow_login_reply_does_not_set_clock_back() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
         clock.learn(TOLD, Monotonic(0)).unwrap();
         clock.learn(UnixMillis(TOLD.0 + 60_000), Monotonic(61_500)).unwrap();
@@ -234,12 +237,12 @@ mod tests {
         assert_eq!(
             clock.wall(Monotonic(70_000)),
             Some(UnixMillis(TOLD.0 + 70_005)),
-            "a quicker one is nearer"
+            "a faster reply is more accurate"
         );
     }
 
     #[test]
-    fn a_doubted_clock_is_not_stated_and_not_changed() {
+    fn rejected_clock_is_flagged_unsynced_but_unchanged() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
         clock.learn(TOLD, Monotonic(0)).unwrap();
         clock.doubt();
@@ -249,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_read_as_people_write_it() {
+    fn utc_formats_timestamps() {
         let said = [
             (0, "1970-01-01 00:00:00 UTC"),
             (951_782_400_000, "2000-02-29 00:00:00 UTC"),

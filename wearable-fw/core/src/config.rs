@@ -1,11 +1,12 @@
-//! The configuration record: two slots that take turns, so that a commit is there as a whole or not at all. Knows nothing
-//! of what it keeps. None, or none that is intact, means unprovisioned; there is no default.
+//! Encrypted configuration storage. Commits alternate between two flash slots, which makes them atomic. A device
+//! without an intact record is unprovisioned; there is no default configuration.
 //!
 //! ```text
 //! slot   0: "VWC1"   4: version u32   8: sealed length u32   12: nonce 12   24: sealed   then: CRC-32 of all before
 //! sealed AES-256-GCM under the board's storage key, AAD = the slot's first 12 bytes and the device's id
 //! ```
-//! All numbers are little-endian. Fields of what is sealed are only appended, never moved. Of two intact slots the one with the higher version counts.
+//! All numbers are little-endian. Fields of the sealed content may be appended but never moved. If both slots are
+//! intact, the higher version wins.
 
 use alloc::{vec, vec::Vec};
 use core::{fmt, marker::PhantomData, ops::Range};
@@ -23,24 +24,25 @@ use crate::flash::Flash;
 
 const MAGIC: [u8; 4] = *b"VWC1";
 const HEAD: usize = 24;
-/// What of the head is authenticated as it stands; the nonce is so by its use.
+/// Header bytes authenticated as associated data. The nonce that follows is authenticated implicitly.
 const BOUND: usize = 12;
-/// Zeros behind a record that is read: fields that an earlier firmware did not know are `None`, `false` or 0. A later one's
-/// fields are left unread. So a record outlives an update and its rollback **if fields are only ever appended**.
+/// Zero bytes appended before decoding, so that fields missing from an older record read as `None`, `false` or 0. Extra
+/// fields from newer firmware are ignored. A record therefore survives updates and rollbacks, **provided that fields
+/// are only ever appended**.
 const LATER_FIELDS: usize = 8;
 const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
 /// An encoded record.
 type Content = Zeroizing<Vec<u8>>;
 
-/// What an opened store held.
+/// The result of loading the configuration from flash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found<T> {
     /// The newest intact record.
     Record(T),
     /// Both slots are erased: a new device, or one after a factory reset.
     Nothing,
-    /// Something stands there, and neither slot is intact under this key for this device.
+    /// The slots contain data, but neither holds a valid record for this key and device.
     Unreadable,
 }
 
@@ -54,31 +56,32 @@ impl<T> Found<T> {
     }
 }
 
-/// The configuration was not read, written or erased. What was committed before stands, unless it was being erased.
+/// An error from reading, writing or erasing the configuration. The previous commit remains valid, unless it was being
+/// erased.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// The chip's driver says so.
-    #[error("the flash failed: {0}. Try again; if it stays so, the chip is broken")]
+    /// The flash driver reported an error.
+    #[error("the flash failed: {0}. Try again; if it persists, the chip is faulty")]
     Flash(NorFlashErrorKind),
-    /// The layout's fault.
+    /// The configuration region is not an even number of aligned erase pages.
     #[error("the configuration needs an even number of erase pages: correct the board's layout")]
     Layout,
-    /// More than a slot holds.
+    /// The encoded configuration does not fit in a slot.
     #[error(
         "the configuration takes {needed} bytes and a slot has {slot}: give it more pages in the board's layout"
     )]
     TooBig {
-        /// What it takes.
+        /// Bytes required.
         needed: usize,
-        /// What there is.
+        /// Slot size in bytes.
         slot: usize,
     },
-    /// It was written and reads back differently.
-    #[error("the configuration did not stay as it was written: the flash is worn out, replace the device")]
+    /// The data read back differs from the data written.
+    #[error("the configuration write failed verification: the flash is worn out, replace the device")]
     WornOut,
 }
 
-/// Keeps one `T`, sealed.
+/// Stores one encrypted `T` in flash.
 pub struct ConfigStore<T> {
     slots: [Range<u32>; 2],
     key: AeadKey,
@@ -89,10 +92,11 @@ pub struct ConfigStore<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
-    /// Finds the newest intact record.
+    /// Opens the store and loads the newest intact record.
     ///
     /// # Errors
-    /// [`ConfigError::Flash`], [`ConfigError::Layout`]. A damaged record is none: see [`Found`].
+    /// [`ConfigError::Flash`] or [`ConfigError::Layout`]. A damaged record is reported through [`Found`], not as an
+    /// error.
     pub fn open<F: Flash>(
         flash: &mut F,
         range: &Range<u32>,
@@ -119,7 +123,7 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
             Found::Nothing | Found::Unreadable => None,
         });
         let newer = usize::from(second > first);
-        // A record is big beside a board's stack: it is decoded once, and the older one if the newer cannot be.
+        // To save stack, decode only the newer record, and fall back to the older one if that fails.
         for index in [newer, 1 - newer] {
             if let Some(Found::Record((version, content))) = records.get(index)
                 && let Ok(record) = postcard::from_bytes(content)
@@ -146,7 +150,7 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         let version = u32::from_le_bytes(*head.get(4..)?.first_chunk()?);
         let nonce: &[u8; 12] = nonce.first_chunk()?;
         let opened = self.key.open(nonce, &self.aad(bound), sealed).ok().map(Zeroizing::new)?;
-        // Room from the start: a vector that grows leaves a copy of the secrets behind.
+        // Preallocate, because a reallocation would leave a copy of the secrets in freed memory.
         let mut content = Zeroizing::new(Vec::with_capacity(opened.len() + LATER_FIELDS));
         content.extend_from_slice(&opened);
         content.resize(opened.len() + LATER_FIELDS, 0);
@@ -157,8 +161,8 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         [bound.as_slice(), self.device.as_bytes()].concat()
     }
 
-    /// Replaces what is kept. When it returns, the new content is there for good; when it fails or power does, the old
-    /// one is.
+    /// Atomically replaces the stored configuration. After an error, the previous one remains; a power cut leaves the
+    /// old or the new one intact.
     ///
     /// # Errors
     /// [`ConfigError`].
@@ -188,7 +192,8 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
             _ => Err(ConfigError::WornOut),
         });
         if kept.is_err() {
-            // It may be whole all the same, and would count at the next start. If this fails, so does the next start.
+            // The failed write may still have left a valid record, so erase it before the next boot can load it. If
+            // the flash cannot erase, that boot will fail anyway.
             flash.erase(slot.start, slot.end).ok();
         }
         kept?;
@@ -202,7 +207,7 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         content: &T,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<Vec<u8>, ConfigError> {
-        // Room from the start: a vector that grows leaves a copy of the secrets behind.
+        // Preallocate, because a reallocation would leave a copy of the secrets in freed memory.
         let room = Vec::with_capacity(2048);
         let too_big = ConfigError::TooBig { needed: usize::MAX, slot: 0 };
         let content = postcard::to_extend(content, room).map(Zeroizing::new).map_err(|_| too_big)?;
@@ -218,8 +223,7 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         Ok([bound.as_slice(), &nonce, &sealed].concat())
     }
 
-    /// Forgets what is kept. Should power fail in between, the newest record is the last to go: it is there whole, or no
-    /// record is.
+    /// Erases the configuration. The newest record is erased last, so that a power cut cannot restore an older one.
     ///
     /// # Errors
     /// [`ConfigError::Flash`]; erase again.
@@ -233,7 +237,7 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         Ok(())
     }
 
-    /// How often the record was replaced since the last erase.
+    /// Returns the number of commits since the last erase.
     #[must_use]
     pub fn version(&self) -> u32 {
         self.newest.map_or(0, |(_, version)| version)

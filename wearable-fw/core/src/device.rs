@@ -1,14 +1,13 @@
-//! The whole device as one value: buttons, samples, bytes and `now` in; bytes, wishes and events out. Owns what belongs
-//! together on flash and in RAM and the rules between; opens no socket, reads no clock, drives no sensor.
+//! The wearable as a state machine. It takes button presses, samples, received bytes and the time, and produces bytes
+//! to send, link requests and events. It uses no socket, clock or sensor itself.
 //!
-//! Whoever carries it (a loop over a UART, a task over TCP, C) calls, after each input: [`Device::poll_event`] until it is
-//! empty, [`Device::poll_link`] and obeys, [`Device::poll_transmit`] until it is empty, then sleeps until
-//! [`Device::poll_timeout`] or the next input, and calls [`Device::handle_timeout`] when that time has come.
+//! After each input, the host (a UART loop, a TCP task or C code) drains [`Device::poll_event`], acts on
+//! [`Device::poll_link`] and drains [`Device::poll_transmit`]. It then waits for the next input or the deadline from
+//! [`Device::poll_timeout`], when it calls [`Device::handle_timeout`].
 //!
-//! Trust: on the wearables' port anybody may answer, so what is said before a login is complete ends nothing. A refusal, or
-//! a gateway that does not prove to be the pinned one, is reported; no sample is sent, sampling goes on, the clock stays
-//! as it is and the device tries again later. Only what the pinned gateway says in a session counts. What must survive is
-//! on flash before it is said: a sample before it is sent, a binding before it is used.
+//! The peer is untrusted until login completes. A refusal or a failed gateway authentication is only reported: the
+//! device sends no samples, keeps its pairing and clock, continues sampling and retries later. Samples are stored in
+//! flash before they are sent, and a binding (the keys from a pairing) before it is used.
 
 mod binding;
 mod controls;
@@ -78,79 +77,79 @@ use crate::{
     uplink::{Limits, Recovery, StoreError, Uplink},
 };
 
-/// What a board is, and what its maker gave it.
+/// The board's properties and the identity that its manufacturer assigned.
 #[derive(Debug)]
 pub struct Setup {
-    /// The device's identity, for life.
+    /// The device's permanent identifier.
     pub id: DeviceId,
-    /// What people call it.
+    /// The device's display name.
     pub name: WearableName,
-    /// What runs.
+    /// The name, version and target hardware of the running firmware.
     pub firmware: Firmware,
-    /// The ways to log in that it offers, the preferred first.
+    /// The cipher suites offered at login, in order of preference.
     pub suites: Vec<Suite>,
-    /// Seals the configuration; from the board's own key store, different on each device.
+    /// The key that encrypts the configuration. It must come from the board's key store and be unique to the device.
     pub storage_key: Secret<StorageKey>,
-    /// Where things are on flash.
+    /// The flash regions for the configuration and samples.
     pub layout: Layout,
-    /// How much is in RAM.
+    /// Limits on the RAM used for uploading samples.
     pub limits: Limits,
-    /// Where the slide switch stands.
+    /// The position of the slide switch at boot.
     pub switch: Switch,
-    /// The signals that it can show.
+    /// The waveforms that the device can stream.
     pub tracks: Vec<Track>,
-    /// Where images are kept, on a board that takes updates.
+    /// Firmware update settings, or `None` if the board does not support updates.
     pub update: Option<UpdateSetup>,
-    /// Between two tries after a refusal.
+    /// Delay before retrying after a refused login.
     pub refused_wait: Duration,
 }
 
-/// What a start found.
+/// The state that the device recovered from flash at boot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BootReport {
-    /// This run's number.
+    /// The random identifier of this boot.
     pub boot: BootId,
-    /// The state that it starts in.
+    /// The device's initial mode.
     pub mode: Mode,
-    /// There was a configuration and it cannot be read: the device is unprovisioned.
+    /// Whether the stored configuration was unreadable, which leaves the device unprovisioned.
     pub configuration_damaged: bool,
-    /// What became of the stored samples.
+    /// The result of recovering the stored samples.
     pub samples: Recovery,
 }
 
-/// Why a device does not start.
+/// An error that prevents the device from booting.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BootError {
-    /// The board's mistake.
+    /// The board's flash layout is invalid.
     #[error(
-        "the ranges for configuration, samples and images overlap or leave the flash: correct the board's layout"
+        "the configuration, sample and image regions overlap or exceed the flash: correct the board's layout"
     )]
     Layout,
-    /// The configuration.
+    /// The configuration store failed.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The samples.
+    /// The sample store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The images.
+    /// The firmware image storage could not be opened.
     #[error(transparent)]
     Update(#[from] LayoutError),
 }
 
-/// A wearable.
+/// The complete state of a wearable, driven by its host's event loop.
 #[repr(C)] // Small fields first: short offsets save flash.
 pub struct Device<F, P, R> {
     mode: Mode,
-    /// Whether its wearer calls for help, and no sample says so yet.
+    /// Whether the wearer has made a call for help that is not yet recorded in a sample.
     calls: bool,
     flash: F,
     proximity: P,
     events: Events,
     outbox: VecDeque<Vec<u8>>,
-    /// When the stored samples go out next, if they do not go at once.
+    /// The time of the next scheduled upload, or `None` if samples are sent immediately.
     upload: Option<Monotonic>,
     sampled: Option<Monotonic>,
-    /// Until when an abnormal finding suspends both intervals.
+    /// Until this time, an abnormal finding overrides the sample and upload intervals.
     urgent_until: Monotonic,
     boot: BootId,
     clock: DeviceClock,
@@ -165,7 +164,7 @@ pub struct Device<F, P, R> {
     uplink: Uplink,
     setup: Setup,
     rng: R,
-    /// Stays in RAM: after a reset the device logs in fully.
+    /// The session resumption ticket. It is held only in RAM, so a reboot requires a full login.
     ticket: Option<Ticket>,
     configuration: Configuration,
     line: Line,
@@ -180,11 +179,11 @@ impl<F, P, R> fmt::Debug for Device<F, P, R> {
 }
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// Starts: reads the configuration and the stored samples. Takes up a factory reset that was cut off.
+    /// Boots the device: loads the configuration and stored samples, and completes any interrupted factory reset.
     ///
     /// # Errors
-    /// [`BootError`] if the flash fails or the layout does not fit it. Damaged content is no error: see [`BootReport`].
-    // A board has no stack for two of it: it is made where it will lie.
+    /// [`BootError`] if the flash fails or the layout does not fit. Damaged data is reported in [`BootReport`] instead.
+    // Inlined to build the device in place, because a board's stack cannot hold a second copy.
     #[inline(always)]
     pub fn boot(
         mut flash: F,
@@ -245,15 +244,15 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         Ok((device, BootReport { boot, mode, configuration_damaged, samples }))
     }
 
-    // What a person does.
+    // User input.
 
-    /// The button goes down or comes up.
+    /// Handles a button press or release.
     pub fn button(&mut self, pressed: bool, now: Monotonic) {
         if pressed {
             return self.controls.press(now);
         }
         match self.controls.release(now) {
-            // The sample that is due now brings the call.
+            // This makes a sample due immediately, and that sample carries the call for help.
             Some(Gesture::Twice) if matches!(self.mode, Mode::Working(_)) => self.calls = true,
             #[cfg(feature = "provisioning")]
             Some(Gesture::Twice) if self.gateway().is_some() && self.tested_note().is_some() => {
@@ -266,12 +265,12 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// The slide switch moves.
+    /// Handles a change of the slide switch.
     pub fn slide(&mut self, switch: Switch, now: Monotonic) {
         self.controls.slide(switch, now);
     }
 
-    /// A gateway's code, typed in or received. Taken in an open window only.
+    /// Enters a gateway's pairing code. It is refused unless the pairing window is open.
     pub fn enter_code(&mut self, code: PairingCode, now: Monotonic) {
         match &mut self.window {
             Some(window) => {
@@ -282,12 +281,12 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// Confirms the factory reset that was asked for.
+    /// Confirms a pending factory reset request.
     pub fn confirm(&mut self, now: Monotonic) {
         if self.controls.confirm(now) { self.reset(now) } else { self.refuse(refusal::NOTHING_TO_CONFIRM) }
     }
 
-    /// The next try is now.
+    /// Retries the connection immediately.
     pub fn retry(&mut self, now: Monotonic) {
         match (self.mode, &self.configuration.pending) {
             (Mode::Error, Some(_)) => self.validate_again(now),
@@ -325,71 +324,73 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    // How things stand.
+    // Accessors.
 
-    /// The state.
+    /// Returns the current mode.
     #[must_use]
     pub const fn mode(&self) -> Mode {
         self.mode
     }
 
-    /// The device's identity.
+    /// Returns the device's identifier.
     #[must_use]
     pub const fn id(&self) -> DeviceId {
         self.setup.id
     }
 
-    /// The code to show, while a window is open.
+    /// Returns the pairing code to display while the pairing window is open.
     #[must_use]
     pub fn code(&self) -> Option<PairingCode> {
         self.window.as_ref().map(Window::own)
     }
 
-    /// The gateway that it is bound to.
+    /// Returns the paired gateway, if any.
     #[must_use]
     pub fn gateway(&self) -> Option<&PinnedGateway> {
         self.configuration.bound.as_ref().map(|bound| &bound.gateway)
     }
 
-    /// The network that it was given, for the board's radio: that of the binding being validated, else of the binding.
+    /// Returns the network credentials for the board's radio: those of the binding being validated, or else those of
+    /// the active binding.
     #[must_use]
     pub fn network(&self) -> Option<&NetworkCredentials> {
         let pending = self.configuration.pending.as_ref().filter(|_| self.mode == Mode::Validating);
         pending.or(self.configuration.bound.as_ref())?.network.as_ref()
     }
 
-    /// How often it measures and sends.
+    /// Returns the current sample and upload intervals.
     #[must_use]
     pub fn settings(&self) -> Settings {
         self.configuration.settings.unwrap_or(Settings::LIVE)
     }
 
-    /// The stored samples.
+    /// Returns the upload queue of stored samples.
     #[must_use]
     pub const fn uplink(&self) -> &Uplink {
         &self.uplink
     }
 
-    /// How the last try was refused, until a try ends in another way. Nobody vouches for it.
+    /// Returns the reason why the last connection attempt was refused, if it was. The reason may come from an
+    /// unauthenticated peer.
     #[must_use]
     pub fn refusal(&self) -> Option<&str> {
         self.line.refusal()
     }
 
-    /// Wall-clock time, once it was learnt.
+    /// Returns the wall-clock time, if the clock has been synchronised.
     #[must_use]
     pub fn wall(&self, now: Monotonic) -> Option<UnixMillis> {
         self.clock.wall(now)
     }
 
-    /// The next thing that happened.
+    /// Returns the next queued device event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.poll()
     }
 
-    // Shared by the rooms.
+    // Helpers shared by the submodules.
 
-    /// Takes an edge, if there is one.
+    /// Applies the mode transition for `input`, if there is one, and emits an event.
     fn change(&mut self, input: Input) {
         if let Ok(to) = self.mode.next(input)
             && to != self.mode
@@ -412,7 +413,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         committed
     }
 
-    /// What stands on flash is not what stood there: opened again, what can still be read is kept.
+    /// Reports flash corruption and reopens the sample store, retaining all readable samples.
     fn reopen(&mut self, error: StoreError) -> Result<(), StoreError> {
         self.events.tell(Event::Storage(error.to_string()));
         let reserved = self.configuration.reserved.unwrap_or(Seq(0));
@@ -420,7 +421,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         Ok(())
     }
 
-    /// Commits, and says so if that fails: what was kept before stands.
+    /// Commits the configuration. On failure, emits a storage event and returns false; the stored configuration is
+    /// unchanged.
     fn try_commit(&mut self) -> bool {
         let committed = self.commit();
         if let Err(error) = &committed {

@@ -1,4 +1,4 @@
-//! The flash that a board offers and how its pages are shared out. Knows neither a chip nor what is kept in a region.
+//! The flash interface that a board must provide, and its division into regions.
 
 use core::ops::Range;
 
@@ -7,28 +7,27 @@ use embedded_storage::nor_flash::MultiwriteNorFlash;
 #[cfg(any(test, feature = "testkit"))]
 pub mod ram;
 
-/// A blocking NOR flash: a page is erased to ones, a write only clears bits, and a word may be written twice.
+/// A blocking NOR flash: an erase sets a page to ones, a write only clears bits, and a word may be written twice.
 ///
-/// EEPROM and FRAM serve too, and so does a file, if the board says what an erase page is. Flash that keeps an
-/// error-correcting code over each word and so takes it only once (as inside many microcontrollers) does not: put a
-/// chip beside it.
+/// EEPROM, FRAM or a file also works if the board defines an erase page. Flash with per-word error correction, as in
+/// many microcontrollers, allows only one write per word; use an external chip instead.
 pub trait Flash: MultiwriteNorFlash {}
 
 impl<T: MultiwriteNorFlash> Flash for T {}
 
-/// Which addresses keep what. Every range begins and ends at an erase page, and none overlaps another.
+/// The flash regions for configuration and samples. They must be aligned to erase pages and must not overlap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
-    /// The configuration record: an even number of pages, half of them a slot.
+    /// The configuration region: an even number of pages, split into two slots.
     pub config: Range<u32>,
-    /// Samples as they were taken: at least 3 pages.
+    /// The region for full-resolution samples: at least 3 pages.
     pub samples: Range<u32>,
-    /// What is kept of the oldest samples when there is no room: at least 3 pages.
+    /// The region for downsampled older samples, used when `samples` is full: at least 3 pages.
     pub thinned: Range<u32>,
 }
 
 impl Layout {
-    /// Whether all of it lies in a flash of so many bytes, and no range in another one or in one of `others`.
+    /// Whether all regions fit in `capacity` bytes without overlapping each other or `others`.
     pub fn fits<'a>(&'a self, capacity: usize, others: impl Iterator<Item = &'a Range<u32>>) -> bool {
         let own = [&self.config, &self.samples, &self.thinned];
         let overlap = |a: &Range<u32>, b: &Range<u32>| a.start < b.end && b.start < a.end;
@@ -46,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_layout_that_overlaps_or_leaves_the_flash_does_not_fit() {
+    fn overlapping_or_oversized_layout_does_not_fit() {
         let layout = Layout { config: 0..8, samples: 8..20, thinned: 20..32 };
         let fits = |layout: &Layout, others: &[Range<u32>]| layout.fits(48, others.iter());
         assert!(fits(&layout, &[]) && fits(&layout, &[32..40, 40..48]));

@@ -1,7 +1,7 @@
 //! Portable core of the wearable firmware: signal processing, storage and uplink.
 //!
-//! Owns what the device decides; knows no board, file, socket or clock. `wearable` (the simulator) and the
-//! boards feed it samples and carry its output to the gateway.
+//! It does not depend on any board, file system, socket or clock. The simulator and the boards feed it samples and send
+//! its output to the gateway.
 #![no_std]
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -1,5 +1,4 @@
-//! What a device is doing, as one table of every edge that there is. Pure: no time, no flash, no network; who presses, dials
-//! and stores is [`crate::device`].
+//! The device's mode state machine, as a pure transition table. [`crate::device`] drives it.
 //!
 //! ```text
 //!  Unprovisioned --held--> PairingOpen --granted--> Validating --validated--> Working
@@ -17,78 +16,78 @@ use thiserror::Error;
 /// Position of the slide switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Switch {
-    /// Everyday use.
+    /// Normal operation.
     Working,
-    /// A bound device may be paired again or reset.
+    /// Allows a paired device to be paired again or reset.
     Configuration,
 }
 
-/// How a bound device stands to its gateway. It samples in each of these.
+/// A paired device's connection state. Sampling continues in all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Link {
-    /// On the way to a session.
+    /// Connecting or logging in to the gateway.
     Connecting,
-    /// In session.
+    /// A session is established.
     Online,
-    /// Waiting for the next try.
+    /// Waiting to reconnect.
     Offline,
 }
 
 /// The state of a device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// It has no gateway and no keys.
+    /// The device is not paired and has no keys.
     Unprovisioned,
-    /// A person opened its pairing window.
+    /// The user has opened the pairing window.
     PairingOpen,
-    /// A gateway granted a binding, which has not proved itself by a login yet.
+    /// A gateway granted the pairing, but no login has succeeded yet.
     Validating,
-    /// It is bound to a gateway.
+    /// The device is paired with a gateway.
     Working(Link),
-    /// Pairing failed and there is no older binding to go back to.
+    /// Pairing failed and there is no previous gateway to fall back to.
     Error,
 }
 
-/// What can happen to a [`Mode`].
+/// An input that can change the [`Mode`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Input {
-    /// The button was held with the switch so, and somebody is near.
+    /// The button was held with the switch in the given position, and the proximity check passed.
     Held(Switch),
-    /// The gateway granted a binding, in the window or in a call of its own, and it is written down as pending.
+    /// The gateway granted a binding through pairing or provisioning, and it is stored as pending.
     Granted,
-    /// The window closed, or the pending binding did not prove itself; there is no older one.
+    /// Pairing timed out or its validation failed, and there is no previous binding.
     Failed,
-    /// The same, and the older binding goes on.
+    /// Pairing timed out or its validation failed, and the previous binding stays in use.
     FellBack,
-    /// The pending binding logged in fully and is committed.
+    /// A full login with the pending binding succeeded, and the binding is committed.
     Validated,
-    /// A person wants the pending binding tried again.
+    /// The user asked to retry the pending binding.
     Retry,
-    /// The next try begins.
+    /// A connection attempt starts.
     Dialing,
-    /// A session with the bound gateway.
+    /// A session with the paired gateway was established.
     Established,
-    /// No session any more, or no connection.
+    /// The session ended or the connection failed.
     Lost,
-    /// The bound gateway said in a session that the binding is over.
+    /// The paired gateway revoked the device in an authenticated session.
     Revoked,
-    /// A person asked for the factory reset with the switch so, and confirmed it.
+    /// The user confirmed a factory reset with the switch in the given position.
     Reset(Switch),
-    /// A person gave a pairing up, and there is no older binding.
+    /// The user cancelled pairing, and there is no previous binding.
     Cancelled,
 }
 
-/// Something that is not possible now. Nothing changed.
+/// The input is not valid in the current mode, which stays unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("{input:?} is not possible in {mode}")]
 pub struct NoSuchEdge {
-    /// The state, unchanged.
+    /// The current mode.
     pub mode: Mode,
-    /// What was refused.
+    /// The rejected input.
     pub input: Input,
 }
 
-/// Every edge: from, on, to.
+/// All mode transitions, as (from, input, to).
 pub const EDGES: &[(Mode, Input, Mode)] = {
     use Input::{
         Cancelled, Dialing, Established, Failed, FellBack, Granted, Held, Lost, Reset, Retry, Revoked,
@@ -135,7 +134,7 @@ pub const EDGES: &[(Mode, Input, Mode)] = {
 };
 
 impl Mode {
-    /// Where a device starts: a pending binding is tried again, else the old state holds, else there is none.
+    /// Returns the initial mode. A pending binding is retried first, even if an active one exists.
     #[must_use]
     pub const fn at_boot(bound: bool, pending: bool) -> Self {
         match (bound, pending) {
@@ -145,10 +144,10 @@ impl Mode {
         }
     }
 
-    /// The state that an input leads to.
+    /// Returns the mode that follows `input`.
     ///
     /// # Errors
-    /// [`NoSuchEdge`] if [`EDGES`] has none.
+    /// [`NoSuchEdge`] if [`EDGES`] has no such transition.
     pub fn next(self, input: Input) -> Result<Self, NoSuchEdge> {
         let edge = EDGES.iter().find(|(from, on, _)| *from == self && *on == input);
         edge.map(|(_, _, to)| *to).ok_or(NoSuchEdge { mode: self, input })
@@ -201,8 +200,8 @@ mod tests {
         Input::Cancelled,
     ];
 
-    /// Written by hand, not from the table: rows and columns as above, each cell the first letter of the state that
-    /// follows (`C`, `N`, `F` for Connecting, Online, Offline), a dot for "refused".
+    /// Expected transitions, written independently of `EDGES`. Rows follow `MODES` and columns follow `INPUTS`. A cell
+    /// is the next mode's initial (`C`, `N`, `F` for Connecting, Online, Offline), or a dot if the input is rejected.
     const EXPECTED: [&str; 7] = [
         "PPV.........U.", // Unprovisioned
         "..VEC.......UU", // PairingOpen
@@ -223,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn every_legal_edge_is_taken_and_every_other_pair_is_refused_and_unchanged() {
+    fn transitions_match_expected_table() {
         for (mode, row) in MODES.iter().zip(EXPECTED) {
             assert_eq!(row.len(), INPUTS.len());
             for (input, cell) in INPUTS.iter().zip(row.chars()) {
@@ -239,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn no_edge_is_written_twice() {
+    fn transition_table_has_no_duplicates() {
         let pairs: Vec<_> = EDGES.iter().map(|(from, on, _)| std::format!("{from} {on:?}")).collect();
         assert_eq!(pairs.iter().collect::<BTreeSet<_>>().len(), pairs.len());
         let legal = EXPECTED.iter().flat_map(|row| row.chars()).filter(|cell| *cell != '.').count();
@@ -247,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_power_loss_the_old_state_holds_or_the_new_binding_is_tried_again() {
+    fn boot_mode_follows_stored_bindings() {
         assert_eq!(Mode::at_boot(false, false), Mode::Unprovisioned);
         assert_eq!(Mode::at_boot(true, false), Mode::Working(Link::Connecting));
         assert_eq!([true, false].map(|bound| Mode::at_boot(bound, true)), [Mode::Validating; 2]);

@@ -1,20 +1,22 @@
-//! Whether whoever wants to pair is beside the device. Asked before a pairing window opens: without it, a held button
-//! (stuck, or pressed in a drawer) opens nothing. A board says how it knows.
+//! The board-specific check that a user is near the device. It runs before a pairing window opens, so that a stuck or
+//! accidentally pressed button does not start pairing.
 
 use protocol::pairing::code::PairingCode;
 
-/// What a board knows of the place where it is.
+/// A board's means of detecting a nearby user or gateway tag.
 pub trait Proximity {
     /// Whether a person, or the gateway's tag, is within reach now.
     fn is_near(&self) -> bool;
 
-    /// A gateway's code that came over a short-range channel since the last call. It is used in an open window only.
+    /// Returns any pairing code received over a short-range channel since the last call. It is used only while the
+    /// pairing window is open.
     fn poll_code(&mut self) -> Option<PairingCode> {
         None
     }
 }
 
-/// The plain way: the code is shown by the device or printed on it, so who reads it is beside it.
+/// A proximity check that always passes, because reading the code on the device's display or label already requires
+/// being near it.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Label;
 
@@ -27,9 +29,9 @@ impl Proximity for Label {
 /// SIMULATED short-range channel (such as NFC): its range and the code that it carries are set by hand.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ShortRange {
-    /// Whether the other end is within reach.
+    /// Whether the peer is in range.
     pub near: bool,
-    /// What it says next, if it is within reach.
+    /// The pairing code to deliver once the peer is in range.
     pub code: Option<PairingCode>,
 }
 

@@ -1,32 +1,33 @@
-//! Signed updates in two slots: one runs, the other takes the next image. Owns the slots, their state and the decision
-//! which one starts; knows no board, link or offer. An image's format and judgement is [`protocol::image`].
+//! Signed A/B firmware updates: one slot runs while the other receives the next image. [`protocol::image`] defines the
+//! image format and its verification.
 //!
-//! - [`Updater`] is the running firmware's side: [`Updater::offer`] judges a header, [`Updater::write`] streams the body
-//!   into the slot that does not run, [`Updater::install`] reads it back, verifies it and marks it for a trial,
-//!   [`Updater::confirm`] ends the trial.
-//! - [`fn@boot`] is the bootloader's side: it verifies again and says which slot starts. A trial is started at most
-//!   [`ATTEMPTS`] times without being confirmed, then the image before starts again.
-//! - [`factory`] puts the first image into an empty flash.
+//! - [`Updater`] is used by the running firmware. [`Updater::offer`] checks a header, [`Updater::write`] streams the
+//!   body into the inactive slot, [`Updater::install`] verifies it and marks it for trial, and [`Updater::confirm`]
+//!   makes it permanent.
+//! - [`fn@boot`] is used by the bootloader to verify and select a slot. After [`ATTEMPTS`] unconfirmed boots, it rolls
+//!   back.
+//! - [`factory`] installs the first image in an empty flash.
 //!
-//! Whatever power cut, torn write or flipped bit comes, [`fn@boot`] starts a slot whose signature and digest hold, as long
-//! as there is one. Nothing is allocated. It needs no more of a flash than that each word can be written once between
-//! two erases, so a microcontroller's own flash with its error correction serves.
+//! After any power cut, torn write or bit flip, [`fn@boot`] selects a slot with a valid signature and digest if one
+//! exists. Nothing is allocated. Each word is written at most once between erases, so internal flash with error
+//! correction works.
 //!
-//! ## In a slot
+//! ## Slot format
 //!
-//! Head: the image's header, and from byte 256 on one word for each page of the body; then the body, from an erase page
-//! on. A page is erased when its first byte comes; when it is written, its word in the head is cleared. **After a power
-//! cut a transfer goes on at the first page whose word is not cleared**, if the same header is offered again; after a lost
-//! connection at the byte where it stopped. A cut in the middle of clearing leaves a word that is not erased: the page
-//! was whole by then. None of this is trusted: what counts is the digest over all of the body.
+//! A slot starts with the image header, followed from byte 256 by one progress word per body page. The body starts on
+//! the next erase page. Each page is erased when its first byte arrives, and its progress word is cleared once it is
+//! complete, so even a torn word marks a complete page.
 //!
-//! ## The record
+//! If the same header is offered again, **a download resumes at the first incomplete page after a power cut**, or at
+//! the exact byte after a lost connection. Progress words are not trusted: the digest of the whole body is always
+//! checked.
 //!
-//! Two copies on a page each, written in turn, numbered and with a CRC-32; the newest valid one counts. Each step leaves the
-//! copy of the step before, and each step may be taken again from there: a confirmed image is tried again, one that was
-//! rolled back is rolled back again. The highest confirmed version is in the record and follows from the image that runs, so
-//! an old copy does not let an old image in. With both copies lost the lower of two verified images counts
-//! as running and the higher one is tried.
+//! ## Boot record
+//!
+//! Two numbered copies with a CRC-32 are written alternately, one per page, and the newest valid copy wins. Every step
+//! can safely be repeated from the older copy: a confirmed image is tried again, and a rollback is repeated. The
+//! minimum version derives from both the record and the running image, so a stale copy does not allow a downgrade. If
+//! both copies are lost, the older of two valid images counts as confirmed and the newer goes on trial.
 
 use core::ops::Range;
 
@@ -48,23 +49,23 @@ pub use self::{
 };
 use self::{record::Record, slot::Area};
 
-/// Starts of a new image without a confirmation before it is rolled back.
+/// Boots allowed for an unconfirmed image before it is rolled back.
 pub const ATTEMPTS: u8 = 3;
 
-/// Bytes that are written at once: a multiple of every flash's word.
+/// Bytes per flash write, a multiple of every supported word size.
 const BLOCK: usize = 256;
 
-/// One of the two places for an image.
+/// One of the two firmware image slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Slot {
-    /// The first.
+    /// The first slot.
     A,
-    /// The second.
+    /// The second slot.
     B,
 }
 
 impl Slot {
-    /// The one that this is not.
+    /// Returns the other slot.
     #[must_use]
     pub const fn other(self) -> Self {
         match self {
@@ -74,13 +75,13 @@ impl Slot {
     }
 }
 
-/// Which addresses keep what. Every range begins and ends at an erase page, and none overlaps another.
+/// The flash regions for firmware updates. They must be aligned to erase pages and must not overlap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
-    /// Two slots of at least 2 erase pages. An image has room in both if its body and its head do: 256 bytes and one word
-    /// for each page, rounded up to pages.
+    /// Two image slots of at least 2 erase pages each. Besides the body, a slot needs 256 bytes plus one word per page,
+    /// rounded up to whole pages.
     pub slots: [Range<u32>; 2],
-    /// The two copies of the record, an erase page each at least.
+    /// The two copies of the boot record, at least one erase page each.
     pub record: [Range<u32>; 2],
 }
 
@@ -93,7 +94,7 @@ impl Layout {
         }
     }
 
-    /// Whether this flash can keep it so.
+    /// Checks that the layout suits the flash's size and geometry.
     fn check<F: NorFlash>(&self, flash: &F) -> Result<(), LayoutError> {
         if !BLOCK.is_multiple_of(F::WRITE_SIZE)
             || !BLOCK.is_multiple_of(F::READ_SIZE)
@@ -117,27 +118,27 @@ impl Layout {
     }
 }
 
-/// A [`Layout`] that its flash cannot keep: a mistake in the board's file.
+/// The board's update [`Layout`] does not suit its flash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum LayoutError {
-    /// The flash.
+    /// The flash's word or page size is unsupported.
     #[error(
         "updates need words that divide 256 bytes and erase pages of a multiple of 256 bytes: join pages in the board's flash driver"
     )]
     Geometry,
-    /// The ranges.
+    /// A region is misaligned, too small, overlapping or out of bounds.
     #[error(
-        "the ranges for updates must lie in the flash, begin and end at erase pages, not overlap, and a slot has at least two pages"
+        "the update regions must fit in the flash, align to erase pages and not overlap; each slot needs at least two pages"
     )]
     Ranges,
 }
 
-/// Which images a device believes.
+/// The signing key and hardware name that a firmware image must match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trust {
-    /// The maker's key, built into the firmware and the bootloader.
+    /// The manufacturer's public key, built into the firmware and the bootloader.
     pub maker: VerifyingKey,
-    /// What the device is: text of a [`HardwareId`](protocol::id::HardwareId).
+    /// The device's [`HardwareId`](protocol::id::HardwareId), as text.
     pub hardware: &'static str,
 }
 

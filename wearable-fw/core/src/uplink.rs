@@ -1,17 +1,17 @@
-//! Store and forward on flash: every sample is kept until the gateway says that it is committed there.
+//! Store-and-forward queue: samples stay in flash until the gateway acknowledges that it has committed them.
 //!
-//! Owns the order, the batches, the chain of their hashes, and what happens when there is no room. Knows no socket, no
-//! clock and no chip. Samples live in two queues on flash; memory holds what is in flight (of each batch its last number
-//! and its hash), one item and the batch being made.
+//! Samples are sent in order, in hash-chained batches. When the main queue fills, its oldest page is downsampled
+//! ("thinned") into a second queue. RAM holds only one item, the batch being built, and the last sequence number and
+//! hash of each batch in flight.
 //!
 //! ```text
-//! take -> samples --page full--> thinned (1 in 10, and every change of state) --page full--> lost, and said so
+//! take -> samples --page full--> thinned (1 in 10, and every change of state) --page full--> reported as lost
 //!            |                      |
-//!            +----- next_batch <----+ first     acknowledge: a mark is written, then the items are taken out
+//!            +----- next_batch <----+ first     acknowledge: write a checkpoint, then remove the items
 //! ```
 //!
-//! A sample counts as lost when its number is neither acknowledged nor on flash. That is never written down as such but
-//! follows from the numbers, so no power cut can make it wrong.
+//! A sample is lost if its sequence number is neither acknowledged nor in flash. Because this is derived rather than
+//! recorded, a power cut cannot make it wrong.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -41,65 +41,65 @@ mod queue;
 mod recovery;
 mod thinning;
 
-/// Numbers that are reserved at once: once in 68 minutes at one sample a second.
+/// Sequence numbers reserved per flash write: enough for 68 minutes at one sample per second.
 const RESERVE: u64 = 4_096;
 
-/// What an uplink may use.
+/// Limits on the size and number of sample batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Most batches that are sent and not yet acknowledged; at least 1.
+    /// Maximum unacknowledged batches; at least 1.
     pub in_flight: usize,
-    /// Most samples in a batch, 1 to 64.
+    /// Maximum samples per batch, 1 to 64.
     pub samples_per_batch: usize,
-    /// Longest body of a VITALS frame, in bytes. One sample goes however long it is.
+    /// Maximum body size of a VITALS frame, in bytes. A single larger sample is still sent.
     pub batch_bytes: usize,
 }
 
-/// A sample was not stored, or samples were not read.
+/// An error from storing or reading samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum StoreError {
-    /// The chip's driver says so.
-    #[error("the flash failed: {0}. Try again; if it stays so, the chip is broken")]
+    /// The flash driver reported an error.
+    #[error("the flash failed: {0}. Try again; if it persists, the chip is faulty")]
     Flash(NorFlashErrorKind),
-    /// The layout's fault.
+    /// A sample region is misaligned or too small.
     #[error(
         "samples and thinned samples need at least 3 erase pages each, of at least 256 bytes: correct the layout"
     )]
     Layout,
-    /// More than a page takes.
+    /// The sample is too large for a flash page.
     #[error(
         "the sample does not fit on a page: measure fewer quantities, or give the flash bigger erase pages"
     )]
     TooBig,
-    /// A number that does not follow the last one.
-    #[error("sample {} comes after {}: numbers only grow, ask for the next one", .sample.0, .last.0)]
+    /// The sample's sequence number is not greater than the previous one.
+    #[error("sample number {} is not above {}: use the next sequence number", .sample.0, .last.0)]
     NotGrowing {
-        /// The number offered.
+        /// The rejected sequence number.
         sample: Seq,
-        /// The last one taken.
+        /// The last stored sequence number.
         last: Seq,
     },
-    /// What was written reads back differently, in several places.
-    #[error("the flash does not keep what is written: it is worn out, replace the device")]
+    /// Several writes in a row failed verification.
+    #[error("flash writes fail verification: it is worn out, replace the device")]
     WornOut,
-    /// The pages contradict each other.
-    #[error("the flash is damaged: open the store again, it keeps what can still be read")]
+    /// The flash pages are in an inconsistent state.
+    #[error("the flash is damaged: reopen the store to recover the readable samples")]
     Damaged,
 }
 
-/// What an acknowledgement did.
+/// The effect of an acknowledgement from the gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledgement {
-    /// Samples were let go.
+    /// The acknowledged samples were deleted.
     Advanced {
-        /// How many.
+        /// The number of samples deleted.
         deleted: u64,
     },
-    /// Nothing: an earlier one said as much.
+    /// Ignored: these samples were already acknowledged.
     Old,
-    /// Nothing: it names samples that were never sent. The gateway is wrong, or it is not ours.
+    /// Ignored: the acknowledgement covers samples that were never sent, so the gateway is faulty or the wrong one.
     Future {
-        /// The last number ever sent since this store was opened.
+        /// The highest sequence number that may have been sent.
         sent: Seq,
     },
 }
@@ -110,7 +110,7 @@ struct InFlight {
     hash: [u8; 32],
 }
 
-/// Samples on their way to the gateway, oldest first. Numbers start at 1.
+/// The persistent queue of samples awaiting upload, oldest first. Sequence numbers start at 1.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone))]
 pub struct Uplink {
@@ -120,22 +120,22 @@ pub struct Uplink {
     thinning: Thinning,
     mark: Mark,
     written: Marks,
-    /// Samples on flash that the gateway does not have.
+    /// The number of unacknowledged samples in flash.
     waiting: u64,
-    /// The last number put into a batch.
+    /// The highest sequence number included in a batch.
     formed: Seq,
     in_flight: Vec<InFlight>,
-    /// How many of them were handed out on this connection.
+    /// The number of in-flight batches already sent on the current connection.
     sent: usize,
-    /// Samples whose number alone could be read.
+    /// Samples that could not be decoded beyond their sequence number.
     unreadable: Lost,
 }
 
 impl Uplink {
-    /// Takes a sample. It is on flash when this returns; what was lost to make room is told.
+    /// Writes a sample to flash, and returns the range of older samples dropped to make room, if any.
     ///
     /// # Errors
-    /// [`StoreError`]. After [`StoreError::Flash`] the sample may be stored all the same: [`Self::taken`] tells.
+    /// [`StoreError`]. After [`StoreError::Flash`] the sample may still have been stored; check [`Self::taken`].
     pub fn take<F: Flash>(&mut self, flash: &mut F, sample: &Sample) -> Result<Option<Gap>, StoreError> {
         if sample.seq <= self.mark.taken {
             return Err(StoreError::NotGrowing { sample: sample.seq, last: self.mark.taken });
@@ -157,19 +157,19 @@ impl Uplink {
         };
         self.mark.taken = sample.seq;
         self.waiting += 1;
-        // One page stays free, so that a mark always finds room.
+        // Keep one page free, so that a checkpoint can always be written.
         self.thin(flash, self.samples.page_after(page), &mut lost)?;
         Ok(lost.gap())
     }
 
-    /// Empties a page of the samples if it is the oldest one.
+    /// If `page` is the main queue's oldest page, frees it by downsampling its samples into the thinned queue.
     fn thin<F: Flash>(&mut self, flash: &mut F, page: usize, lost: &mut Lost) -> Result<(), StoreError> {
         while let Some(front) = Front::of(&mut self.samples, flash, page)? {
             match front {
                 Front::Sample(seq, sample) if self.counts(seq) => match sample {
                     Some(sample) if self.thinning.keeps(&sample) => {
                         let page = self.keep(flash, &encode_sample(&sample), lost)?;
-                        // Before anything else can fail: it must not be kept twice.
+                        // Update the state before anything else can fail, so that the sample is not copied twice.
                         self.thinning = Thinning::after(seq, Some(&sample));
                         self.drop_page(flash, page, lost)?;
                     }
@@ -188,7 +188,7 @@ impl Uplink {
         Ok(())
     }
 
-    /// Puts an item behind the thinned samples. The page that is to be free then is the one given.
+    /// Appends an item to the thinned queue and returns the next page, which the caller must free.
     fn keep<F: Flash>(&mut self, flash: &mut F, item: &[u8], lost: &mut Lost) -> Result<usize, StoreError> {
         let page = match self.thinned.push(flash, item)? {
             Pushed::On(page) => page,
@@ -203,7 +203,7 @@ impl Uplink {
         Ok(self.thinned.page_after(page))
     }
 
-    /// Empties a page of the thinned samples if it is the oldest one.
+    /// If `page` is the thinned queue's oldest page, frees it and counts its samples as lost.
     fn drop_page<F: Flash>(&mut self, flash: &mut F, page: usize, lost: &mut Lost) -> Result<(), StoreError> {
         while let Some(front) = Front::of(&mut self.thinned, flash, page)? {
             match front {
@@ -221,7 +221,7 @@ impl Uplink {
         Ok(())
     }
 
-    /// Whether one of the samples (not of the thinned ones) is neither acknowledged nor thinned already.
+    /// Whether a sample in the main queue has been neither acknowledged nor downsampled.
     fn counts(&self, seq: Seq) -> bool {
         seq > self.mark.acknowledged.max(self.thinning.kept())
     }
@@ -231,10 +231,10 @@ impl Uplink {
         lost.add(seq, seq);
     }
 
-    /// Lets go what the gateway has.
+    /// Deletes the samples up to `seq`, which the gateway has acknowledged.
     ///
     /// # Errors
-    /// [`StoreError::Flash`], [`StoreError::Damaged`]. Nothing is let go that was not acknowledged.
+    /// [`StoreError::Flash`] or [`StoreError::Damaged`]. Unacknowledged samples are never deleted.
     pub fn acknowledge<F: Flash>(&mut self, flash: &mut F, seq: Seq) -> Result<Acknowledgement, StoreError> {
         if seq > self.formed {
             return Ok(Acknowledgement::Future { sent: self.formed });
@@ -248,7 +248,8 @@ impl Uplink {
         let mark = Mark {
             acknowledged: seq,
             lost: self.mark.lost.saturating_add(numbers.saturating_sub(deleted)),
-            // Of several, the gateway has the first for certain; the others it may know from another connection.
+            // Chain from the first acknowledged batch only: the gateway may have received the later samples in
+            // different batches on another connection.
             previous: self.chain_before(whole.min(1)),
             ..self.next_mark()
         };
@@ -258,14 +259,14 @@ impl Uplink {
         self.in_flight.drain(..whole);
         self.sent = self.sent.saturating_sub(whole);
         self.let_go(flash)?;
-        // With all pages full, there is room only now.
+        // If all pages were full, the checkpoint fits only now that samples have been deleted.
         if !written && self.write(flash, mark)? {
             self.let_go(flash)?;
         }
         Ok(Acknowledgement::Advanced { deleted })
     }
 
-    /// Samples on flash that the gateway did not have and that are no newer than this.
+    /// Counts the unacknowledged samples in flash up to sequence number `last`.
     fn count<F: Flash>(&mut self, flash: &mut F, last: Seq) -> Result<u64, StoreError> {
         let mut samples = 0;
         self.visit(flash, &mut |item| match item {
@@ -279,7 +280,8 @@ impl Uplink {
         Ok(samples)
     }
 
-    /// Shows what waits for the gateway, oldest first, and the marks in between. To stop ends each queue by itself.
+    /// Visits the unacknowledged samples and the checkpoints, oldest first. Stopping skips only the rest of the current
+    /// queue.
     fn visit<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -296,12 +298,12 @@ impl Uplink {
         Ok(())
     }
 
-    /// How far things are now.
+    /// Returns a checkpoint of the current state with the next serial number.
     const fn next_mark(&self) -> Mark {
         Mark { serial: self.mark.serial.saturating_add(1), ..self.mark }
     }
 
-    /// Writes a mark behind the samples, if there is room.
+    /// Appends a checkpoint to the main queue and returns whether it fitted.
     fn write<F: Flash>(&mut self, flash: &mut F, mark: Mark) -> Result<bool, StoreError> {
         let pushed = self.samples.push(flash, &mark.encode())?;
         let written = matches!(pushed, Pushed::On(_));
@@ -316,8 +318,8 @@ impl Uplink {
         self.written.add(mark);
     }
 
-    /// Takes out what is acknowledged and the marks that are outdated. The newest sample goes only when a mark on flash
-    /// remembers its number.
+    /// Removes acknowledged samples and outdated checkpoints. The newest sample is removed only once a stored
+    /// checkpoint records its sequence number.
     fn let_go<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
         let (mark, written) = (self.mark, self.written);
         let remembered = written.newest.is_some_and(|newest| newest.taken >= mark.taken);
@@ -338,12 +340,12 @@ impl Uplink {
         seq <= self.formed
     }
 
-    /// A new connection: everything unacknowledged is handed out again, from the oldest.
+    /// Restarts sending from the oldest unacknowledged batch, after a reconnect.
     pub const fn reconnected(&mut self) {
         self.sent = 0;
     }
 
-    /// The next batch for this connection; none while as many as may be are under way, or nothing waits.
+    /// Returns the next batch to send, or `None` if the queue is empty or the in-flight limit is reached.
     ///
     /// # Errors
     /// [`StoreError::Flash`], [`StoreError::Damaged`].
@@ -351,7 +353,8 @@ impl Uplink {
         self.next_batch_with(flash, &|_, _| None)
     }
 
-    /// The same where `rescue` may hold a copy of a lost sample. It returns the first one among the given numbers.
+    /// Returns the next batch, recovering lost samples where possible. `rescue` returns the first sample in a range for
+    /// which a copy exists elsewhere.
     pub(crate) fn next_batch_with<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -376,7 +379,7 @@ impl Uplink {
             {
                 samples.clear();
                 samples.push(rescued);
-                // Later batches are formed anew, so that none has to take up the rest of this one.
+                // Rebuild the later batches, so that none grows by absorbing the rest of this one.
                 self.in_flight.truncate(self.sent);
             }
             let batch = VitalsBatch { previous, samples };
@@ -384,13 +387,13 @@ impl Uplink {
                 if again.is_none() {
                     return Ok(None);
                 }
-                // All of it was lost meanwhile.
+                // Every sample of this batch has been dropped since it was sent.
                 self.in_flight.remove(self.sent);
                 continue;
             };
             let sent = InFlight { last, hash: batch.hash() };
             match self.in_flight.get_mut(self.sent) {
-                // Its last samples may be lost by now.
+                // Update the entry, because the batch may have lost samples since it was first sent.
                 Some(batch) => *batch = sent,
                 None => self.in_flight.push(sent),
             }
@@ -400,13 +403,14 @@ impl Uplink {
         }
     }
 
-    /// What the batch at this place among those in flight names as its predecessor.
+    /// Returns the hash of the batch preceding the in-flight batch at index `place`.
     fn chain_before(&self, place: usize) -> [u8; 32] {
         let before = place.checked_sub(1).and_then(|before| self.in_flight.get(before));
         before.map_or(self.mark.previous, |batch| batch.hash)
     }
 
-    /// The samples of a batch: those of the same batch before, up to `until`, or as many as may be.
+    /// Collects the samples following `after` for a batch: up to `until` when resending, otherwise up to the batch
+    /// limits.
     fn collect<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -447,13 +451,14 @@ impl Uplink {
         Ok(samples)
     }
 
-    /// Samples that were found to be unreadable since the last call, as those of another firmware would be. They are lost.
+    /// Returns the samples discarded since the last call because they could not be decoded, for example after a
+    /// firmware change.
     pub fn poll_unreadable(&mut self) -> Option<Gap> {
         core::mem::take(&mut self.unreadable).gap()
     }
 
-    /// Forgets the samples and the chain, for good, as a factory reset wants it. The numbers go on: a gateway would take
-    /// used ones for repetitions.
+    /// Erases all samples and the hash chain for a factory reset. Sequence numbers continue, because a gateway would
+    /// treat reused ones as duplicates.
     ///
     /// # Errors
     /// [`StoreError`]; erase again.
@@ -465,7 +470,7 @@ impl Uplink {
         self.in_flight.clear();
         self.sent = 0;
         self.thinning = Thinning::START;
-        // At every moment one of the queues remembers the last number.
+        // Erase the queues one at a time, so that one always holds the last sequence number.
         self.thinned.erase(flash)?;
         let Pushed::On(_) = self.thinned.push(flash, &self.mark.encode())? else {
             return Err(StoreError::Damaged);
@@ -475,7 +480,7 @@ impl Uplink {
         self.write(flash, self.next_mark()).map(drop)
     }
 
-    /// Begins a new chain, for a gateway that knows nothing of the old one. Samples stay.
+    /// Starts a new batch hash chain for a different gateway. Stored samples are retained.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -486,40 +491,40 @@ impl Uplink {
         self.write(flash, self.next_mark()).map(drop)
     }
 
-    /// The number of the next sample.
+    /// Returns the sequence number for the next sample.
     #[must_use]
     pub const fn next_seq(&self) -> Seq {
         Seq(self.mark.taken.0.saturating_add(1))
     }
 
-    /// Numbers up to this one may be used once this is written down elsewhere, for [`Self::open`]: should all be damaged that
-    /// remembers the last number used, none is used twice.
+    /// Returns the end of a new block of reserved sequence numbers. Store it elsewhere and pass it to [`Self::open`],
+    /// so that numbers are not reused even if the sample store is destroyed.
     #[must_use]
     pub const fn reserve(&self) -> Seq {
         Seq(self.mark.taken.0.saturating_add(RESERVE))
     }
 
-    /// Samples that the gateway does not have yet.
+    /// Returns the number of unacknowledged samples.
     #[must_use]
     pub const fn waiting(&self) -> u64 {
         self.waiting
     }
 
-    /// Samples that the gateway will never have: thinned out, dropped or damaged, since the device was made. After damage to all
-    /// that remembers the last number it is too high by up to 4096: of the numbers left out, nobody knows which were taken.
+    /// Returns the total number of samples lost to downsampling, overflow or corruption. If corruption destroyed the
+    /// last sequence number, the count may be up to 4096 too high, because skipped numbers count as lost.
     #[must_use]
     pub const fn lost(&self) -> u64 {
         let open = self.mark.taken.0.saturating_sub(self.mark.acknowledged.0);
         self.mark.lost.saturating_add(open.saturating_sub(self.waiting))
     }
 
-    /// The gateway has everything up to here.
+    /// Returns the highest sequence number that the gateway has acknowledged.
     #[must_use]
     pub const fn acknowledged(&self) -> Seq {
         self.mark.acknowledged
     }
 
-    /// The last number taken, 0 before the first.
+    /// Returns the last sequence number used, or 0 before the first sample.
     #[must_use]
     pub const fn taken(&self) -> Seq {
         self.mark.taken

@@ -1,4 +1,4 @@
-//! What storing and sending takes of a small board's heap, counted.
+//! Measures the peak heap usage of storing and sending samples on a small board.
 #![expect(unsafe_code, reason = "an allocator that counts")]
 
 use std::{
@@ -27,13 +27,13 @@ unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, block: Block) -> *mut u8 {
         IN_USE.set(IN_USE.get().wrapping_add(block.size()));
         PEAK.set(PEAK.get().max(IN_USE.get()));
-        // SAFETY: as above.
+        // SAFETY: the caller upholds `GlobalAlloc`'s contract.
         unsafe { System.alloc(block) }
     }
 
     unsafe fn dealloc(&self, at: *mut u8, block: Block) {
         IN_USE.set(IN_USE.get().wrapping_sub(block.size()));
-        // SAFETY: as above.
+        // SAFETY: the caller upholds `GlobalAlloc`'s contract.
         unsafe { System.dealloc(at, block) }
     }
 }
@@ -41,16 +41,16 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static COUNTING: Counting = Counting;
 
-/// The result, and the most bytes in use meanwhile, less those in use before.
+/// Runs `work` and returns its result and its peak additional heap usage in bytes.
 fn peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = IN_USE.get();
     PEAK.set(before);
     (work(), PEAK.get() - before)
 }
 
-/// As a board with an EEPROM of 64 KiB would have it: pages of 1 KiB, frames of 2 KiB.
+/// Models a board with a 64 KiB EEPROM, 1 KiB pages and 2 KiB frames.
 #[test]
-fn a_few_samples_of_heap_are_enough() {
+fn uplink_heap_usage_stays_within_budget() {
     const LAYOUT: Layout = Layout { config: 0..2048, samples: 2048..49_152, thinned: 49_152..65_536 };
     const LIMITS: Limits = Limits { in_flight: 2, samples_per_batch: 64, batch_bytes: 2048 };
     let mut flash = RamFlash::<1024>::new(64);
@@ -58,7 +58,7 @@ fn a_few_samples_of_heap_are_enough() {
     let mut uplink = opened.0;
     let (mut taking, mut sending, mut releasing) = (0, 0, 0);
     for seq in 1..=3_000 {
-        // Its thermometer is on the skin.
+        // The wearable measures skin rather than body temperature.
         let measured = KnownQuantity::ALL
             .iter()
             .take_while(|known| **known != KnownQuantity::SYSTOLIC)

@@ -1,6 +1,6 @@
-//! An update from the offer to the confirmation, and every start between, without one allocation: a bootloader has no heap.
-#![expect(unsafe_code, reason = "only what stands in the place of the allocator sees who allocates")]
-#![expect(clippy::indexing_slicing, reason = "a chip in memory may stop the test")]
+//! Tests that a complete update, including every boot, never allocates, because a bootloader has no heap.
+#![expect(unsafe_code, reason = "counting allocations requires a custom global allocator")]
+#![expect(clippy::indexing_slicing, reason = "the mock flash may panic in a test")]
 
 use std::{
     alloc::{GlobalAlloc, Layout as Block, System},
@@ -18,17 +18,17 @@ thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
 }
 
-// SAFETY: every block comes from the system's allocator and goes back to it; the count needs no allocation, for its
-// thread-local has a constant start and no destructor.
+// SAFETY: all calls are forwarded to the system allocator. Counting does not allocate, because the thread-local has a
+// constant initialiser and no destructor.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, block: Block) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
-        // SAFETY: the caller keeps `GlobalAlloc`'s contract.
+        // SAFETY: the caller upholds `GlobalAlloc`'s contract.
         unsafe { System.alloc(block) }
     }
 
     unsafe fn dealloc(&self, at: *mut u8, block: Block) {
-        // SAFETY: the caller keeps `GlobalAlloc`'s contract.
+        // SAFETY: the caller upholds `GlobalAlloc`'s contract.
         unsafe { System.dealloc(at, block) }
     }
 }
@@ -73,7 +73,7 @@ impl NorFlash for Chip {
 }
 
 #[test]
-fn nothing_is_allocated() {
+fn update_and_boot_do_not_allocate() {
     let maker = SigningKey::from_secret(&Secret::new([1; 32]));
     let image = |version: u32| {
         let body = [u8::try_from(version).unwrap(); 3_000];
@@ -98,5 +98,5 @@ fn nothing_is_allocated() {
     assert_eq!(ALLOCATIONS.get(), before);
 
     drop(std::hint::black_box(vec![1_u8]));
-    assert_eq!(ALLOCATIONS.get(), before + 1, "it counts");
+    assert_eq!(ALLOCATIONS.get(), before + 1, "the allocation counter works");
 }

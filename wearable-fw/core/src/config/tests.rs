@@ -1,4 +1,4 @@
-//! The record under power cuts, damage and foreign keys: old, new or none, never half and never a default.
+//! Tests that power cuts, corruption and wrong keys never yield a partial or default configuration.
 
 use alloc::{string::String, vec::Vec};
 
@@ -39,7 +39,7 @@ fn written(commits: u8) -> Small {
 }
 
 #[test]
-fn the_newest_record_comes_back_and_the_slots_take_turns() {
+fn commits_alternate_slots_and_newest_is_loaded() {
     let mut flash = written(5);
     let (store, found) = open(&mut flash);
     assert_eq!((found, store.version()), (Found::Record(content(5)), 5));
@@ -47,7 +47,7 @@ fn the_newest_record_comes_back_and_the_slots_take_turns() {
 }
 
 #[test]
-fn nothing_of_it_can_be_read_without_the_key_or_on_another_device() {
+fn record_is_unreadable_with_wrong_key_or_device() {
     let mut flash = written(2);
     assert!(!flash.bytes().windows(7).any(|window| window == b"gateway"));
     let other_key = Secret::new([8; 32]);
@@ -57,7 +57,7 @@ fn nothing_of_it_can_be_read_without_the_key_or_on_another_device() {
 }
 
 #[test]
-fn an_older_record_does_not_pass_as_a_newer_one() {
+fn record_with_forged_version_is_rejected() {
     let mut flash = written(1);
     let mut record = read_record(&mut flash, &(256..512)).unwrap().unwrap();
     record[4] = 9;
@@ -69,7 +69,7 @@ fn an_older_record_does_not_pass_as_a_newer_one() {
 }
 
 #[test]
-fn a_power_cut_leaves_the_old_record_or_the_new_one() {
+fn power_cut_during_commit_leaves_old_or_new_record() {
     let before = written(3);
     let cuts = (0..4).flat_map(|at| {
         let at = before.operations() + at;
@@ -95,7 +95,7 @@ fn a_power_cut_leaves_the_old_record_or_the_new_one() {
 }
 
 #[test]
-fn a_power_cut_in_an_erase_leaves_the_newest_record_or_none() {
+fn power_cut_during_erase_leaves_newest_record_or_none() {
     for commits in [2, 3] {
         let before = written(commits);
         for operation in 0..3 {
@@ -114,7 +114,7 @@ fn a_power_cut_in_an_erase_leaves_the_newest_record_or_none() {
 }
 
 #[test]
-fn a_damaged_record_gives_way_to_the_one_before_and_never_to_a_default() {
+fn corrupt_record_falls_back_to_previous_one() {
     let before = written(2);
     for address in 256..768 {
         for bits in [1, 0x80, 0xff] {
@@ -131,7 +131,7 @@ fn a_damaged_record_gives_way_to_the_one_before_and_never_to_a_default() {
     assert_eq!(open(&mut flash).1, Found::Unreadable);
 }
 
-/// A flash whose reads fail from the n-th on, so many times.
+/// A flash that fails the reads whose numbers are in `fail`.
 struct Flaky {
     flash: Small,
     reads: u32,
@@ -175,7 +175,7 @@ impl embedded_storage::nor_flash::NorFlash for Flaky {
 impl embedded_storage::nor_flash::MultiwriteNorFlash for Flaky {}
 
 #[test]
-fn a_commit_that_failed_to_read_back_does_not_count_at_the_next_start() {
+fn commit_that_fails_verification_is_discarded() {
     for failing in [1, 2] {
         let mut flash = written(3);
         let (mut store, _) = open(&mut flash);
@@ -189,7 +189,7 @@ fn a_commit_that_failed_to_read_back_does_not_count_at_the_next_start() {
 }
 
 #[test]
-fn a_flash_that_does_not_keep_and_a_layout_that_does_not_fit_are_refused() {
+fn oversized_record_bad_layout_and_flash_failure_are_errors() {
     let mut flash = written(1);
     let (mut store, _) = open(&mut flash);
     let long = (String::new(), alloc::vec![0; 300]);

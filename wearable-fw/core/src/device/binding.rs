@@ -1,5 +1,5 @@
-//! What a device keeps in its sealed configuration: the gateway that it is bound to, perhaps a second binding that has not
-//! proved itself yet, its settings and the floor of its clock. Knows no flash.
+//! The contents of the device's encrypted configuration: its active and pending gateway bindings, its settings and the
+//! earliest time it accepts.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -14,7 +14,7 @@ use protocol::{
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A gateway, the key that it knows this device by, and the network that it gave.
+/// The result of a pairing: the gateway's pinned keys, the device's login key and any network credentials.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Binding {
     #[serde(with = "pinned")]
@@ -32,35 +32,36 @@ impl From<Granted> for Binding {
 }
 
 impl Binding {
-    /// Tells it from every other.
+    /// Returns a fingerprint that uniquely identifies this binding.
     #[cfg(feature = "provisioning")]
     pub(super) fn mark(&self) -> [u8; 32] {
         crypto::sha256("binding mark", &[self.login.expose()])
     }
 
-    /// Who the device is towards this gateway.
+    /// Returns the identity with which the device logs in to this gateway.
     pub(super) fn identity(&self, device: DeviceId) -> Arc<ClientIdentity> {
         let login = LoginKey::Ed25519(identity::SigningKey::from_secret(&self.login));
         Arc::new(ClientIdentity { id: ClientId::Wearable(device), login, receipts: None })
     }
 }
 
-/// The content of the configuration record. Its default is that of a new device: no key, no gateway. Fields are only
-/// appended: [`ConfigStore`](crate::config::ConfigStore).
+/// The stored configuration. The default is an unpaired device. New fields must be appended; see
+/// [`ConfigStore`](crate::config::ConfigStore).
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Configuration {
     pub(super) bound: Option<Binding>,
-    /// Granted and not validated yet; the older one stays beside it.
+    /// A newly granted binding that no login has validated yet. The previous binding is retained until then.
     pub(super) pending: Option<Binding>,
     pub(super) settings: Option<Settings>,
     pub(super) floor: Option<UnixMillis>,
-    /// A factory reset has begun: the samples go next, then this record.
+    /// Whether a factory reset is in progress. It erases the samples first, then this record.
     pub(super) erasing: bool,
-    /// No sample has a higher number.
+    /// The highest sequence number reserved for samples.
     pub(super) reserved: Option<Seq>,
-    /// The latest life of the gateway that it is bound to.
+    /// The newest known incarnation of the paired gateway.
     pub(super) life: Life,
-    /// What the carrier keeps with a binding, by its mark. Whoever appends a field gives this one to every build.
+    /// Opaque host data for each binding, keyed by the binding's fingerprint. Before appending another field, remove
+    /// this field's feature gate so that all builds share one format.
     #[cfg(feature = "provisioning")]
     pub(super) notes: Vec<([u8; 32], Vec<u8>)>,
 }
@@ -136,7 +137,7 @@ mod tests {
         flash::ram::RamFlash,
     };
 
-    /// As firmware wrote it before numbers were reserved.
+    /// The configuration format of older firmware that did not reserve sequence numbers.
     #[derive(Debug, Serialize, Deserialize)]
     struct Earlier {
         bound: Option<Binding>,
@@ -146,7 +147,7 @@ mod tests {
         erasing: bool,
     }
 
-    /// What one firmware keeps, read by another.
+    /// Stores a configuration in format `W` and reads it back in format `R`, as after a firmware change.
     fn handed_on<W: Serialize + serde::de::DeserializeOwned, R: Serialize + serde::de::DeserializeOwned>(
         written: &W,
     ) -> R {
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pairing_outlives_an_update_from_firmware_that_reserved_no_numbers() {
+    fn pairing_survives_upgrade_from_older_config_format() {
         let floor = Some(UnixMillis(1_800_000_000_000));
         let earlier =
             Earlier { bound: Some(binding()), pending: None, settings: None, floor, erasing: false };
@@ -183,11 +184,11 @@ mod tests {
     }
 
     #[test]
-    fn a_rollback_to_such_firmware_keeps_the_pairing_and_erases_nothing() {
+    fn rollback_to_older_config_format_keeps_pairing() {
         let life = Life::sign(UnixMillis(9), &identity::SigningKey::from_secret(&Secret::new([3; 32])));
         let now =
             Configuration { bound: Some(binding()), reserved: Some(Seq(4_096)), life, ..Default::default() };
         let earlier: Earlier = handed_on(&now);
-        assert!(earlier.bound.is_some() && !earlier.erasing, "it would take a reset up");
+        assert!(earlier.bound.is_some() && !earlier.erasing, "the older firmware must not start a factory reset");
     }
 }

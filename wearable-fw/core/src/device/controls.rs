@@ -1,5 +1,4 @@
-//! The button and the slide switch as a person uses them. Owns what counts as short, held and very long; knows not what
-//! follows from it.
+//! Recognises gestures from the button and slide switch: short press, double press, hold and factory reset.
 
 use core::time::Duration;
 
@@ -7,25 +6,25 @@ use protocol::time::Monotonic;
 
 use crate::mode::Switch;
 
-/// The button, held so long and then let go, asks for a pairing window.
+/// Holding the button this long and releasing it requests a pairing window.
 pub const HOLD: Duration = Duration::from_secs(2);
-/// Held so long with the switch in Configuration, it asks for the factory reset instead.
+/// Holding the button this long with the switch in Configuration requests a factory reset.
 pub const RESET_HOLD: Duration = Duration::from_secs(10);
-/// Two short presses within so long call for help.
+/// Two short button presses within this time call for help.
 pub const TWICE: Duration = Duration::from_millis(1_500);
-/// How long the question for the factory reset stands.
+/// The time allowed for confirming a factory reset.
 pub const RESET_QUESTION: Duration = Duration::from_secs(30);
 
-/// What a person did.
+/// A recognised button gesture.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Gesture {
-    /// Pressed and let go at once.
+    /// A short press.
     Short,
-    /// The same a second time, within [`TWICE`].
+    /// A second short press within [`TWICE`].
     Twice,
-    /// Held for [`HOLD`].
+    /// The button was held for at least [`HOLD`].
     Held,
-    /// Pressed while the question for the factory reset stood, with the switch still in Configuration.
+    /// A press that confirms a pending factory reset, with the switch still in Configuration.
     ResetConfirmed,
 }
 
@@ -33,9 +32,9 @@ pub(super) enum Gesture {
 pub(super) struct Controls {
     pub(super) switch: Switch,
     pressed: Option<Monotonic>,
-    /// When the last short press began, unless it was the second one of two.
+    /// The start of the last short press, unless it completed a double press.
     short: Option<Monotonic>,
-    /// Until when the factory reset may be confirmed.
+    /// The deadline for confirming a factory reset.
     question: Option<Monotonic>,
 }
 
@@ -44,7 +43,7 @@ impl Controls {
         Self { switch, pressed: None, short: None, question: None }
     }
 
-    /// Moving the switch takes the question for the factory reset back; a button that is down counts from now.
+    /// Records the switch position, cancels any pending factory reset and restarts the timing of a held button.
     pub(super) fn slide(&mut self, switch: Switch, now: Monotonic) {
         self.switch = switch;
         self.question = None;
@@ -57,7 +56,8 @@ impl Controls {
         }
     }
 
-    /// The button is let go: what it meant, if it was pressed and did not just ask for the factory reset.
+    /// Handles a button release and returns the gesture. Releasing the long hold that requests a factory reset returns
+    /// `None`.
     pub(super) fn release(&mut self, now: Monotonic) -> Option<Gesture> {
         let pressed = self.pressed.take()?;
         let held = now.since(pressed);
@@ -76,7 +76,7 @@ impl Controls {
         }
     }
 
-    /// Whether the factory reset was asked for in time; the question is answered then.
+    /// Consumes the pending factory reset request and returns whether it was still valid.
     pub(super) fn confirm(&mut self, now: Monotonic) -> bool {
         self.question.take().is_some_and(|until| now < until)
     }
@@ -89,7 +89,7 @@ impl Controls {
         asks.into_iter().chain(self.question).min()
     }
 
-    /// Whether the factory reset is asked for just now.
+    /// Advances the timers and returns true if the held button has just requested a factory reset.
     pub(super) fn handle_timeout(&mut self, now: Monotonic) -> bool {
         self.question = self.question.filter(|until| now < *until);
         let asked = self.question.is_none() && self.poll_timeout().is_some_and(|due| now >= due);

@@ -1,4 +1,4 @@
-//! What a device tells whoever looks on: a screen, a log, a UART. Nothing depends on its being read.
+//! Device events for a screen, log or serial console. Unread events never block the device.
 
 use alloc::{collections::VecDeque, string::String};
 
@@ -13,69 +13,70 @@ use protocol::{
 
 use crate::{mode::Mode, uplink::Gap};
 
-/// Most events that wait to be read; later ones are counted.
+/// Capacity of the event queue. Further events are dropped and counted.
 const MOST: usize = 32;
 
-/// Something that happened.
+/// An event that the device reports to its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// The state changed.
+    /// The device's mode changed.
     Mode {
-        /// From this.
+        /// The previous mode.
         from: Mode,
-        /// To this.
+        /// The new mode.
         to: Mode,
     },
-    /// The pairing window is open: show this code, a person enters it at the gateway.
+    /// The pairing window is open. Display this code so that the user can enter it at the gateway.
     Code(PairingCode),
-    /// A gateway granted a binding; it counts when it has proved itself by a login.
+    /// A gateway granted the pairing, which takes effect after a successful login.
     Granted {
-        /// Its doctor.
+        /// The gateway's doctor.
         doctor: DoctorId,
-        /// Its installation.
+        /// The gateway's identifier.
         gateway: GatewayId,
     },
-    /// The new binding proved itself and is written down.
+    /// The new pairing was validated by a login and stored.
     Bound {
-        /// Its doctor.
+        /// The gateway's doctor.
         doctor: DoctorId,
-        /// Its installation.
+        /// The gateway's identifier.
         gateway: GatewayId,
     },
-    /// A session.
+    /// A session with the gateway was established.
     Session {
-        /// Which.
+        /// The session's identifier.
         session: SessionId,
-        /// Its suite.
+        /// The negotiated cipher suite.
         suite: Suite,
-        /// Whether a ticket opened it.
+        /// Whether the session was resumed from a ticket.
         resumed: bool,
-        /// With whom.
+        /// The gateway's doctor.
         doctor: DoctorId,
     },
-    /// The gateway has everything up to here.
+    /// The gateway acknowledged all samples up to this sequence number.
     Acknowledged(Seq),
-    /// Samples were given up for want of room; or, behind [`Self::Storage`], because they cannot be read.
+    /// Samples were dropped because storage is full or, if this follows [`Self::Storage`], because they are unreadable.
     Lost(Gap),
-    /// No session any more, or no connection: why.
+    /// The session ended or the connection failed, for the given reason.
     Disconnected(String),
-    /// Something was refused, by whom and what to do next. Who refused before a session is not proved.
+    /// An action or login was refused; the message explains what to do. Refusals received before login are
+    /// unauthenticated.
     Refused(String),
-    /// The flash failed, and what that means.
+    /// A flash operation failed, with the error message.
     Storage(String),
-    /// The button was held for the factory reset: confirm it within 30 s.
+    /// The user requested a factory reset and must confirm it within 30 s.
     ResetAsked,
-    /// Keys, bindings and samples are erased.
+    /// The factory reset has erased the keys, bindings and samples.
     ResetDone,
-    /// The gateway changed the cadence.
+    /// The gateway changed the sample or upload interval.
     Settings(Settings),
-    /// The gateway wants to see a signal, or no longer.
+    /// The gateway started or stopped a waveform stream.
     Waveform(WaveformRequest),
-    /// How far an update has come.
+    /// Progress of a firmware update.
     Update(FirmwareStatus),
-    /// An image is ready: start again, into the bootloader.
+    /// The host must reboot into the bootloader, because a new image is ready or its trial timed out.
     Restart,
-    /// So many events were not read in time.
+    /// This many events were dropped because the queue was full.
     Missed(u32),
 }
 

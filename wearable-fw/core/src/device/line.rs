@@ -1,5 +1,4 @@
-//! The one connection that a device has, is about to have, or waits for: a [pairing](super::pairing), then a login, then a
-//! session.
+//! The device's single gateway connection: dialling, [pairing](super::pairing), login, session and retries.
 
 use alloc::{
     boxed::Box,
@@ -32,35 +31,34 @@ use crate::{
     proximity::Proximity,
 };
 
-/// Sessions that were taken further apart have nothing to do with each other.
+/// Two session takeovers within this period indicate another device with the same keys.
 const RIVAL_MEMORY: Duration = Duration::from_secs(3_600);
 
-/// What a device wants of whoever carries its bytes.
+/// The connection action that the device requests from its host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LinkWish {
-    /// Nothing new.
+    /// No action is needed.
     Nothing,
-    /// A connection to the gateway. Answer with [`Device::handle_connected`], or [`Device::handle_closed`] if there is
-    /// none.
+    /// Connect to the gateway, then call [`Device::handle_connected`], or [`Device::handle_closed`] on failure.
     Dial,
-    /// Send what [`Device::poll_transmit`] still gives, then drop the connection; nothing need be answered.
+    /// Send the remaining output of [`Device::poll_transmit`], then close the connection. No callback is required.
     HangUp,
 }
 
 #[derive(Debug)]
 pub(super) enum State {
-    /// The next try.
+    /// Waiting until the given time for the next connection attempt.
     Waiting(Monotonic),
-    /// Whoever carries the bytes is at it.
+    /// The host is opening a connection.
     Dialing,
     Pairing {
         endpoint: Box<PairingEndpoint>,
-        /// The code that it tries.
+        /// The pairing code used in this attempt.
         code: PairingCode,
-        /// How many were sent; the second one tells enough to test a guess of the code.
+        /// The number of frames sent. The second frame lets the peer test one guess of the pairing code.
         frames: u8,
     },
-    /// A login or a session.
+    /// Logging in, or in an established session.
     Session(Box<ClientEndpoint>),
 }
 
@@ -69,10 +67,10 @@ pub(super) struct Line {
     pub(super) state: State,
     pub(super) hang_up: bool,
     backoff: Backoff,
-    /// When another device with the same keys last took the session.
+    /// When another device with the same keys last took over the session.
     displaced: Option<Monotonic>,
     pub(super) refusal: Option<String>,
-    /// Until when the pending binding may prove itself.
+    /// The deadline for validating the pending binding by logging in.
     pub(super) validating: Monotonic,
 }
 
@@ -92,7 +90,7 @@ impl Line {
         self.refusal.as_deref()
     }
 
-    /// The next try is then, if none is under way.
+    /// Schedules the next connection attempt and resets the backoff, unless an attempt is in progress.
     pub(super) fn try_at(&mut self, at: Monotonic) {
         if let State::Waiting(next) = &mut self.state {
             *next = at;
@@ -113,7 +111,7 @@ impl Line {
 }
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// What to do about the connection.
+    /// Returns whether the host should connect, disconnect or do nothing.
     pub fn poll_link(&mut self, now: Monotonic) -> LinkWish {
         #[cfg(feature = "provisioning")]
         self.watch_test(now);
@@ -130,7 +128,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// There is a connection, as asked for.
+    /// Starts pairing or login after the host has opened the requested connection.
     pub fn handle_connected(&mut self, now: Monotonic) {
         match self.line.state {
             State::Dialing if is_connecting(self.mode) => {}
@@ -150,7 +148,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.pump(now);
     }
 
-    /// Bytes from whoever is at the other end.
+    /// Processes bytes received from the peer.
     pub fn handle_bytes(&mut self, bytes: &[u8], now: Monotonic) {
         let time = self.clock.now(now);
         match &mut self.line.state {
@@ -162,7 +160,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.transmit(now);
     }
 
-    /// The connection is gone, or there is none.
+    /// Handles a closed connection or a failed connection attempt.
     pub fn handle_closed(&mut self, now: Monotonic) {
         match self.line.state {
             State::Waiting(_) => {}
@@ -179,13 +177,13 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.line.hang_up = false;
     }
 
-    /// The next bytes for the connection.
+    /// Returns the next bytes to send to the peer.
     pub fn poll_transmit(&mut self) -> Option<Vec<u8>> {
         self.drain();
         self.outbox.pop_front()
     }
 
-    /// When [`Self::handle_timeout`] wants to be called.
+    /// Returns the time at which to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Monotonic> {
         let connection = match &self.line.state {
@@ -204,7 +202,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         all.into_iter().flatten().min()
     }
 
-    /// Does what is due.
+    /// Processes expired timers.
     pub fn handle_timeout(&mut self, now: Monotonic) {
         if self.controls.handle_timeout(now) {
             self.events.tell(Event::ResetAsked);
@@ -231,7 +229,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.transmit(now);
     }
 
-    /// Ends the session politely, before the board is switched off.
+    /// Closes the session gracefully. Call this before switching the board off.
     pub fn shut_down(&mut self, now: Monotonic) {
         self.part(now);
     }
@@ -244,7 +242,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.leave(now);
     }
 
-    /// Leaves the connection; what was said still goes out. The next try is then. A dial under way goes on.
+    /// Closes the connection after its queued output and schedules a new attempt at `next`. A dial in progress
+    /// continues.
     pub(super) fn leave(&mut self, next: Monotonic) {
         self.drain();
         self.waveforms.stop();
@@ -276,7 +275,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// Takes what the endpoint has to tell, until it has nothing more.
+    /// Processes all pending events from the protocol endpoint.
     pub(super) fn pump(&mut self, now: Monotonic) {
         loop {
             self.drain();
@@ -305,7 +304,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             self.ticket.take(),
             Terms {
                 suites: self.setup.suites.clone(),
-                // Whichever copy a person pairs with is the gateway.
+                // A new pairing accepts any incarnation of the gateway, because the user chose it explicitly.
                 life: if is_new { Life::default() } else { configuration.life.clone() },
                 #[cfg(feature = "provisioning")]
                 abilities: self.provisioning.abilities(),
@@ -344,7 +343,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
                 }
             }
             client::Event::Closed(fault) => self.handle_fault(&fault, now),
-            // A wearable is no member of the group and is sent no alerts.
+            // These events concern patient clients; wearables get no group key or alerts.
             client::Event::GroupKey(_)
             | client::Event::Alert { .. }
             | client::Event::AlertRefused(_)
@@ -358,7 +357,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// The binding that logged in is the binding; whatever else there was is gone. False: it could not be kept.
+    /// After a login, sets the clock, activates the binding that was used and discards the other. Returns false if a
+    /// new binding could not be stored.
     fn settle(&mut self, gateway_time: UnixMillis, now: Monotonic) -> bool {
         if self.mode == Mode::Validating {
             self.clock.forget();
@@ -366,7 +366,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         self.learn(gateway_time, now);
         if self.mode != Mode::Validating {
-            // The old one works, and the new one was given up.
+            // The existing binding works, so discard the abandoned pending one.
             if self.configuration.pending.take().is_some() {
                 self.try_commit();
             }
@@ -375,7 +375,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         let pending = self.configuration.pending.take();
         let gateway = |binding: &Option<Binding>| binding.as_ref().map(|binding| binding.gateway.gateway);
-        // First, so that a gateway is never told of a batch that only the one before it knows.
+        // Restart the hash chain before switching, so that the new gateway never sees a reference to a batch sent to
+        // the previous one.
         if gateway(&pending) != gateway(&self.configuration.bound)
             && let Err(error) = self.uplink.begin_chain(&mut self.flash)
         {
@@ -397,7 +398,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         true
     }
 
-    /// Pins the gateway's new keys and logs in with them. If the flash does not take them, the old ones go on working.
+    /// Pins the gateway's new keys and reconnects with them. If the flash write fails, the old keys stay in use.
     fn pin_keys(&mut self, next: &mut PinnedGateway, now: Monotonic) {
         let mut exchange = |device: &mut Self| {
             device.configuration.bound.iter_mut().for_each(|bound| core::mem::swap(&mut bound.gateway, next));
@@ -448,12 +449,13 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.line.refusal = Some(refusal::REVOKED.into());
     }
 
-    /// None of these is proved to come from the pinned gateway; so none ends the binding or changes the clock.
+    /// Handles a connection fault. Faults are unauthenticated, so they never remove the binding or change the time.
     fn handle_fault(&mut self, fault: &Fault, now: Monotonic) {
         match fault {
             Fault::Refused(refusal @ (Refusal::Busy | Refusal::Storage)) => {
                 self.lose(refusal.to_string(), now);
-                // A gateway that knows of two lets the one stay that is in session.
+                // A gateway that detects two devices with the same keys keeps the connected one and refuses the other
+                // as busy.
                 let has_rival = self.line.displaced.is_some_and(|last| now.since(last) < RIVAL_MEMORY);
                 if has_rival && *refusal == Refusal::Busy {
                     self.refuse(refusal::SAME_KEYS);
@@ -472,7 +474,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// Once it may have been a session of its own that the gateway let in late. Again, there are two devices that take turns.
+    /// Backs off after repeated session takeovers, which indicate a cloned device. A single takeover may just be this
+    /// device's own delayed login.
     fn give_way(&mut self, now: Monotonic) {
         let before = self.line.displaced.replace(now);
         if before.is_some_and(|last| now.since(last) < RIVAL_MEMORY) {
@@ -480,7 +483,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// Tries again, slowly: whoever refused may not be the gateway, and if it is, only a person can help.
+    /// Reports a refusal and retries after a long delay: either the peer is not the gateway, or the problem needs
+    /// manual action.
     fn hold_back(&mut self, sentence: String, now: Monotonic) {
         self.leave(now + self.setup.refused_wait);
         self.change(Input::Lost);
@@ -488,7 +492,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.events.tell(Event::Refused(sentence));
     }
 
-    /// Tries again later. While somebody waits with a code in hand, soon.
+    /// Reports a lost connection and retries with backoff. The delay is short during pairing, because the user is
+    /// waiting.
     fn lose(&mut self, reason: String, now: Monotonic) {
         let wait = self.line.backoff.wait(&mut self.rng);
         let wait = if self.window.is_some() { wait.min(CODE_INTERVAL) } else { wait };
@@ -498,7 +503,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.events.tell(Event::Disconnected(reason));
     }
 
-    /// Says something in the session, if there is one.
+    /// Sends a message if a session is established.
     pub(super) fn say(&mut self, message: &FromClient<'_>, now: Monotonic) {
         let time = self.clock.now(now);
         if let Some(endpoint) = self.line.session()

@@ -1,4 +1,4 @@
-//! What is measured: samples get their number and their time and are written down; signals are kept while somebody asks.
+//! Numbers, timestamps and stores samples, and buffers the waveforms that the gateway requested.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -25,28 +25,28 @@ use crate::{
     uplink::{Gap, StoreError},
 };
 
-/// A sample that is not kept.
+/// The reason why a sample was not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RecordError {
-    /// What is measured before a device belongs to anybody is nobody's.
+    /// The device is not paired, so the sample cannot be attributed to a patient.
     #[error(
-        "this wearable belongs to no gateway yet, so it keeps no samples: hold the button for 2 s to pair it"
+        "this wearable is not paired yet, so it stores no samples: hold the button for 2 s to pair it"
     )]
     NotBound,
-    /// No gateway would take it.
+    /// The sample violates the protocol, so a gateway would reject it.
     #[error("the sample breaks a rule of the protocol: {0}. Correct the board's list of quantities")]
     Unfit(Fault),
-    /// The flash.
+    /// The sample store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// Numbers a sample, dates it by the time learnt from the gateway or not at all, and keeps it: it is on flash when this
-    /// returns. Tells what was given up for it.
+    /// Numbers a sample and writes it to flash, with wall-clock time if the clock is synchronised. Returns the range of
+    /// older samples dropped to make room, if any.
     ///
     /// # Errors
-    /// [`RecordError`]; the sample is then not kept.
+    /// [`RecordError`] if the sample was not stored.
     pub fn record(
         &mut self,
         mut quantities: Vec<Quantity>,
@@ -70,7 +70,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         let mut sample = fit(sample).map_err(RecordError::Unfit)?;
         let before = self.uplink.taken();
         let gap = match self.uplink.take(&mut self.flash, &sample) {
-            // It is on flash; what failed is to make room for the next one.
+            // The sample was stored; only freeing space for the next one failed.
             Err(error) if self.uplink.taken() > before => {
                 self.recover(error);
                 None
@@ -100,8 +100,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         Ok(gap)
     }
 
-    /// The number of the next sample. Should reserving it fail, the store itself still remembers it, and it is tried again
-    /// some samples later: a flash that fails is not erased each second.
+    /// Returns the next sequence number, reserving a new block of numbers when needed. A failed reservation is retried
+    /// only every 64 samples to limit flash wear; the sample store still tracks the number meanwhile.
     fn next_seq(&mut self) -> Seq {
         const PATIENCE: u64 = 64;
         let seq = self.uplink.next_seq();
@@ -116,20 +116,21 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.clock.sample_time(self.clock.since_boot_ms(now))
     }
 
-    /// Samples of a signal just taken, the last of them now. Kept only while the gateway asks for them.
+    /// Adds waveform samples, the last of which was taken at `now`. They are discarded unless the gateway requested the
+    /// signal.
     pub fn waveform(&mut self, signal: Signal, samples: &[i32], simulated: bool, now: Monotonic) {
         let since_boot_ms = self.clock.since_boot_ms(now);
         self.waveforms.take(signal, samples, simulated, since_boot_ms, now);
         self.transmit(now);
     }
 
-    /// Whether the gateway asks for this signal now; who does not need to know calls [`Self::waveform`] anyway.
+    /// Returns whether the gateway is requesting this signal. Checking is optional before calling [`Self::waveform`].
     #[must_use]
     pub fn is_wanted(&self, signal: Signal) -> bool {
         self.waveforms.wanted(signal)
     }
 
-    /// Whether the wearer calls for help, and a sample must be taken at once that says so.
+    /// Returns whether a call for help is pending. If so, record a sample immediately to send it.
     #[must_use]
     pub const fn is_calling(&self) -> bool {
         self.calls
@@ -152,7 +153,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 }
 
-/// A sample that a gateway would refuse would be sent and refused for ever: it is refused before it is stored.
+/// Validates a sample before it is stored, because an invalid one would be resent and rejected forever.
 fn fit(sample: Sample) -> Result<Sample, Fault> {
     UnverifiedBatch::of(sample).verify()?.samples.pop().ok_or(Fault::LocalTooLong)
 }

@@ -1,4 +1,5 @@
-//! Pairing: a code tried in an open window, a grant kept as pending, and what follows if it does not come to that.
+//! Pairing: runs the code exchange while the window is open, stores a grant as the pending binding and handles
+//! failures.
 
 use alloc::{
     boxed::Box,
@@ -24,7 +25,7 @@ use rand_core::CryptoRng;
 use super::{CODE_INTERVAL, Device, Event, binding::Binding, line::State, refusal};
 use crate::{flash::Flash, mode::Input, proximity::Proximity};
 
-/// How long a granted binding may take to prove itself.
+/// The time allowed for the first successful login after a gateway grants a pairing.
 pub const VALIDATION_LIMIT: Duration = Duration::from_secs(600);
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
@@ -50,7 +51,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         let Some(window) = &mut self.window else { return self.leave(now) };
         let refused = match outcome {
             Ok(granted) => return self.handle_grant(granted, now),
-            // The person is still on the way with the code.
+            // The user has not entered the device's code at the gateway yet.
             Err(Fault::Refused(Refusal::CodeUnknown)) if !window.forget(code) => None,
             Err(Fault::Refused(Refusal::CodeUnknown)) => Some(refusal::CODE_NOT_OPEN.into()),
             Err(Fault::Refused(Refusal::CodeWrong { .. }) | Fault::DeniedGateway) => {
@@ -67,7 +68,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.end_try(refused, now);
     }
 
-    /// A try ended without a grant. It counts if the other end, whoever that is, could test a guess.
+    /// Ends an unsuccessful pairing attempt. It counts towards the limit only if the peer could test a guess of the
+    /// code.
     pub(super) fn end_try(&mut self, refused: Option<String>, now: Monotonic) {
         let could_guess = matches!(self.line.state, State::Pairing { frames: 2.., .. });
         self.leave(now + CODE_INTERVAL);
@@ -85,8 +87,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// Written down as pending, then proved by a login on the same connection. A gateway that counts this device as
-    /// paired must find it so, whatever happens in between.
+    /// Stores the grant as the pending binding, then validates it by logging in on the same connection. Storing it
+    /// first ensures that a power cut cannot lose a pairing that the gateway considers complete.
     fn handle_grant(&mut self, granted: Granted, now: Monotonic) {
         let (doctor, gateway) = (granted.gateway.doctor.clone(), granted.gateway.gateway);
         let before = self.configuration.pending.replace(Binding::from(granted));
@@ -103,8 +105,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.log_in(now);
     }
 
-    /// No new binding: the old one goes on, if there is one. A pending one stays on flash and is tried again at the next
-    /// start, or when a person says so.
+    /// Abandons pairing and falls back to the existing binding, if any. A pending binding stays in flash and is retried
+    /// at the next boot or on request.
     pub(super) fn fail(&mut self, why: &str, now: Monotonic) {
         self.window = None;
         self.leave(now);

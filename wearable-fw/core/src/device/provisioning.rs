@@ -1,6 +1,8 @@
-//! For a carrier that a gateway can call: a grant that came that way is adopted and tested, and the gateway's orders are handed on.
-//! With the grant comes a *note*, which only the carrier understands (where the gateway is, certificates). It lies in the same record
-//! as its binding, so no power cut parts the two.
+//! Gateway-initiated provisioning: adopts and tests a binding that the host received, and passes the gateway's
+//! provisioning commands to the host.
+//!
+//! Each binding has a *note*: opaque host data such as the gateway's address and certificates. Both are stored in one
+//! record, so a power cut cannot separate them.
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;
@@ -18,28 +20,28 @@ use crate::{
     proximity::Proximity,
 };
 
-/// Logins that an adopted binding is given.
+/// Login attempts allowed for testing a newly provisioned binding.
 const ATTEMPTS: u8 = 3;
-/// For each, dialling included.
+/// Timeout for each test login, including connecting.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
-/// Between two.
+/// Delay between test logins.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Further logins of a first binding after a power cut.
+/// Extra login attempts for a device's first binding if a power cut interrupted its test.
 const CHANCES: u8 = 10;
-/// Orders that may wait for the carrier; later ones stay unanswered.
+/// Maximum provisioning commands queued for the host. Further commands get no reply.
 const ORDERS: usize = 4;
 
-const TEST_FAILED: &str = "no login with the new configuration worked; what there was before is kept";
+const TEST_FAILED: &str = "login with the new configuration failed; the previous one is kept";
 
 #[derive(Debug, Default)]
 pub(super) struct Provisioning {
     takes_orders: bool,
     orders: VecDeque<Vec<u8>>,
-    /// Of the test that is under way.
+    /// Login attempts used in the current binding test.
     attempts: u8,
-    /// The end of the attempt that is under way.
+    /// The deadline of the current login attempt.
     until: Option<Monotonic>,
-    /// When a binding that had failed its test was last tried all the same.
+    /// When a binding that failed its test was last retried.
     second_chance: Option<Monotonic>,
     chances_spent: u8,
 }
@@ -58,14 +60,17 @@ impl Provisioning {
 }
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// Keeps a grant and its note as the pending binding, in one write, and tests it: three logins, then [`Event::Bound`] or back to
-    /// the old one. The old session ends first, so nothing that is said in it can touch the new binding. From now on
-    /// [`LinkWish::HangUp`](super::LinkWish::HangUp) may also end a dial. False: it could not be kept, and nothing changed.
+    /// Atomically stores a grant and its host data (`note`) as the pending binding, and starts testing it. Returns
+    /// false, with nothing changed, if the write fails.
+    ///
+    /// Success emits [`Event::Bound`]; three failed logins restore the old binding. The old session is closed first so
+    /// that its messages cannot affect the new binding. After this call, [`LinkWish::HangUp`](super::LinkWish::HangUp)
+    /// may also cancel a dial.
     pub fn adopt(&mut self, mut granted: Granted, note: Vec<u8>, now: Monotonic) -> bool {
         if self.configuration.erasing && !self.erase() {
             return false;
         }
-        // New keys do not take it off its network.
+        // A grant without network credentials keeps the current ones.
         granted.network = granted.network.or_else(|| self.configuration.bound.as_ref()?.network.clone());
         let (doctor, gateway) = (granted.gateway.doctor.clone(), granted.gateway.gateway);
         let before = self.configuration.pending.replace(Binding::from(granted));
@@ -75,47 +80,47 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         self.window = None;
         self.line.refusal = None;
-        // A technician stands by, and decides about further tries.
+        // Disable the extra automatic attempts: a technician is present and decides whether to retry.
         (self.provisioning.second_chance, self.provisioning.chances_spent) = (None, CHANCES);
         self.begin_test(ATTEMPTS, now);
         self.events.tell(Event::Granted { doctor, gateway });
         true
     }
 
-    /// The note of its binding, if that was adopted.
+    /// Returns the host data stored with the active binding, if it was provisioned.
     #[must_use]
     pub fn note(&self) -> Option<&[u8]> {
         self.note_of(self.configuration.bound.as_ref()?)
     }
 
-    /// The note of the binding that is being tested, if that was adopted: it says where to dial.
+    /// Returns the host data of the provisioned binding under test, which contains the address to connect to.
     #[must_use]
     pub fn tested_note(&self) -> Option<&[u8]> {
         if self.mode == Mode::Validating { self.pending_note() } else { None }
     }
 
-    /// Replaces the note of its binding. False: the old one stands.
+    /// Replaces the host data of the active binding. Returns false and retains the old data if the write fails.
     pub fn keep_note(&mut self, note: Vec<u8>) -> bool {
         self.commit_notes([Some(note), self.pending_note().map(Vec::from)])
     }
 
-    /// Announces PROVISION from the next full login on.
+    /// Advertises support for PROVISION messages, starting with the next full login.
     pub const fn take_orders(&mut self) {
         self.provisioning.takes_orders = true;
     }
 
-    /// The body of the next PROVISION that the gateway said in a session.
+    /// Returns the body of the next PROVISION message received from the gateway.
     pub fn poll_order(&mut self) -> Option<Vec<u8>> {
         self.provisioning.orders.pop_front()
     }
 
-    /// Says a PROVISION in the session, if there is one.
+    /// Sends a PROVISION reply if a session is established.
     pub fn answer_order(&mut self, body: &[u8], now: Monotonic) {
         self.say(&FromClient::Provision(body), now);
     }
 
-    /// The factory reset without a question, on the gateway's order. The answer is said only once no power cut can prevent the reset;
-    /// false: the flash fails, and nothing changed.
+    /// Performs a factory reset on the gateway's command, without user confirmation. Sends `answer` only once the reset
+    /// is certain to survive a power cut. Returns false, with nothing changed, if the flash write fails.
     pub fn factory_reset(&mut self, answer: &[u8], now: Monotonic) -> bool {
         self.configuration.erasing = true;
         if !self.try_commit() {
@@ -127,19 +132,21 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         true
     }
 
-    /// Whether it goes on trying a first binding that it found untested at its start: after a power cut the gateway may start later.
+    /// Returns whether the device is still retrying a first binding that was untested at boot. After a power cut, the
+    /// gateway may start later than the device.
     #[must_use]
     pub fn awaits_gateway(&self) -> bool {
         self.mode == Mode::Error && self.pending_note().is_some() && self.provisioning.chances_spent < CHANCES
     }
 
-    /// When the button's window closes, while it is open.
+    /// Returns when the pairing window closes, if it is open.
     #[must_use]
     pub fn window_until(&self) -> Option<Monotonic> {
         self.window.as_ref().map(|window| window.until)
     }
 
-    /// Closes the button's window, or leaves [`Mode::Error`]. A binding goes on; without one the device is unprovisioned.
+    /// Closes the pairing window or leaves [`Mode::Error`]. The device returns to its existing binding, or becomes
+    /// unprovisioned.
     pub fn cancel(&mut self, now: Monotonic) {
         if self.mode.next(Input::Cancelled).is_err() {
             return;
@@ -156,15 +163,16 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.change(Input::Cancelled);
     }
 
-    /// When [`Self::watch_test`] has something to do.
+    /// Returns the next deadline for [`Self::watch_test`].
     pub(super) fn test_due(&self) -> Option<Monotonic> {
         let last = self.provisioning.second_chance.filter(|_| self.awaits_gateway());
         last.map(|last| last + self.setup.refused_wait).or(self.provisioning.until)
     }
 
-    /// Counts and times the attempts, before each look at the line.
+    /// Counts and times out the login attempts of a binding test. Runs whenever the host polls the link.
     pub(super) fn watch_test(&mut self, now: Monotonic) {
-        // The gateway may have taken the new binding while its answers got lost: then the old one never works again.
+        // Retry the pending binding: if the gateway accepted it but its replies were lost, the old binding no longer
+        // works.
         if (self.mode == Mode::Working(Link::Offline) || self.awaits_gateway())
             && self.pending_note().is_some()
             && self.provisioning.second_chance.is_none_or(|last| now.since(last) >= self.setup.refused_wait)
@@ -214,7 +222,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// Ends a dial too: the next one may lead elsewhere.
+    /// Closes the connection and cancels any dial, because the next one may use a different address.
     fn break_off(&mut self, now: Monotonic) {
         self.part(now);
         self.line.state = State::Waiting(now);

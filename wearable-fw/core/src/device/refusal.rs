@@ -1,5 +1,5 @@
-//! What a device says about a refusal, and what to do next. Before a session nobody vouches for whoever sent it, and it
-//! chose the contents.
+//! User-facing messages for refusals. A refusal received before login is unauthenticated, so its contents are
+//! untrusted.
 
 use alloc::{
     format,
@@ -14,15 +14,15 @@ use protocol::{
 
 use crate::clock::utc;
 
-/// Whoever answers does not prove to be the pinned gateway, or says that it is another one.
+/// The peer failed to authenticate as the pinned gateway, or identified itself as a different one.
 pub(super) const OTHER_GATEWAY: &str = "This is NOT the gateway that you paired with. Nothing was sent. It tries again. Only if the clinic \
     replaced its gateway for good, pair again: slide switch to Configuration, then hold the button for 2 s. The samples taken so \
     far are kept.";
 
-const NOT_PAIRED: &str = "this wearable is not paired (any more), says the gateway that answers; if so, pair again: slide \
+const NOT_PAIRED: &str = "the gateway reports that this wearable is not paired (any more); if so, pair again: slide \
     switch to Configuration, then hold the button for 2 s. The samples taken so far are kept.";
 
-/// The pinned gateway said so in a session.
+/// The pinned gateway revoked the device in an authenticated session.
 pub(super) const REVOKED: &str = "the gateway revoked this wearable; hold the button for 2 s to pair it again. The samples \
     taken so far are kept.";
 
@@ -33,7 +33,7 @@ pub(super) const CLOSED: &str = "the gateway closed the connection";
 
 pub(super) const NOBODY_ANSWERS: &str = "no gateway answers at its address";
 
-pub(super) const NOBODY_NEAR: &str = "nobody is near: a pairing window opens only beside the gateway's tag or a person; come closer and try again";
+pub(super) const NOBODY_NEAR: &str = "out of range: pairing needs a person or the gateway's tag nearby; move closer and try again";
 
 pub(super) const WORKING_SWITCH: &str =
     "this wearable is paired: slide the switch to Configuration first, then hold the button for 2 s";
@@ -43,40 +43,40 @@ pub(super) const NO_WINDOW: &str = "no pairing window is open: hold the button f
 pub(super) const NOTHING_TO_CONFIRM: &str =
     "nothing to confirm: slide the switch to Configuration and hold the button for 10 s first";
 
-pub(super) const NOTHING_TO_RETRY: &str = "there is nothing to try again: hold the button for 2 s to pair";
+pub(super) const NOTHING_TO_RETRY: &str = "there is nothing to retry: hold the button for 2 s to pair";
 
-pub(super) const WINDOW_OVER: &str = "pairing ended without a gateway: a window is open for ten minutes and three tries; hold the button for 2 s for a new one";
+pub(super) const WINDOW_OVER: &str = "pairing did not complete: the limit is ten minutes and three tries; hold the button for 2 s to start again";
 
 pub(super) const NOT_VALIDATED: &str =
-    "the new gateway granted the pairing and then no login with it worked for ten minutes";
+    "the new gateway accepted the pairing, but no login succeeded within ten minutes";
 
-pub(super) const NOT_KEPT: &str = "the new binding could not be written down; nothing changed. Try again";
+pub(super) const NOT_KEPT: &str = "the new pairing could not be saved; nothing changed. Try again";
 
 pub(super) const FUTURE: &str =
-    "the gateway acknowledged samples that were never sent; nothing is deleted for that";
+    "the gateway acknowledged samples that were never sent; no samples were deleted";
 
 pub(super) const UNREADABLE: &str =
-    "some stored samples are no samples to this firmware; they are lost, and the gateway is told how many";
+    "this firmware cannot read some stored samples; they are reported to the gateway as lost";
 
 pub(super) const OTHER_CODE: &str =
-    "another code was entered at the gateway, or it answers in its place; check the code";
+    "another code was entered at the gateway, or an impostor answered; check the code";
 
 pub(super) const CODE_NOT_OPEN: &str =
-    "the code is not open at the gateway: wrong, used or expired; ask for a new one";
+    "the gateway rejected the code: it is wrong, used or expired; ask for a new one";
 
 pub(super) const NO_WEARABLES_PORT: &str =
     "what answers at this address is no gateway's port for wearables (usually 7301); check the address";
 
-/// The clinic's gateway was restored on another machine then, and this is the one that it was on before.
+/// Returns the message for a superseded primary: a gateway that another machine replaced at `since`.
 pub(super) fn old_copy(since: UnixMillis) -> String {
     format!(
-        "the gateway that answers is an old copy: the clinic has worked on another machine since {}; tell the clinic to switch \
+        "this gateway is an old copy: the clinic has worked on another machine since {}; ask the clinic to switch \
          the old one off. The samples taken so far are kept.",
         utc(since)
     )
 }
 
-/// The sentence for a refusal; `wall`: this device's own time of day, if it has one.
+/// Returns the user-facing message for a refusal. `wall` is the device's wall-clock time, if known.
 pub(super) fn sentence(refusal: &Refusal, wall: Option<UnixMillis>) -> String {
     match refusal {
         Refusal::OtherGateway => OTHER_GATEWAY.into(),
@@ -89,7 +89,7 @@ pub(super) fn sentence(refusal: &Refusal, wall: Option<UnixMillis>) -> String {
                 |wall| (utc(wall).to_string(), format!(" by {}", Readable(wall.abs_diff(*gateway)))),
             );
             format!(
-                "the clocks differ{by} and {allowed} are allowed: this wearable has {own}, the gateway that answers \
+                "the clocks differ{by} and {allowed} are allowed: this wearable has {own}, the gateway has \
                  {}; check the gateway's clock. The samples taken so far are kept.",
                 utc(*gateway)
             )
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_refusal_names_both_times_the_difference_and_the_tolerance() {
+    fn clock_refusal_reports_times_difference_and_tolerance() {
         let gateway = UnixMillis(1_800_000_090_000);
         let refusal = |gateway| Refusal::Clock { client: UnixMillis(7), gateway, tolerance_ms: 30_000 };
         let said = sentence(&refusal(gateway), Some(UnixMillis(1_800_000_000_000)));

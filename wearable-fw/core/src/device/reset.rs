@@ -1,4 +1,4 @@
-//! The factory reset: what goes, in which order, and that it is taken up again wherever it was cut off.
+//! Factory reset, ordered so that it can resume after a power cut at any point.
 
 use alloc::string::ToString;
 
@@ -13,7 +13,8 @@ use crate::{
 };
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// Keys, bindings, samples and strips go; the identity and the numbers of samples stay. Cut off, it goes on at the next start.
+    /// Erases keys, bindings, samples and ECG strips, but preserves the device ID and sequence numbering. An
+    /// interrupted reset resumes at the next boot.
     pub(super) fn reset(&mut self, now: Monotonic) {
         self.part(now);
         self.window = None;
@@ -24,7 +25,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.erase();
     }
 
-    /// All of a factory reset that is on flash. Whether it is done; if not, it is due before anything is kept.
+    /// Erases the flash for a factory reset and returns whether it succeeded. After a failure, it must be repeated
+    /// before anything new is stored.
     pub(super) fn erase(&mut self) -> bool {
         let erased = self.commit().map_err(BootError::from).and_then(|()| {
             self.uplink.erase(&mut self.flash)?;

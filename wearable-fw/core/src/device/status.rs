@@ -1,4 +1,4 @@
-//! What a device tells about itself: after each login, and when something of it changes.
+//! Device status reports, sent after each login and whenever the status changes.
 
 use protocol::{
     message::FromClient,
@@ -10,7 +10,7 @@ use rand_core::CryptoRng;
 use super::Device;
 use crate::{flash::Flash, proximity::Proximity};
 
-/// With so many frames unsent a change of the status waits.
+/// Status updates are deferred while this many frames are waiting to be sent.
 const MOST_WAITING: usize = 8;
 
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(super) struct Status {
     battery: Option<Battery>,
     signal_dbm: Option<i8>,
     sessions: u32,
-    /// What the gateway was told last in this session.
+    /// The last status sent to the gateway in this session.
     told: Option<DeviceStatus>,
 }
 
@@ -30,19 +30,19 @@ impl Status {
 }
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// The battery, as the board sees it.
+    /// Updates the battery state reported to the gateway.
     pub fn set_battery(&mut self, battery: Option<Battery>, now: Monotonic) {
         self.status.battery = battery;
         self.say_change(now);
     }
 
-    /// Signal strength of the radio in dBm, if it is one.
+    /// Updates the reported signal strength in dBm. Pass `None` if the link is not wireless.
     pub fn set_link_quality(&mut self, signal_dbm: Option<i8>, now: Monotonic) {
         self.status.signal_dbm = signal_dbm;
         self.say_change(now);
     }
 
-    /// What it would tell now.
+    /// Returns the current device status.
     #[must_use]
     pub fn status(&self) -> DeviceStatus {
         let Status { battery, signal_dbm, sessions, .. } = self.status;
@@ -67,8 +67,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.status.told = Some(status);
     }
 
-    /// Tells what changed, unless so much waits to be sent that it would only add to it. How many samples wait changes all
-    /// the time and goes along.
+    /// Sends the status if it changed, unless the outbox is congested. The count of queued samples changes constantly,
+    /// so it does not trigger a report by itself.
     pub(super) fn say_change(&mut self, now: Monotonic) {
         self.drain();
         if !self.line.is_established() || self.outbox.len() >= MOST_WAITING {

@@ -26,19 +26,20 @@ use self::{
 use super::{BootError, Device};
 use crate::{flash::Flash, proximity::Proximity, uplink::StoreError};
 
-/// The time from an onset to its second strip. Until then only a more serious finding saves another, which limits wear.
+/// Delay from a rhythm onset to its follow-up ECG strip. To limit flash wear, only a more serious finding saves a strip
+/// meanwhile.
 const SEQUEL_AFTER: Duration = Duration::from_secs(15);
-/// Each finding that is not lethal saves at most this many episodes in each [`QUOTA_PERIOD`]: it can recur for months.
+/// Maximum episodes saved per non-lethal rhythm in each [`QUOTA_PERIOD`], because such rhythms can recur for months.
 const QUOTA: u8 = 6;
 const QUOTA_PERIOD: Duration = Duration::from_secs(3_600);
-/// The second strip overlaps the first.
+/// Samples in a follow-up ECG strip, enough to overlap the first strip.
 const SEQUEL_SAMPLES: usize = 1_600;
-/// Samples in a batch: this many always fit.
+/// ECG samples per batch. This many always fit in one message.
 const BATCH: u32 = 128;
-/// The time between batches, which leaves the link to the vital signs.
+/// Delay between batches of an ECG strip, which leaves bandwidth for vital signs.
 const PACE: Duration = Duration::from_millis(50);
 
-/// How a board keeps ECG strips.
+/// A board's storage settings for ECG strips.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StripSetup {
     /// Whole erase pages that nothing else uses. A strip takes 4 KiB, and an episode two or three strips.
@@ -53,11 +54,11 @@ pub struct StripSetup {
 enum Transfer {
     #[default]
     Unasked,
-    /// The gateway has asked, and no strip is stored.
+    /// The gateway requested a strip, but none is stored.
     Idle,
-    /// The gateway has asked, and a strip may be stored.
+    /// The gateway requested a strip, and the slots have yet to be searched.
     Asked,
-    /// A strip waits until the gateway has its sample, and so its alarm.
+    /// The strip is held until the gateway acknowledges the sample that triggered it, so that the alarm arrives first.
     Behind(Seq),
     Sending {
         slot: Slot,
@@ -70,7 +71,7 @@ enum Transfer {
 #[derive(Debug)]
 pub(super) struct Strips {
     start: u32,
-    /// Zero on a device that keeps no strips.
+    /// The number of strip slots; zero if the device stores no ECG strips.
     slots: u32,
     history: History,
     /// The finding whose second strip is due at `sequel_due`.
@@ -102,7 +103,7 @@ impl Strips {
         self.slots > 0
     }
 
-    /// The session is over. An unconfirmed strip is sent again in the next one.
+    /// Stops the strip transfer. An unconfirmed strip is sent again in the next session.
     pub(super) const fn stop(&mut self) {
         self.transfer = Transfer::Unasked;
     }
@@ -119,7 +120,7 @@ impl Strips {
             .map_err(|error| StoreError::Flash(error.kind()))
     }
 
-    /// The first sample with one of these numbers that a strip holds.
+    /// Returns the earliest sample stored with an ECG strip whose sequence number is in `numbers`.
     pub(super) fn finding<F: Flash>(&self, flash: &mut F, numbers: &Range<u64>) -> Option<Sample> {
         let slot = self
             .least(flash, 0, &|_, header| Some(header?.sample.seq.0).filter(|seq| numbers.contains(seq)))?;
@@ -130,7 +131,7 @@ impl Strips {
         Slot(self.start + index % self.slots * Slot::size::<F>())
     }
 
-    /// The slot with the least key; among equals, the first from index `from` on.
+    /// Returns the slot with the smallest key. Ties go to the first slot found, starting at index `from`.
     fn least<F: Flash>(
         &self,
         flash: &mut F,
@@ -167,7 +168,7 @@ impl Strips {
         };
         let (codes, level) = self.history.newest(if is_onset { usize::MAX } else { SEQUEL_SAMPLES });
         let checksum = slot::checksum(codes);
-        // Starting anywhere spreads the wear.
+        // Start the search at a pseudo-random slot to spread flash wear.
         let slot = self.least(flash, (checksum >> 16) as u16, &|slot, header| {
             let held = header.map_or(0, |header| header.rank);
             (held < rank && Some(slot) != busy).then_some(held.into())
@@ -202,7 +203,7 @@ impl Strips {
         }
     }
 
-    /// The next batch. An empty one ends a strip.
+    /// Returns the next batch of the ECG strip being sent. An empty batch marks its end.
     fn next_batch<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -309,7 +310,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// The gateway has stored the previous strip, and asks for the next.
+    /// Handles the gateway's request for the next ECG strip, which also confirms the previous one.
     pub(super) fn handle_strip_request(&mut self) {
         if let Transfer::Unconfirmed(slot) = core::mem::replace(&mut self.strips.transfer, Transfer::Asked)
             && let Err(error) = slot.release(&mut self.flash)

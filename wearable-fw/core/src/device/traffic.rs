@@ -1,5 +1,5 @@
-//! What goes on in a session: stored samples up, oldest first and deleted only when the gateway has them; what the gateway
-//! wants, down; signals only when no sample waits to be sent.
+//! Session traffic: uploads stored samples oldest first, deletes them once acknowledged, and executes the gateway's
+//! instructions. Samples take priority over waveforms.
 
 use alloc::string::ToString;
 use core::time::Duration;
@@ -22,18 +22,19 @@ use crate::{
 };
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// Sends what may be sent.
+    /// Sends any samples, waveforms and ECG strips that are due.
     pub(super) fn transmit(&mut self, now: Monotonic) {
         self.transmit_with(None, now);
     }
 
-    /// The same when a sample was just taken: should it wait behind batches that are not acknowledged, it is shown all the same.
+    /// Sends all data that is due. If `newest` is queued behind unacknowledged batches, it is also sent as a live
+    /// sample for immediate display.
     pub(super) fn transmit_with(&mut self, newest: Option<&Sample>, now: Monotonic) {
         if !self.line.is_established() {
             return;
         }
         if self.upload.is_none_or(|at| now >= at) {
-            // All that waits goes now; the next upload is agreed when the gateway has it.
+            // Send the whole backlog now. The next upload is scheduled once the gateway has acknowledged it.
             self.upload = None;
             self.send_samples(now);
             if let Some(sample) = newest.filter(|sample| !self.uplink.is_batched(sample.seq)) {
@@ -81,13 +82,14 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             Ok(Acknowledgement::Advanced { .. }) => self.events.tell(Event::Acknowledged(seq)),
             Ok(Acknowledgement::Old) => {}
             Ok(Acknowledgement::Future { .. }) => self.refuse(refusal::FUTURE),
-            // The samples stay and are sent again.
+            // The samples remain stored and will be resent.
             Err(error) => self.recover(error),
         }
         self.transmit(now);
     }
 
-    /// What is stored could not be read or let go. It is tried again with the next sample.
+    /// Reports a storage error and reopens the sample store if it is corrupt. The failed operation is retried with the
+    /// next sample.
     pub(super) fn recover(&mut self, error: StoreError) {
         let is_content = matches!(error, StoreError::Damaged | StoreError::WornOut);
         let recovered = if is_content { self.reopen(error) } else { Err(error) };

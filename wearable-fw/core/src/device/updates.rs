@@ -1,5 +1,5 @@
-//! An update as a part of the conversation: what the gateway offers goes to [`crate::update`], what that wants is asked for
-//! piece by piece, so that vitals go in between. Judges no image.
+//! Firmware download within a session. Images are requested chunk by chunk so that vital signs keep flowing;
+//! [`crate::update`] verifies them.
 
 use core::time::Duration;
 
@@ -18,36 +18,36 @@ use crate::{
     update::{Layout, LayoutError, Slot, Trust, Updater},
 };
 
-/// A new image proves healthy by a session with the bound gateway. Without one for so long after its start the device
-/// wants to start again, and after [`crate::update::ATTEMPTS`] such starts the bootloader takes the old image back.
+/// The time that new firmware has to establish a session with its gateway before the device requests a reboot. After
+/// [`crate::update::ATTEMPTS`] such boots, the bootloader rolls back.
 pub const TRIAL_LIMIT: Duration = Duration::from_secs(3_600);
 
-/// Below this charge no image is taken, unless the battery is being charged: erasing and writing must not be cut off
-/// again and again.
+/// Minimum battery percentage for accepting an update when not charging. This avoids repeated power loss during flash
+/// writes.
 pub const LEAST_CHARGE: u8 = 20;
 
-/// Told at most once for so many bytes.
+/// Bytes downloaded between progress reports.
 const TELL_EVERY: u32 = 16 * 1024;
 
-/// Where a board keeps its images, whom it believes, and which image it started.
+/// A board's firmware update settings.
 #[derive(Debug, Clone)]
 pub struct UpdateSetup {
-    /// Where.
+    /// The flash regions for the images and the boot record.
     pub layout: Layout,
-    /// Whom.
+    /// The manufacturer's key and the hardware name that images must match.
     pub trust: Trust,
-    /// As [`crate::update::boot`] decided.
+    /// The running image's slot, as selected by [`crate::update::boot`].
     pub running: Slot,
 }
 
 #[derive(Debug)]
 pub(super) struct Updates {
     updater: Option<Updater>,
-    /// The gateway's number of the image that is on its way.
+    /// The gateway's identifier for the image being downloaded.
     image: Option<u32>,
     told_at: u32,
     last: Option<FirmwareStatus>,
-    /// When a trial has lasted too long.
+    /// The deadline for confirming the firmware on trial.
     trial_ends: Option<Monotonic>,
 }
 
@@ -85,14 +85,14 @@ impl Updates {
         self.trial_ends
     }
 
-    /// Whether a trial has lasted too long just now.
+    /// Returns true, once, when the firmware trial times out.
     pub(super) fn handle_timeout(&mut self, now: Monotonic) -> bool {
         self.trial_ends.take_if(|ends| now >= *ends).is_some()
     }
 }
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// The image that runs has reached its gateway: it stays.
+    /// Makes the firmware on trial permanent, now that it has reached its gateway.
     pub(super) fn confirm_image(&mut self, now: Monotonic) {
         let Some(updater) = self.updates.updater.as_mut().filter(|updater| updater.on_trial()) else {
             return;
@@ -138,13 +138,13 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         let Some(updater) = &mut self.updates.updater else { return };
         if chunk.bytes.is_empty() {
-            // Withdrawn. What is here stays: the same image may be offered again.
+            // The gateway withdrew the image. Retain the partial download in case it is offered again.
             self.updates.image = None;
             return;
         }
         let (version, wanted) = updater.receiving().map_or((0, 0), |(header, at)| (header.version(), at));
         if chunk.offset != wanted {
-            // Asked for twice; the answer to the last request is still to come.
+            // Ignore a duplicate chunk; the reply to the latest request is still to come.
             return;
         }
         match updater.write(&mut self.flash, chunk.offset, &chunk.bytes) {
@@ -159,7 +159,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
     }
 
-    /// Asks for the next piece, or ends the transfer.
+    /// Requests the next firmware chunk, or installs the image if the download is complete.
     fn fetch(&mut self, offset: u32, now: Monotonic) {
         let Some(image) = self.updates.image else { return };
         let Some(updater) = &mut self.updates.updater else { return };

@@ -1,4 +1,4 @@
-//! Findings that wait for neither the sample interval nor the upload interval.
+//! Detects urgent findings, which bypass the sample and upload intervals.
 
 use core::{ops::Range, time::Duration};
 
@@ -20,7 +20,7 @@ const NORMAL: [(KnownCode, i16, i16); 11] = [
     (KnownQuantity::SPO2.code, 900, 1000),
     (KnownQuantity::RESPIRATION.code, 100, 250),
     (KnownQuantity::BODY_TEMPERATURE.code, 360, 385),
-    // Cool skin says nothing about the body.
+    // No lower limit, because cool skin does not imply a low body temperature.
     (KnownQuantity::SKIN_TEMPERATURE.code, i16::MIN, 385),
     (KnownQuantity::SYSTOLIC.code, 900, 1400),
     (KnownQuantity::DIASTOLIC.code, 550, 950),
@@ -30,8 +30,8 @@ const NORMAL: [(KnownCode, i16, i16); 11] = [
     (KnownQuantity::RHYTHM.code, 0, 10 * Rhythm::ATRIAL_FIBRILLATION.0 as i16),
 ];
 
-/// A value scores one NEWS2 point for each of these ranges that it is outside, as far as it is [`NORMAL`]. In tenths,
-/// inclusive, allowing for rounding. The first two rows count only without a heart rate.
+/// NEWS2 bands for values within [`NORMAL`]: a value scores one point for each range that it is outside. Bounds are in
+/// tenths, inclusive, and allow for rounding. The two pulse rate rows apply only without a heart rate.
 const NEWS2: [(KnownCode, i16, i16); 15] = [
     (KnownQuantity::PULSE_RATE.code, 505, 904),
     (KnownQuantity::PULSE_RATE.code, 0, 1104),
@@ -49,21 +49,22 @@ const NEWS2: [(KnownCode, i16, i16); 15] = [
     (KnownQuantity::SYSTOLIC.code, 1005, i16::MAX),
     (KnownQuantity::SYSTOLIC.code, 905, i16::MAX),
 ];
-/// One below the score that calls a person, because observations by staff add to it.
+/// The NEWS2 score that makes a sample urgent. It is one below the alarm threshold, because staff observations can add
+/// points.
 const URGENT_POINTS: usize = 4;
 
-/// The device is live while a spell of unusable ECG has this many samples. A shorter artefact raises no alarm, and by the
-/// end the alarm has long reached its highest priority.
+/// The device uploads immediately while its count of unusable ECG samples is in this range. A shorter artefact raises
+/// no alarm, and by the upper bound the alarm has reached its highest priority.
 const UNUSABLE: Range<u16> = 15..600;
 /// A spell of unusable ECG ends after this much usable ECG.
 const USABLE_AGAIN: Duration = Duration::from_secs(30);
 
-/// What the recorded samples have said about the rhythm.
+/// Tracks rhythm changes and periods of unusable ECG across recorded samples.
 #[derive(Debug)]
 pub(super) struct Rhythms {
     /// The last result of a successful analysis.
     last: Rhythm,
-    /// Samples without a result in the present spell.
+    /// The number of samples in the current period of unusable ECG.
     unusable: u16,
     spell_ends: Monotonic,
 }
@@ -84,20 +85,20 @@ impl Rhythms {
         UNUSABLE.contains(&self.unusable)
     }
 
-    /// Notes a recorded sample. Returns its rhythm if that is a change.
+    /// Updates the rhythm state from a recorded sample, and returns the rhythm if it changed.
     pub(super) fn record(&mut self, quantities: &[Quantity], now: Monotonic) -> Option<Rhythm> {
         let Ok(rhythm) = Rhythm::of(quantities).unwrap_or(Ok(self.last)) else {
             (self.unusable, self.spell_ends) = (self.unusable.saturating_add(1), now + USABLE_AGAIN);
             return None;
         };
-        // The recovery from a long spell is sent at once too.
+        // Recovery from a long period of unusable ECG is also uploaded immediately.
         let goes_on = now < self.spell_ends || self.unusable >= UNUSABLE.end;
         self.unusable = if goes_on { self.unusable.min(UNUSABLE.start) } else { 0 };
         (core::mem::replace(&mut self.last, rhythm) != rhythm).then_some(rhythm)
     }
 }
 
-/// Whether a sample could raise an alarm that calls a person.
+/// Whether a sample could raise an alarm that notifies staff.
 pub(super) fn has_finding(quantities: &[Quantity]) -> bool {
     let beats = quantities
         .iter()

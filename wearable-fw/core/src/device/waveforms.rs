@@ -1,5 +1,5 @@
-//! Signals that a gateway asked to see, sample by sample. Owns the requests and what waits to be sent, both bounded;
-//! knows no connection. Vitals go first: whoever sends asks here only when they are out.
+//! Bounded buffers for the waveforms that the gateway requested. They are polled only after pending vital signs have
+//! been sent.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -11,14 +11,14 @@ use protocol::{
     waveform::{MAX_SAMPLES, Packed, Signal, Waveform, WaveformRequest},
 };
 
-/// A signal that a board can show.
+/// A waveform signal that a board can stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Track {
-    /// Which.
+    /// The signal's identifier.
     pub signal: Signal,
     /// Samples per 1000 s.
     pub rate_millihertz: u32,
-    /// What 1 of a sample is worth, in `unit`.
+    /// The value of one sample count, in `unit`.
     pub scale: Decimal,
     /// UCUM unit.
     pub unit: &'static str,
@@ -33,9 +33,9 @@ impl Track {
 #[derive(Debug)]
 struct Running {
     until: Monotonic,
-    /// Number of the first one that waits.
+    /// The index of the first buffered sample.
     first: u64,
-    /// When the last one that waits was taken, in milliseconds since the start.
+    /// The time of the last buffered sample, in milliseconds since boot.
     last_ms: u64,
     simulated: bool,
     waiting: Vec<i32>,
@@ -44,7 +44,7 @@ struct Running {
 #[derive(Debug)]
 struct Channel {
     track: Track,
-    /// Samples taken in this run, asked for or not.
+    /// Samples taken since boot, whether or not they were streamed.
     taken: u64,
     running: Option<Running>,
 }
@@ -57,7 +57,7 @@ impl Waveforms {
         Self(tracks.iter().map(|track| Channel { track: *track, taken: 0, running: None }).collect())
     }
 
-    /// Obeys a request. False: there is no such signal here.
+    /// Starts, extends or stops a waveform stream. Returns false if the device lacks the signal.
     pub(super) fn request(&mut self, request: WaveformRequest, now: Monotonic) -> bool {
         let Some(channel) = self.0.iter_mut().find(|channel| channel.track.signal == request.signal) else {
             return false;
@@ -74,13 +74,13 @@ impl Waveforms {
         true
     }
 
-    /// Nobody waits for them any more: the session is over.
+    /// Stops all waveform streams when the session ends.
     pub(super) fn stop(&mut self) {
         self.0.iter_mut().for_each(|channel| channel.running = None);
     }
 
-    /// Samples just taken, the last of them now. Kept only if somebody asked; what cannot be sent in time makes room and
-    /// leaves a gap in the numbers.
+    /// Buffers new samples if their signal is being streamed. On overflow, older samples are dropped, leaving a gap in
+    /// the sample indices.
     pub(super) fn take(
         &mut self,
         signal: Signal,
@@ -110,7 +110,7 @@ impl Waveforms {
         running.simulated = simulated;
     }
 
-    /// The next batch; each signal's samples of at least a quarter of a second.
+    /// Returns a batch from the first signal with at least 250 ms of buffered samples.
     pub(super) fn poll(&mut self, boot: BootId, wall: impl Fn(u64) -> SampleTime) -> Option<Waveform> {
         let channel = self.0.iter_mut().find(|channel| {
             let waiting = channel.running.as_ref().map_or(0, |running| running.waiting.len() as u64);
@@ -138,7 +138,7 @@ impl Waveforms {
         Some(waveform)
     }
 
-    /// What says that there is no such signal here.
+    /// Returns the empty waveform that reports an unsupported signal.
     pub(super) fn none(signal: Signal, boot: BootId, taken: SampleTime) -> Waveform {
         let (samples, _) = Packed::pack(&[]);
         let scale = Decimal { mantissa: 1, exponent: 0 };
@@ -155,7 +155,7 @@ impl Waveforms {
         }
     }
 
-    /// Whether somebody wants to see a signal.
+    /// Returns whether `signal` is being streamed.
     pub(super) fn wanted(&self, signal: Signal) -> bool {
         self.0.iter().any(|channel| channel.track.signal == signal && channel.running.is_some())
     }

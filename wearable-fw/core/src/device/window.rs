@@ -1,22 +1,22 @@
-//! An open pairing window: ten minutes, one code, three tries. Knows no connection.
+//! The pairing window, which allows three attempts within ten minutes.
 
 use core::time::Duration;
 
 use protocol::{pairing::code::PairingCode, time::Monotonic};
 use rand_core::CryptoRng;
 
-/// How long a window is open.
+/// How long the pairing window stays open.
 pub const WINDOW: Duration = Duration::from_secs(600);
-/// Between two tries in a window: a person is on the way with the code.
+/// Delay between pairing attempts while waiting for the user to enter the code.
 pub const CODE_INTERVAL: Duration = Duration::from_secs(2);
-/// Tries that told whoever answered enough to test one guess of the code.
+/// Maximum failed pairing attempts per window. Only attempts that let the peer test a guess of the code count.
 pub const TRIES: u8 = 3;
 
 #[derive(Debug)]
 pub(super) struct Window {
-    /// Made and shown here.
+    /// The pairing code that this device generated and displays.
     own: PairingCode,
-    /// The gateway's, entered here; goes before the own one.
+    /// A gateway's pairing code entered on the device. It takes precedence over the device's own code.
     entered: Option<PairingCode>,
     pub(super) until: Monotonic,
     pub(super) tries_left: u8,
@@ -39,7 +39,8 @@ impl Window {
         self.entered = Some(code);
     }
 
-    /// This code is no good. If it was the entered one, the own one is tried again; tells so.
+    /// Discards a rejected code if the user entered it, reverting to the device's own code. Returns whether it was
+    /// discarded.
     pub(super) fn forget(&mut self, code: PairingCode) -> bool {
         self.entered.take_if(|entered| *entered == code).is_some()
     }

@@ -1,9 +1,8 @@
-//! Beats, heart rate and signal quality of one ECG lead.
+//! Beat detection, heart rate and signal quality for one ECG lead.
 //!
-//! Owns what is published of the heart's electricity, and why something is not. Knows neither rhythm classes nor
-//! leads. `signal` makes peaks of samples, `chain` decides 1.5 s later which of them are beats, `shapes` knows
-//! what beats look like; this file counts them. Sources are named where they are used; written from the papers, not
-//! from anybody's code.
+//! `signal` finds peaks in the samples, `chain` decides 1.5 s later which peaks are beats, and `shapes` holds the beat
+//! templates. This module derives the rate, or the reason why none is available. The algorithms are implemented from
+//! the papers cited, not from existing code.
 
 mod chain;
 mod shapes;
@@ -21,58 +20,60 @@ use signal::{PLACE, Peak, Signal};
 
 /// Input limit, +-1 V in microvolt: beyond the input range of any ECG front end, and far from overflow.
 const LIMIT: i32 = 1_000_000;
-/// A second whose samples span less than this (microvolt) is flat; a QRS spans at least 100.
+/// A second of ECG whose range is below this many microvolts is flat. A QRS spans at least 100.
 const FLAT: i32 = 50;
-/// Two flat seconds are a lost lead: one may be a pause between slow beats.
+/// Consecutive flat seconds that indicate ECG lead off. A single one may be a pause between slow beats.
 const FLAT_SECONDS: u8 = 2;
 /// Electrodes that were off for this long may return in another place, or on another patient.
 const REAPPLIED_SECONDS: u16 = 60;
-/// A second of which more than one sample in this many is at the rail is clipped: wider than any QRS.
+/// A second of ECG is clipped if more than `1 / RAILED` of its samples are at the input limit, which is longer than any
+/// QRS.
 const RAILED: u16 = 8;
-/// Fractions of ticks per second.
+/// Beat timing units (1/16 tick) per second.
 const UNITS_PER_SECOND: u32 = HZ << PLACE;
-/// Beats of the first 600 ms are counted, but not told: the means are not full yet, and what the start cuts off looks
-/// like a QRS.
+/// Beats in the first 600 ms are counted but not reported, because the filters are still filling and a truncated wave
+/// can look like a QRS.
 const UNTOLD: u32 = 72;
-/// Rate over the beats of the last 10 s, as bedside monitors average it; up to [`INTERVALS`] of them.
+/// The heart rate is averaged over the last 10 s, as on bedside monitors, using at most [`INTERVALS`] intervals.
 const AVERAGED: u32 = 10 * UNITS_PER_SECOND;
 const INTERVALS: usize = 24;
-/// Fewest intervals that make a rate, unless one of them is a pause.
+/// Minimum beat intervals required for a heart rate, unless one of them is a pause.
 const FEWEST: u64 = 3;
-/// An interval from 3 s on is a pause. It counts towards the rate unless movement may have hidden beats in it.
+/// A beat interval of 3 s or more is a pause. It counts towards the rate unless movement may have hidden beats in it.
 const PAUSE_SECONDS: u32 = 3;
 const PAUSE: u32 = PAUSE_SECONDS * UNITS_PER_SECOND;
-/// An interval beyond this (33 bpm) is slow.
+/// A beat interval longer than this (33 bpm) counts as slow.
 const SLOW: u32 = UNITS_PER_SECOND * 9 / 5;
-/// Longer pauses count as this: 3 bpm.
+/// Beat intervals are capped at this length (3 bpm).
 const LONGEST: u32 = 20 * UNITS_PER_SECOND;
 /// Beats are steady when this many differ by at most one part in [`STEADY_PART`], in interval and in height.
 const STEADY_BEATS: usize = 8;
 const STEADY_PART: i32 = 5;
-/// Steady beats after which a swing is their own: more than are still undecided when movement starts.
+/// Steady beats required before baseline movement is attributed to the heart itself. This exceeds the number of beats
+/// still undecided when electrode movement starts.
 const OWN_SWING: u8 = 6;
-/// After this long without a beat, a pulse can no longer stem from the last beats.
+/// After this many ticks without an ECG beat, a detected pulse cannot be left over from earlier beats.
 const PULSE_OUTLASTS: u32 = 20 * HZ;
-/// Least certainty of a steady rhythm, percent.
+/// Minimum detection certainty assigned to a steady rhythm, in percent.
 const STEADY_QUALITY: i32 = 60;
-/// Without a beat for this long the heart is reported not to beat.
+/// Seconds without a beat before asystole is reported.
 const NO_BEAT_SECONDS: u32 = 4;
-/// Without a beat for this long, the thresholds are relearnt if they refuse possible beats.
+/// After this many seconds without a beat, the thresholds are relearnt if they are rejecting possible beats.
 const RELEARN_SECONDS: u32 = 6;
-/// Quality from which rate and beats are trusted.
+/// Minimum signal quality, in percent, for trusting beats and the heart rate.
 const TRUSTED: u8 = 50;
-/// Odds, in 1/256 octave, of a decision that is certain: about one octave.
+/// The log-odds margin, in 1/256 octave, at which a beat decision counts as certain.
 const CERTAIN: i32 = 240;
-/// Likeness (of 127) of peaks in white noise to shapes learnt in it, and of beats.
+/// Template correlation (out of 127) reached by white noise. `SAME` is the level for real beats.
 const CHANCE: i32 = 90;
 const SAME: i32 = 110;
 
 /// A detected beat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Beat {
-    /// Samples between its R peak and the sample just pushed.
+    /// Samples between the beat's R peak and the latest sample.
     pub samples_ago: u32,
-    /// Whether the signal around it is clean enough to count on it.
+    /// Whether the signal around the beat is clean enough to rely on.
     pub trusted: bool,
 }
 
@@ -83,32 +84,32 @@ pub(super) struct Tick {
     pub(super) microvolt: i32,
     /// Whether the signal starts, or resumes after a gap.
     pub(super) is_first: bool,
-    /// The interval that ends with the beat settled in this step.
+    /// The interval ending with the beat confirmed in this step, if any.
     pub(super) interval: Option<Interval>,
 }
 
 /// The time between two beats.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Interval {
-    /// At most 20 s.
+    /// The interval in milliseconds, capped at 20 s.
     pub(super) ms: u32,
-    /// Ticks since the second beat.
+    /// Ticks since the beat that ends the interval.
     pub(super) age: u32,
-    /// Whether that beat is trusted.
+    /// Whether the beat that ends the interval is trusted.
     pub(super) is_trusted: bool,
-    /// Whether it is a pause in which beats may have been missed.
+    /// Whether the interval is a pause in which beats may have been missed.
     pub(super) is_doubtful: bool,
 }
 
-/// What the front end's lead-off comparator says.
+/// The electrode state reported by the ECG front end's lead-off comparator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Electrodes {
-    /// There is no comparator: a flat signal is taken for a lost electrode.
+    /// No lead-off comparator is available, so a flat signal is treated as lead off.
     #[default]
     Unknown,
-    /// All in contact: a flat signal is a heart that does not beat.
+    /// All electrodes are in contact, so a flat signal is treated as asystole.
     On,
-    /// At least one is off.
+    /// At least one electrode is off.
     Off,
 }
 
@@ -120,17 +121,17 @@ pub struct Ecg {
     electrodes: Electrodes,
     /// Samples for which the electrodes have been off, or seemed so.
     lost: u16,
-    /// Whether they were off for [`REAPPLIED_SECONDS`] before this signal started.
+    /// Whether the electrodes were off for at least [`REAPPLIED_SECONDS`] before this signal started.
     is_reapplied: bool,
     /// Seconds since the electrodes last moved.
     calm_seconds: u8,
-    /// Whether the electrodes were still in a second without a beat, since the last beat.
+    /// Whether a second with neither a beat nor electrode movement has passed since the last beat.
     rested: bool,
-    /// The same for the last interval.
+    /// Whether the previous beat interval contained a quiet second and no possibly missed beat.
     was_rested: bool,
     /// One bit for each of the last eight intervals: whether it was a pause.
     pauses: u8,
-    /// Recent steady beats that look like movement.
+    /// Count of recent steady beats during apparent electrode movement.
     steady: u8,
     /// Tick at which learning started.
     started: u32,
@@ -145,7 +146,7 @@ pub struct Ecg {
 }
 
 impl Ecg {
-    /// For samples at `rate_hz`, 100..=500 Hz.
+    /// Creates a beat detector for a sample rate of 100 to 500 Hz.
     ///
     /// # Errors
     /// [`UnsupportedRate`] outside that range.
@@ -178,7 +179,7 @@ impl Ecg {
         }
     }
 
-    /// As if it had run since `tick` was 0.
+    /// Sets the tick counter, to simulate a detector that has been running for a long time.
     #[cfg(test)]
     pub(super) const fn wake_at(&mut self, tick: u32) {
         self.signal.wake_at(tick);
@@ -189,7 +190,7 @@ impl Ecg {
         self.electrodes = electrodes;
     }
 
-    /// Forgets everything but the electrodes and whether the signal is flat.
+    /// Resets the detector, except for the electrode state and flat-signal tracking.
     pub(super) fn relearn(&mut self) {
         *self = Self {
             electrodes: self.electrodes,
@@ -199,16 +200,16 @@ impl Ecg {
         };
     }
 
-    /// Admits peaks as small as P waves again, if there was no beat for long and the patient `has_pulse`.
+    /// Lowers the minimum beat height if the patient has a pulse but no beat was detected for a long time.
     pub(super) fn compare_with_pulse(&mut self, has_pulse: impl FnOnce() -> bool) {
         if self.silence() > PULSE_OUTLASTS && has_pulse() {
             self.chain.lower_floor();
         }
     }
 
-    /// One sample in microvolt, limited to +-1 V. Returns the beat that is settled now, 1.5 s (after the start up to
-    /// 3 s) after it happened.
-    #[inline(never)] // Saves flash.
+    /// Processes one ECG sample in microvolts, clamped to +-1 V. Returns each beat once confirmed, 1.5 s after it
+    /// occurred (up to 3 s at start-up).
+    #[inline(never)] // Not inlining saves flash.
     pub fn push(&mut self, microvolt: i32) -> Option<Beat> {
         let sample = microvolt.clamp(-LIMIT, LIMIT);
         self.tick = None;
@@ -250,7 +251,7 @@ impl Ecg {
         self.is_reapplied
     }
 
-    /// The step that the newest sample completed.
+    /// Returns the 100 Hz step completed by the latest sample, if any.
     pub(super) const fn tick(&self) -> Option<Tick> {
         self.tick
     }
@@ -279,7 +280,7 @@ impl Ecg {
         if trusted {
             self.chain.trust_heights();
         }
-        // Movement does not repeat so exactly: the swing comes from fast or wide complexes.
+        // Electrode movement is never this regular, so the baseline swing comes from fast or wide complexes.
         let steady = self.calm_seconds == 0 && self.is_steady();
         self.steady = if steady { (self.steady + 1).min(OWN_SWING) } else { self.steady.saturating_sub(1) };
         if self.steady == OWN_SWING {
@@ -288,7 +289,8 @@ impl Ecg {
         (peak.middle > UNTOLD).then(|| Beat { samples_ago: self.signal.samples_since(peak.place()), trusted })
     }
 
-    /// Adds an interval to the rate, and returns whether it counts. `missed`: it holds a refused peak that may have been a beat.
+    /// Adds a beat interval to the rate average and returns whether it was used. `missed` means that it contains a
+    /// rejected peak that may have been a beat.
     fn count(&mut self, interval: u32, missed: bool) -> bool {
         let is_pause = interval >= PAUSE;
         self.pauses = self.pauses << 1 | u8::from(is_pause);
@@ -308,15 +310,16 @@ impl Ecg {
         are_alike(self.intervals.iter().rev()) && are_alike(self.chain.heights())
     }
 
-    /// Whether the last interval was long enough for the swing to die away between beats.
+    /// Whether the last beat interval was long enough for the baseline to settle between beats.
     fn is_slow(&self) -> bool {
         self.intervals.iter().next_back().is_some_and(|interval| interval.unsigned_abs() > SLOW)
     }
 
-    /// Heart rate over the last 10 s, saturating at 3 and 300 bpm. First value about 5 s after the lead is on.
+    /// Returns the heart rate over the last 10 s, clamped to 3 to 300 bpm. The first value comes about 5 s after the
+    /// lead is attached.
     ///
     /// # Errors
-    /// The reason why there is none.
+    /// The reason why no rate is available.
     pub fn heart_rate(&self) -> Reading<Rate> {
         let (mut count, mut sum, mut enough) = (0, 0, false);
         let quality = self.state()?;
@@ -343,18 +346,18 @@ impl Ecg {
         })
     }
 
-    /// Variability of the accepted beats' intervals.
+    /// Returns the heart rate variability of the accepted beats.
     pub(super) fn variability(&self) -> Reading<Variability> {
         self.state()?;
         self.tachogram.variability()
     }
 
-    /// How clean the signal is; `None` before enough of it was seen.
+    /// Returns the ECG signal quality, or `None` while the detector is still learning.
     pub(super) fn signal_quality(&self) -> Option<Quality> {
         self.chain.has_learnt().then(|| self.quality())
     }
 
-    /// Why nothing can be said now, else how well it can.
+    /// Returns the signal quality, or the reason why no ECG reading is available.
     pub(super) fn state(&self) -> Result<Quality, Reason> {
         if self.electrodes != Electrodes::Off && self.level.is_unknown() {
             return Err(Reason::NoSignal);
@@ -370,7 +373,7 @@ impl Ecg {
         }
         let silence = self.silence();
         if silence > NO_BEAT_SECONDS * HZ {
-            // Where electrodes move, and while the front end recovers, beats may be there unseen.
+            // Electrode movement or amplifier recovery can hide beats, so report asystole only on a calm signal.
             let calm = u32::from(self.calm_seconds) >= NO_BEAT_SECONDS
                 || (self.rested && self.was_rested && self.is_slow());
             return Err(if calm { Reason::NoBeat } else { Reason::LowQuality });
@@ -385,7 +388,7 @@ impl Ecg {
         Ok(quality)
     }
 
-    /// Ticks from the last beat (or the start) to what is decided.
+    /// Ticks without a beat: from the last beat (or start-up) to the oldest undecided peak.
     pub(super) fn silence(&self) -> u32 {
         let last = self.last.map_or(0, |last| last.middle);
         self.chain.decided_until(self.signal.now()).wrapping_sub(last)
@@ -399,14 +402,13 @@ impl Ecg {
         }
     }
 
-    /// The lesser of how certain the last decisions and how alike the last beats were, less the movement of the
-    /// electrodes.
+    /// Computes signal quality: the lower of decision certainty and beat similarity, reduced for electrode movement.
     fn quality(&self) -> Quality {
         let certain = self.chain.certainty() * 100 / CERTAIN;
-        // Close decisions that yield a steady rhythm were right.
+        // Trust marginal beat decisions if they produce a steady rhythm.
         let certain = if certain < STEADY_QUALITY && self.is_steady() { STEADY_QUALITY } else { certain };
         let alike = (self.chain.likeness() - CHANCE) * 100 / (SAME - CHANCE);
-        // Each beat of a slow heart swings the baseline by itself.
+        // At a slow heart rate, each beat moves the baseline, which must not count as electrode movement.
         let is_own = self.is_slow() && self.was_rested;
         let disturbed = if is_own { 0 } else { self.chain.disturbance(&self.signal) * 2 / 3 };
         Quality::clamped((certain.clamp(0, 100).min(alike) * (ONE - disturbed) / ONE).into())
@@ -422,7 +424,7 @@ fn are_alike(values: impl Iterator<Item = i32>) -> bool {
     count == STEADY_BEATS && high - low <= high / STEADY_PART
 }
 
-/// What the samples of the last second say of the front end.
+/// Detects a flat or saturated ECG signal, one second at a time.
 #[derive(Clone, Debug, Default)]
 struct Level {
     samples: u16,

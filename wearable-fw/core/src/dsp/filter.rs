@@ -1,7 +1,7 @@
-//! Building blocks: ring, moving average, rank of eight, biquad, resampler, square root, logarithm.
+//! Fixed-point building blocks shared by ECG and PPG processing: ring buffer, moving average, quantile, biquad,
+//! resampler, square root and logarithm.
 //!
-//! Owns fixed-point arithmetic that neither ECG nor PPG should repeat. Knows no physiology. Callers bound their
-//! input (stated at each item) so that nothing here can overflow.
+//! To prevent overflow, callers must respect the input bounds stated on each item.
 #![expect(
     clippy::indexing_slicing,
     reason = "ring positions are reduced modulo the length when they change; no position comes from outside"
@@ -55,7 +55,7 @@ impl<const N: usize> Boxcar<N> {
         Self { values: [0; N], next: 0, sum: 0, primed: false }
     }
 
-    /// Returns the mean.
+    /// Adds a value and returns the moving average.
     #[expect(clippy::cast_possible_truncation, clippy::cast_possible_wrap, reason = "N is a small constant")]
     pub(super) const fn push(&mut self, value: i32) -> i32 {
         if !self.primed {
@@ -72,7 +72,8 @@ impl<const N: usize> Boxcar<N> {
     }
 }
 
-/// Sorts at most some 100 values (4560 exchanges at worst for 96). The standard library's sort takes 3 to 5 KB of flash for each type.
+/// Insertion sort for up to about 100 values (at worst 4560 swaps for 96). The standard library's sort takes 3 to 5 KB
+/// of flash per type.
 pub(super) fn sort<T: Ord>(values: &mut [T]) {
     for mut at in 1..values.len() {
         while at > 0 && values[at - 1] > values[at] {
@@ -82,7 +83,7 @@ pub(super) fn sort<T: Ord>(values: &mut [T]) {
     }
 }
 
-/// The value that `part` eighths of the newest eight do not exceed (4 is the median); 0 when empty.
+/// Returns the `part`/8 quantile of the newest eight values (4 is the median), or 0 if there are none.
 pub(super) fn eighths<const N: usize>(ring: &Ring<N>, part: usize) -> i32 {
     let mut sorted = [0; 8];
     let mut filled = 0;
@@ -139,12 +140,13 @@ impl Resampler {
         Self { from_hz, to_hz, filled: 0, sums: [0; 2] }
     }
 
-    /// Forgets the samples of the output to come.
+    /// Discards the input accumulated for the next output sample.
     pub(super) const fn restart(&mut self) {
         *self = Self::new(self.from_hz, self.to_hz);
     }
 
-    /// `values` below 2^18 (the ADC width of a MAX30102), rates at most 400 Hz: sums stay below 2^31.
+    /// Adds one sample per channel and returns an output when one is complete. To keep sums below 2^31, `values` must
+    /// be below 2^18 (the MAX30102's ADC width) and rates at most 400 Hz.
     pub(super) fn push(&mut self, values: [u32; 2]) -> Option<[u32; 2]> {
         let take = self.to_hz.min(self.from_hz - self.filled);
         for (sum, value) in self.sums.iter_mut().zip(values) {
@@ -179,9 +181,9 @@ pub(super) const fn sqrt(value: i64) -> i64 {
 /// Natural logarithm in Q20, error below 2^-18; `ln(0)` counts as `ln(1)`.
 #[expect(clippy::cast_possible_truncation, reason = "22.2 (ln of 2^32) in Q20 fits in 25 bits")]
 pub(super) fn ln(value: u32) -> i32 {
-    const LN_2: u64 = 744_261_118; // Q30
+    const LN_2: u64 = 744_261_118; // Q30 fixed point
     let value = value.max(1);
-    let mut mantissa = u64::from(value) << value.leading_zeros(); // Q31 in 1..2
+    let mut mantissa = u64::from(value) << value.leading_zeros(); // Q31 fixed point, between 1 and 2
     let mut log2 = u64::from(31 - value.leading_zeros());
     for _ in 0..20 {
         mantissa = (mantissa * mantissa) >> 31;

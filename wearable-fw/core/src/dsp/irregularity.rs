@@ -3,24 +3,24 @@
 //! Sinus arrhythmia and ectopic beats also make intervals uneven, but their patterns recur, and a pause compensates for
 //! each premature beat. A beat counts as irregular only if neither holds over the last 32 intervals.
 
-/// Intervals kept, and the fewest that are analysed.
+/// The number of beat intervals retained. Analysis needs at least `FEWEST` of them.
 const WINDOW: usize = 32;
 const FEWEST: usize = 12;
 /// Consecutive intervals that form a pattern.
 const PATTERN: usize = 4;
-/// Two patterns match if their differences add up to this part of the mean interval: 3.6 % each.
+/// Two interval patterns match if their total difference is at most 1/7 of the mean interval (3.6 % per interval).
 const MATCH_PART: u32 = 7;
-/// Longer intervals count as this, so that one pause decides nothing.
+/// Beat intervals are capped at this length, so that a single pause cannot dominate the result.
 const LONGEST_MS: u16 = 2000;
-/// Net time of irregular beats that starts an episode, and of regular beats that ends it.
+/// Net duration of irregular beats that starts an AF episode, and of regular beats that ends it.
 const EPISODE_MS: u16 = 30_000;
-/// Before an episode, other beats count back this many times as fast.
+/// Outside an AF episode, regular or untrusted beats reduce the accumulated irregular time this many times as fast.
 const REGULAR_WEIGHT: u16 = 3;
 
 /// Streaming AF detector.
 #[derive(Clone, Debug)]
 pub(super) struct Irregularity {
-    /// Milliseconds, newest first.
+    /// Recent beat intervals in milliseconds, newest first.
     intervals: [u16; WINDOW],
     len: usize,
     irregular_ms: u16,
@@ -63,7 +63,8 @@ impl Irregularity {
             let distance: u32 = earlier.iter().zip(intervals).map(|(a, b)| u32::from(a.abs_diff(*b))).sum();
             distance * MATCH_PART <= mean
         });
-        // Sums of independent neighbours scatter as much as their differences; with compensatory pauses, at most half.
+        // In AF, sums of adjacent intervals vary as much as their differences. With compensatory pauses, they vary at
+        // most half as much.
         let (mut sums, mut differences) = (0, 0);
         for (a, b) in intervals.iter().zip(intervals.iter().skip(1)) {
             sums += u32::from(a + b).abs_diff(2 * mean);
@@ -80,7 +81,7 @@ mod tests {
     use super::super::synthetic::noise;
     use super::*;
 
-    /// The seconds at which the finding changes, within ten minutes of these intervals.
+    /// Feeds ten minutes of intervals and returns the times, in seconds, at which AF starts or ends.
     fn changes(
         detector: &mut Irregularity,
         mut intervals: impl Iterator<Item = i32>,

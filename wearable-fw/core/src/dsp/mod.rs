@@ -1,8 +1,7 @@
-//! Signal processing: samples in, measurements or an explicit "no reading" out.
+//! Signal processing that turns sensor samples into vital signs, or an explicit reason why there is no reading.
 //!
-//! Owns every number the device publishes about a body. Streaming, integer only, no allocation, deterministic;
-//! time is the count of samples pushed. Must not know sensors, files or the network. `wearable::recording` and
-//! the boards push samples into [`Monitor`]; its [`Readings`] become the uplink's vitals.
+//! All code is streaming, integer-only, allocation-free and deterministic, and measures time by counting samples. It
+//! must not depend on sensors, files or the network. Callers push samples into [`Monitor`] and upload its [`Readings`].
 
 pub mod ecg;
 mod filter;
@@ -37,7 +36,7 @@ impl Quality {
         Self(u8::try_from(percent.clamp(0, 100)).unwrap_or(0))
     }
 
-    /// 0..=100.
+    /// Returns the quality, from 0 to 100.
     #[must_use]
     pub const fn percent(self) -> u8 {
         self.0
@@ -55,7 +54,7 @@ impl Rate {
         self.0
     }
 
-    /// Saturates at the ends of the range `tenths`, so that a more extreme rate still has an extreme value.
+    /// Creates a rate clamped to the range `tenths`, so that an out-of-range rate still reads as extreme.
     pub(crate) fn clamped(rate: u64, tenths: core::ops::RangeInclusive<u16>) -> Self {
         Self(u16::try_from(rate).unwrap_or(u16::MAX).clamp(*tenths.start(), *tenths.end()))
     }
@@ -92,43 +91,43 @@ pub enum Method {
     EcgBeats,
     /// Period of the optical pulse at rest.
     PulsePeriod,
-    /// Spectrum of the optical pulse less that of the movement.
+    /// From the optical pulse spectrum, with movement removed.
     PulseSpectrum,
-    /// Red over infrared pulse, and a calibration.
+    /// From the calibrated ratio of red to infrared pulse amplitude.
     RatioOfRatios,
     /// Strength of the optical pulse.
     PulseAmplitude,
-    /// Breathing's traces in the optical pulse.
+    /// From the respiratory modulation of the optical pulse.
     PulseModulation,
-    /// Breathing from the chest's impedance.
+    /// From chest impedance.
     Impedance,
 }
 
-/// A value the signal supports now.
+/// A measured value with its quality, method and delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Measurement<T> {
     /// The value, in the unit of its type.
     pub value: T,
-    /// How far to trust it.
+    /// How reliable the value is.
     pub quality: Quality,
-    /// How it was obtained.
+    /// How the value was obtained.
     pub method: Method,
-    /// Version of the calibration behind it; 0 where none is needed.
+    /// The version of the calibration used, or 0 if none is needed.
     pub calibration: u16,
-    /// It describes the signal this long before the newest sample (the middle of its window), milliseconds.
+    /// The measurement's age in milliseconds, from the middle of its analysis window to the newest sample.
     pub delay_ms: u32,
 }
 
-/// Why there is no value.
+/// The reason why a measurement is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// Signal present, not enough of it yet.
+    /// A signal is present, but more data is needed.
     Settling,
-    /// Signal present, no trustworthy value in it.
+    /// The signal is too poor for a reliable value.
     LowQuality,
-    /// The body moves too much for this quantity.
+    /// The patient is moving too much for this measurement.
     Motion,
-    /// The converter is at its end: too much light, or the amplifier at its rail.
+    /// The input is clipped: too much light, or the amplifier is at its limit.
     Saturated,
     /// No tissue in front of the optical sensor.
     FingerOff,
@@ -136,22 +135,22 @@ pub enum Reason {
     LeadOff,
     /// The pulse is too weak. For the rhythm: neither a heartbeat nor a pulse was recognised for about 20 s.
     LowPerfusion,
-    /// Good electrodes and no beat for 4 s.
+    /// No heartbeat for 4 s although the electrodes are in contact.
     NoBeat,
-    /// No samples.
+    /// No samples are arriving from the sensor.
     NoSignal,
 }
 
-/// A measurement, or why there is none. Never a held or invented value.
+/// A measurement, or the reason why it is unavailable. Stale values are never repeated.
 pub type Reading<T> = Result<Measurement<T>, Reason>;
 
 /// A sample rate outside what the filters are built for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{signal} sample rate {hz} Hz is outside {low}..={high} Hz")]
 pub struct UnsupportedRate {
-    /// Which signal.
+    /// The signal's name.
     pub signal: &'static str,
-    /// The rate asked for, Hz.
+    /// The requested rate in Hz.
     pub hz: u16,
     /// Lowest supported rate, Hz.
     pub low: u16,

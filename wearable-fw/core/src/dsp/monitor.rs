@@ -1,7 +1,7 @@
-//! Everything measured at once: the one door through which samples enter and readings leave.
+//! The entry point of signal processing: takes samples from all sensors and produces readings.
 //!
-//! Owns the methods and notices a stream that stopped. Knows no clock: the other streams' samples time a stream's
-//! silence. The caller stops asking when no stream brings samples.
+//! There is no clock, so a stalled stream is detected by counting the other streams' samples. The caller must stop
+//! requesting readings if all streams stall.
 
 use super::ecg::{Beat, Ecg, Electrodes};
 use super::motion::{Accelerometer, Motion};
@@ -13,23 +13,25 @@ use super::spo2::{Calibration, Oximeter};
 use super::variability::Variability;
 use super::{Method, PerfusionIndex, Quality, Rate, Reading, Reason, Saturation, UnsupportedRate};
 
-/// A stream that is this far behind another has stopped.
+/// A sensor stream counts as stalled once it is this many seconds behind another.
 const SILENT_SECONDS: u16 = 3;
-/// Rates that differ by less than this part are of one origin: monitors count the heart to 5 %.
+/// A respiratory rate within 1/20 of the heart rate is treated as a cardiac artefact. Monitors measure heart rate to 5
+/// %.
 const SAME_ORIGIN: u16 = 20;
-/// A pulse below this (0.1 /min) does not contradict an ECG without beats: it has such pauses, or is ventilation.
+/// A pulse below this rate (in 0.1 /min) does not contradict an ECG without beats: it implies long pauses, or comes
+/// from ventilation.
 const SLOW_PULSE: u16 = 290;
 
-/// Samples per second of each stream. A stream that never brings samples has no readings; its rate is of no matter.
+/// The sample rate of each sensor stream. For an unused stream, any supported rate will do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SampleRates {
-    /// 100..=500 Hz.
+    /// ECG sample rate, 100 to 500 Hz.
     pub ecg_hz: u16,
-    /// 25..=400 Hz.
+    /// PPG sample rate, 25 to 400 Hz.
     pub ppg_hz: u16,
-    /// 25..=200 Hz.
+    /// Accelerometer sample rate, 25 to 200 Hz.
     pub acceleration_hz: u16,
-    /// 25..=250 Hz.
+    /// Chest impedance sample rate, 25 to 250 Hz.
     pub impedance_hz: u16,
 }
 
@@ -39,32 +41,32 @@ impl Default for SampleRates {
     }
 }
 
-/// What the device knows about the body now.
+/// The patient's current vital signs and signal quality.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Readings {
-    /// From the ECG, 3..=300 bpm, mean of the last 10 s.
+    /// Heart rate from the ECG, 3 to 300 bpm, averaged over the last 10 s.
     pub heart_rate: Reading<Rate>,
-    /// Variability of the heart's intervals.
+    /// Heart rate variability.
     pub variability: Reading<Variability>,
-    /// From the PPG, about 6..=300 bpm over up to 19 s at rest, 29..=240 bpm in motion.
+    /// Pulse rate from the PPG: about 6 to 300 bpm over up to 19 s at rest, or 29 to 240 bpm in motion.
     pub pulse_rate: Reading<Rate>,
-    /// From the PPG, 50..=100 %, over the last 8 s.
+    /// Oxygen saturation from the PPG, 50 to 100 %, over the last 8 s.
     pub spo2: Reading<Saturation>,
-    /// From the PPG.
+    /// Perfusion index from the PPG.
     pub perfusion: Reading<PerfusionIndex>,
-    /// From the chest's impedance where it is measured, else from the PPG; breaths per minute.
+    /// Respiratory rate per minute, from chest impedance if available, otherwise from the PPG.
     pub respiration: Reading<Rate>,
-    /// From the accelerometer.
+    /// Motion state from the accelerometer.
     pub motion: Motion,
-    /// Of the ECG; `None` without one.
+    /// ECG signal quality, if available.
     pub ecg_quality: Option<Quality>,
-    /// Of the PPG; `None` without one.
+    /// PPG signal quality, if available.
     pub ppg_quality: Option<Quality>,
     /// The most serious finding of rhythm analysis, or why the ECG cannot be analysed.
     pub rhythm: Result<Rhythm, Reason>,
 }
 
-/// What brings samples.
+/// A sensor's stream of samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
     /// The ECG.
@@ -77,7 +79,7 @@ pub enum Stream {
     Impedance,
 }
 
-/// Streaming processing of everything that one patient wears.
+/// Streaming signal processing for all of one patient's sensors.
 #[derive(Clone, Debug)]
 #[repr(C)] // Small fields first: short offsets save flash.
 pub struct Monitor {
@@ -93,11 +95,11 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// A monitor at rest.
+    /// Creates a monitor that has received no samples yet.
     ///
     /// # Errors
     /// [`UnsupportedRate`] outside the ranges of [`SampleRates`].
-    // A board has no stack for two of it: it is made where it will lie.
+    // Inlined to build the monitor in place, because a board's stack cannot hold a second copy.
     #[inline(always)]
     pub fn new(rates: SampleRates, calibration: Calibration) -> Result<Self, UnsupportedRate> {
         Ok(Self {
@@ -113,13 +115,13 @@ impl Monitor {
         })
     }
 
-    /// What the ECG front end knows of its electrodes.
+    /// Sets the electrode state reported by the ECG front end.
     pub const fn set_electrodes(&mut self, electrodes: Electrodes) {
         self.ecg.set_electrodes(electrodes);
     }
 
-    /// One ECG sample in microvolt; any value is taken, beyond +-1 V counts as the rail. Returns the beat it settles.
-    #[inline(never)] // Saves flash.
+    /// Processes one ECG sample in microvolts, clamped to +-1 V. Returns a beat if this sample confirms one.
+    #[inline(never)] // Not inlining saves flash.
     pub fn push_ecg(&mut self, microvolt: i32) -> Option<Beat> {
         if self.silences.end(Stream::Ecg) {
             self.ecg.relearn();
@@ -136,7 +138,7 @@ impl Monitor {
         beat
     }
 
-    /// One PPG sample in ADC counts of an 18-bit sensor; any value is taken.
+    /// Processes one PPG sample, in 18-bit ADC counts. Out-of-range values are clamped.
     pub fn push_ppg(&mut self, red: i32, infrared: i32) {
         if self.silences.end(Stream::Ppg) {
             self.optics.restart();
@@ -158,7 +160,8 @@ impl Monitor {
                 self.analysis.push_light(light.infrared, &self.pulse, is_moving);
                 self.oximeter.push(light, is_moving);
                 if accelerometer.is_some_and(Accelerometer::came_to_rest) {
-                    // A new window is ready sooner than the artefacts leave the old one.
+                    // After movement, restarting the respiration window is faster than waiting for the artefacts to
+                    // leave it.
                     self.pulse_respiration.lose(Reason::Motion);
                 }
                 self.pulse_respiration.push(light);
@@ -166,7 +169,7 @@ impl Monitor {
         }
     }
 
-    /// One sample of the accelerometer, x, y and z in mg; any value is taken.
+    /// Processes one accelerometer sample (x, y and z in mg). Out-of-range values are clamped.
     pub fn push_acceleration(&mut self, milli_g: [i32; 3]) {
         if self.silences.end(Stream::Acceleration) {
             self.accelerometer.restart();
@@ -174,7 +177,7 @@ impl Monitor {
         self.accelerometer.push(milli_g);
     }
 
-    /// One sample of the chest's impedance, any unit.
+    /// Processes one chest impedance sample, in any unit.
     pub fn push_impedance(&mut self, impedance: i32) {
         if self.silences.end(Stream::Impedance) {
             self.impedance.restart();
@@ -182,22 +185,22 @@ impl Monitor {
         self.impedance.push(impedance);
     }
 
-    /// Samples of `stream` are missing from here on: there is no signal until the next one, and what comes then is
-    /// measured anew.
+    /// Marks a gap in `stream`. It reports no signal until the next sample, which restarts its analysis.
     pub const fn interrupt(&mut self, stream: Stream) {
         self.silences.begin(stream);
     }
 
-    /// The readings that the samples so far support.
+    /// Returns the current readings.
     #[must_use]
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     pub fn readings(&self) -> Readings {
         let ecg = self.heard(Stream::Ecg);
         let light = self.heard(Stream::Ppg);
         let rhythm = ecg.and_then(|()| self.analysis.rhythm(&self.ecg));
         let is_arrest = rhythm.is_ok_and(|rhythm| rhythm >= Rhythm::Asystole);
         let heart_rate = self.analysis.heart_rate(rhythm, ecg.and_then(|()| self.ecg.heart_rate()));
-        // Averages from before an arrest would count as signs of life.
+        // Suppress PPG readings during a cardiac arrest, because averages from before it would look like signs of
+        // life.
         let circulation = if is_arrest { Err(Reason::LowPerfusion) } else { Ok(()) };
         let impedance =
             self.heard(Stream::Impedance).and_then(|()| self.impedance.rate()).and_then(|breaths| {
@@ -241,12 +244,12 @@ impl Monitor {
     }
 }
 
-/// Whether the chest's impedance swings with the heart (cardiogenic oscillation) and not with breath.
+/// Whether the respiratory rate matches the heart rate, which indicates cardiogenic oscillation rather than breathing.
 const fn is_near(breaths: Rate, heart: Rate) -> bool {
     breaths.tenths().abs_diff(heart.tenths()) <= heart.tenths() / SAME_ORIGIN
 }
 
-/// How long each stream has been silent, by the samples of every other.
+/// Detects stalled sensor streams by counting the samples that arrive on the others.
 #[derive(Clone, Debug)]
 struct Silences {
     rates_hz: [u16; 4],
@@ -258,11 +261,11 @@ struct Silences {
 impl Silences {
     const fn new(rates: SampleRates) -> Self {
         let SampleRates { ecg_hz, ppg_hz, acceleration_hz, impedance_hz } = rates;
-        // Nothing was heard yet.
+        // All streams start as stalled.
         Self { rates_hz: [ecg_hz, ppg_hz, acceleration_hz, impedance_hz], since: [[u16::MAX; 4]; 4] }
     }
 
-    /// A sample of `stream`; whether it had been silent.
+    /// Records a sample of `stream` and returns whether the stream had stalled.
     const fn end(&mut self, stream: Stream) -> bool {
         let silent = self.is_silent(stream);
         let this = stream as usize;
@@ -275,7 +278,7 @@ impl Silences {
         silent
     }
 
-    /// As if `stream` had never been heard.
+    /// Marks `stream` as stalled.
     const fn begin(&mut self, stream: Stream) {
         self.since[stream as usize] = [u16::MAX; 4];
     }

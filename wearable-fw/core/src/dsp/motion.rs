@@ -1,35 +1,34 @@
-//! Movement of the wearer, from the accelerometer.
+//! Derives the wearer's motion state from the accelerometer, and the movement spectrum that `tracker` uses to reject
+//! PPG artefacts.
 //!
-//! Owns the motion state and the spectrum of the movement, which `tracker` holds against the light's. Knows nothing of
-//! light or pulse.
-//!
-//! Chain: area resampling to 25 Hz, the pulse's own band of 0.5..5 Hz (gravity and posture go), energy of each second.
+//! Pipeline: area resampling to 25 Hz, the 0.5 to 5 Hz pulse band (which removes gravity and posture), then the energy
+//! per second.
 
 use super::UnsupportedRate;
 use super::filter::{Resampler, Ring};
 use super::optics::{PulseBand, RATE_HZ};
 use super::spectrum::{LENGTH, Span, Spectrum, spectra};
 
-/// Movement of a second that ends rest, mg rms: sedentary wrists stay below 45 mg (Hildebrand et al. 2014, "Age group
-/// comparability of raw accelerometer output", Med Sci Sports Exerc 46:1816).
+/// Acceleration (mg rms over one second) above which the wearer is moving. Sedentary wrists stay below 45 mg
+/// (Hildebrand et al. 2014, "Age group comparability of raw accelerometer output", Med Sci Sports Exerc 46:1816).
 const MOVING_MILLI_G: i64 = 45;
-/// Movement of a second that spoils the ratio of two lights, mg rms: the wrist at moderate activity (same source, 101
-/// mg). A hand that holds still against a sensor makes 25 to 100.
+/// Acceleration (mg rms over one second) above which oximetry is unreliable: a wrist in moderate activity (101 mg in
+/// Hildebrand et al. 2014). A hand held still against a sensor produces 25 to 100 mg.
 const MUCH_MILLI_G: i64 = 100;
-/// Beyond any movement; limits the input.
+/// Input limit in mg, far above any body movement.
 const LIMIT_MILLI_G: i32 = 1 << 15;
-/// Seconds that [`Motion`] looks back, as long as the windows that movement spoils.
+/// Seconds of history behind [`Motion`], equal to the analysis windows that movement corrupts.
 const SECONDS: usize = 8;
 
-/// How the wearer moves.
+/// The wearer's motion state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Motion {
-    /// No accelerometer, or not enough of it yet.
+    /// There is no accelerometer, or not enough data yet.
     #[default]
     Unknown,
     /// At rest for 8 s.
     Still,
-    /// Moves or moved in the last 8 s; values at rest are not to be trusted.
+    /// The wearer moved in the last 8 s, so methods that assume rest are unreliable.
     Moving,
 }
 
@@ -46,12 +45,12 @@ pub struct Accelerometer {
     axes: Option<[Axis; 3]>,
     energy: i64,
     samples: u32,
-    /// Mean square of each second, mg^2.
+    /// Mean square acceleration for each recent second, in mg^2.
     seconds: Ring<SECONDS>,
 }
 
 impl Accelerometer {
-    /// For samples at `rate_hz`, 25..=200 Hz.
+    /// Creates a motion detector for a sample rate of 25 to 200 Hz.
     ///
     /// # Errors
     /// [`UnsupportedRate`] outside that range.
@@ -69,7 +68,7 @@ impl Accelerometer {
         })
     }
 
-    /// One sample of x, y, z in mg; limited to +-32.8 g.
+    /// Processes one sample (x, y and z in mg), clamped to +-32.8 g.
     pub(super) fn push(&mut self, milli_g: [i32; 3]) {
         let [x, y, z] =
             milli_g.map(|axis| axis.clamp(-LIMIT_MILLI_G, LIMIT_MILLI_G).abs_diff(-LIMIT_MILLI_G));
@@ -91,7 +90,7 @@ impl Accelerometer {
         }
     }
 
-    /// Forgets everything, as after a gap in the samples.
+    /// Resets all state after a gap in the samples.
     pub(super) fn restart(&mut self) {
         self.resamplers.iter_mut().for_each(Resampler::restart);
         (self.axes, self.seconds) = (None, Ring::new());
@@ -107,18 +106,18 @@ impl Accelerometer {
         }
     }
 
-    /// Moves much, in the newest second.
+    /// Whether the last second contained vigorous movement.
     pub(super) fn moves_much(&self) -> bool {
         self.seconds.iter().next_back().is_some_and(|second| i64::from(second) > MUCH_MILLI_G * MUCH_MILLI_G)
     }
 
-    /// Whether much movement, for all the seconds before, ended in the newest one.
+    /// Whether sustained vigorous movement ended in the last second.
     pub(super) fn came_to_rest(&self) -> bool {
         let is_much = |second: i32| i64::from(second) > MUCH_MILLI_G * MUCH_MILLI_G;
         self.seconds.is_full() && !self.moves_much() && self.seconds.iter().take(SECONDS - 1).all(is_much)
     }
 
-    /// Power of the three axes together; `None` before a full window.
+    /// Returns the summed power spectrum of the three axes, or `None` until the window is full.
     pub(super) fn spectrum(&self) -> Option<Spectrum> {
         let [x, y, z] =
             self.axes.as_ref().filter(|axes| axes.iter().all(|axis| axis.span.len() == LENGTH))?;
@@ -151,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn posture_is_not_movement_and_any_input_is_taken() {
+    fn posture_is_not_motion_and_extreme_input_is_safe() {
         let mut accelerometer = Accelerometer::new(25).unwrap();
         (0..25 * 60).for_each(|sample| accelerometer.push([sample, 1000 - sample / 2, 0]));
         assert_eq!(accelerometer.motion(), Motion::Still);

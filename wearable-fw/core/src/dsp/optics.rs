@@ -1,8 +1,7 @@
-//! Optical front end: contact, resampling and logarithm of a photoplethysmogram (PPG), and its pulse band.
+//! Photoplethysmogram (PPG) preprocessing shared by `pulse`, `spo2` and `respiration`.
 //!
-//! Owns what `pulse`, `spo2` and `respiration` share. Knows nothing of rates, calibration or movement.
-//!
-//! Chain: area resampling to 25 Hz, absorbance = -ln(counts), and for who wants it a Butterworth band of 0.5..5 Hz.
+//! Pipeline: area resampling to 25 Hz, contact and clipping checks, absorbance = -ln(counts), and an optional 0.5 to 5
+//! Hz Butterworth band-pass.
 
 use super::filter::{Biquad, Resampler, ln};
 use super::{Reason, UnsupportedRate};
@@ -12,9 +11,9 @@ use super::{Reason, UnsupportedRate};
 const FINGER_ON: u32 = 10_000;
 /// Full scale of the 18-bit converter of a MAX30102-class sensor; input is limited to 0..=this.
 const FULL_SCALE: u32 = (1 << 18) - 1;
-/// Counts from here on are at the end of the converter; a MAX30102 that converts 15 bits leaves the last 3 at 0.
+/// ADC counts at or above this are clipped. In 15-bit mode, a MAX30102 leaves the lowest 3 bits at 0.
 const CLIPPED: u32 = FULL_SCALE - 7;
-/// Rate of [`Light`].
+/// Sample rate of the preprocessed PPG ([`Light`]).
 pub(super) const RATE_HZ: u32 = 25;
 
 /// Natural logarithm of the light through the tissue, Q20, at 25 Hz.
@@ -28,12 +27,12 @@ pub(super) struct Light {
 #[derive(Clone, Debug)]
 pub struct Optics {
     resampler: Resampler,
-    /// Whether a sample of the output to come is at the end of the converter.
+    /// Whether any input for the next output sample was clipped.
     clipped: bool,
 }
 
 impl Optics {
-    /// For samples at `rate_hz`, 25..=400 Hz.
+    /// Creates a PPG front end for a sample rate of 25 to 400 Hz.
     ///
     /// # Errors
     /// [`UnsupportedRate`] outside that range.
@@ -44,14 +43,14 @@ impl Optics {
         Ok(Self { resampler: Resampler::new(rate_hz.into(), RATE_HZ), clipped: false })
     }
 
-    /// Forgets the samples of the output to come.
+    /// Discards the input accumulated for the next output sample.
     pub(super) const fn restart(&mut self) {
         self.resampler.restart();
         self.clipped = false;
     }
 
-    /// One sample of both wavelengths in ADC counts; more light is more counts. Limited to 0..=[`FULL_SCALE`].
-    /// 25 times a second the light, or why it is of no use.
+    /// Processes one red and infrared sample in ADC counts (higher is brighter), clamped to 0..=[`FULL_SCALE`]. At 25
+    /// Hz, returns an output sample or the reason why the signal is unusable.
     pub(super) fn push(&mut self, red: i32, infrared: i32) -> Option<Result<Light, Reason>> {
         let counts = [red, infrared].map(|count| u32::try_from(count).unwrap_or(0).min(FULL_SCALE));
         self.clipped |= counts.iter().any(|count| *count >= CLIPPED);
@@ -85,7 +84,7 @@ impl PulseBand {
         }
     }
 
-    /// Extra fraction bits keep the slow poles from stalling on rounding.
+    /// Filters one sample. Four extra fractional bits prevent rounding from stalling the filter's slow poles.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "below 2^27: ln(2^22) in Q20, amplified by less than 4"
@@ -107,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn light_keeps_its_time_and_level_at_every_rate() {
+    fn resampling_preserves_timing_and_level_at_every_rate() {
         for rate_hz in [25_u16, 30, 64, 100, 125, 400] {
             let mut optics = Optics::new(rate_hz).unwrap();
             let lights: std::vec::Vec<Light> = (0..u32::from(rate_hz) * 60)
@@ -121,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_converter_and_a_missing_finger_are_told_within_two_outputs() {
+    fn clipping_and_finger_off_are_reported_within_two_outputs() {
         let mut optics = Optics::new(100).unwrap();
         let mut after = |red, infrared| (0..8).filter_map(|_| optics.push(red, infrared)).last().unwrap();
         assert!(after(60_000, 90_000).is_ok());

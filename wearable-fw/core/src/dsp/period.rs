@@ -1,40 +1,42 @@
-//! Pulse rate at rest: beats of the last 19 s, with a second witness.
+//! Pulse rate at rest, from the beats of the last 19 s, confirmed by an independent check.
 //!
-//! Owns the count of beats and its witnesses. Knows neither sensors nor movement.
+//! Waves are turning points of the band-passed PPG, and beats are the waves that rise nearly as much as the strongest.
+//! The rate comes from their mean interval, as on bedside monitors. Autocorrelation alone would favour the commonest
+//! interval and read low in respiratory sinus arrhythmia.
 //!
-//! Waves are the turning points of the pulse band (zigzag with a threshold), beats the waves that rise nearly as much as
-//! the strong ones; their mean interval is the rate, as monitors count it (an autocorrelation alone prefers the
-//! commonest interval and reads low where breathing modulates the heart). Published if one of two witnesses agrees:
-//! the normalised autocorrelation of the last 8 s, whose first local maximum of at least 0.85 of the greatest tells half
-//! and twice the rate; or waves that fall into beats and small ones with nothing between, which noise does not, but an
-//! arrhythmic pulse, which has no period, does.
+//! The rate is reported if either check passes:
 //!
-//! Where every beat has a second wave nearly as strong, a clear period tells which waves are beats; but only of a wearer
-//! who is known to be still, because a swinging arm has a clear period, too.
+//! - It agrees with the normalised autocorrelation of the last 8 s. Using the first maximum within 0.85 of the highest
+//!   rules out half and double rates.
+//! - The waves separate clearly into beats and small waves. This holds for an arrhythmic pulse, but not for noise.
+//!
+//! If every beat has a strong secondary wave, a clear period identifies the beats. That requires a still wearer,
+//! because arm swing is periodic too.
 
 use super::filter::{sort, sqrt};
 use super::spectrum::{LENGTH, Span};
 
-/// Values of the window, 19.2 s at 12.5 Hz: oximeters average 8..20 s.
+/// Window length for the resting pulse rate: 19.2 s at 12.5 Hz. Oximeters average over 8 to 20 s.
 pub(super) const REST: usize = 240;
-/// First and last lag that can be a maximum, 250..=29 /min.
+/// The range of autocorrelation lags searched, covering 250 down to 29 /min.
 const LAGS: [usize; 2] = [3, 26];
 const FIRST_MAXIMUM_PERCENT: i32 = 85;
 /// Autocorrelation (per mille) below which the window is noise: clean pulses reach 600..900, artefacts 200..400.
 const PERIODIC: i32 = 450;
-/// Beats and autocorrelation may differ by one part of this: respiratory arrhythmia separates mean and commonest.
+/// The mean beat interval may differ from the autocorrelation period by 1/10, to allow for respiratory sinus
+/// arrhythmia.
 const AGREEMENT: i32 = 10;
-/// Intervals outside these hundredths of the median hold a false beat, or miss one.
+/// An interval outside this range, in percent of the median, indicates a false or missed beat.
 const REGULAR: core::ops::RangeInclusive<i32> = 60..=160;
-/// Rise of a beat, and of a wave that may or may not be one, percent of the rise of a strong wave.
+/// Minimum rise of a beat, in percent of a strong wave's rise. Waves in the `DOUBTFUL` range are ambiguous.
 const BEAT: i32 = 45;
 const DOUBTFUL: core::ops::Range<i32> = 30..60;
-/// A wave smaller than both its neighbours (percent) and within 0.45 s of the first may be that beat's second wave
-/// (Millasseau 2002, Clin Sci 103:371: the reflected wave of a finger's pulse comes 0.2..0.4 s after the first).
+/// A wave below this percentage of both neighbours, within 0.45 s of the preceding beat, may be its reflected wave. In
+/// a finger, that comes after 0.2 to 0.4 s (Millasseau 2002, Clin Sci 103:371).
 const SECOND: i32 = 90;
 const SECOND_WITHIN: i32 = 256 * 45 / 8;
-/// Autocorrelation (per mille) from which it may tell beats from second waves, and the part of the period (percent) in
-/// which there is one beat: a second wave comes within half of it.
+/// Minimum autocorrelation (per mille) for using the period to separate beats from secondary waves. Only the strongest
+/// wave within `ALONE` percent of a period is a beat, because a secondary wave follows within half a period.
 const CLEARLY_PERIODIC: i32 = 550;
 const ALONE: i32 = 60;
 /// More waves than this in 19 s are noise.
@@ -42,26 +44,27 @@ const MOST_WAVES: usize = 80;
 /// Rates (0.1 /min) beyond which the methods for extreme rates apply.
 const SLOW: u64 = 320;
 const FAST: u64 = 1650;
-/// Deviation from a pure sine, per mille, that a very fast pulse stays below. Second waves and noise exceed it.
+/// Maximum deviation of a very fast pulse from a pure sine, per mille. Secondary waves and noise exceed it.
 const IMPURE: i32 = 100;
-/// A beat rises by at least one part in this many within two samples; breathing is more gradual.
+/// A beat rises by at least 1/5 of the signal's range within two samples; breathing is more gradual.
 const STEEP: i32 = 5;
-/// Samples that belong to a slow beat, with its second wave and the filter's rebound: 1.2 s.
+/// Duration of a slow beat in samples (1.2 s), including its secondary wave and the filter's rebound.
 const BEAT_SAMPLES: i32 = 15;
-/// Slow beats are this many times steeper than anything between them; twice as many if there are only two.
+/// Slow beats must be this many times steeper than any wave between them. The factor doubles if there are only two
+/// beats.
 const QUIET: i32 = 5;
 
-/// The pulse at rest.
+/// A pulse rate estimate for a wearer at rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rhythm {
-    /// 0.1 /min.
+    /// The rate in tenths per minute.
     pub(super) tenths: u64,
-    /// Likeness of one period to the next, percent; 30 for an arrhythmic pulse.
+    /// Correlation between successive periods in percent, or 30 for an arrhythmic pulse.
     pub(super) percent: i32,
 }
 
-/// `None` where there is no rhythm or no witness to it.
-/// `still` where an accelerometer says so: then what is periodic is no movement.
+/// Estimates the resting pulse rate, or returns `None` if it cannot be confirmed. `still` means that the accelerometer
+/// rules out periodic movement.
 pub(super) fn rhythm(span: &Span<REST>, still: bool) -> Option<Rhythm> {
     let mut values = [0; REST];
     for (slot, value) in values.iter_mut().zip(span.newest(REST)) {
@@ -70,7 +73,7 @@ pub(super) fn rhythm(span: &Span<REST>, still: bool) -> Option<Rhythm> {
     let values = values.split_at(REST - span.len()).1;
     let newest = values.split_at(values.len() - LENGTH).1;
     let ordinary = ordinary(values, newest, still);
-    // At the extremes, the ordinary count may take every second beat, or the filter's rebound for a beat.
+    // At extreme rates, the ordinary method may skip every second beat or count the filter's rebound as a beat.
     let counted = ordinary.map_or(0, |rhythm| rhythm.tenths);
     very_fast(newest)
         .filter(|fast| counted * 10 < fast.tenths * 9)
@@ -78,9 +81,9 @@ pub(super) fn rhythm(span: &Span<REST>, still: bool) -> Option<Rhythm> {
         .or(ordinary)
 }
 
-/// Above [`FAST`] a beat has too few samples for a shape, and the band leaves only a sine: count its zero crossings.
+/// Estimates a pulse rate above [`FAST`] from zero crossings, because the band-pass reduces such a pulse to a sine.
 fn very_fast(values: &[i32]) -> Option<Rhythm> {
-    // Subtracting the mean of seven removes breathing, and keeps a pulse of half the rate.
+    // Subtracting a seven-sample mean removes breathing but still passes a pulse at half the rate.
     let mut levelled = [0; LENGTH - 6];
     for (slot, near) in levelled.iter_mut().zip(values.windows(7)) {
         *slot = near.get(3)? - near.iter().sum::<i32>() / 7;
@@ -95,7 +98,8 @@ fn very_fast(values: &[i32]) -> Option<Rhythm> {
     (second - (2 * first * first / 1000 - 1000) < IMPURE).then_some(Rhythm { tenths, percent: 30 })
 }
 
-/// Below [`SLOW`] too few beats fit for a period: they must be steep and regular, with a quiet line between them.
+/// Estimates a pulse rate below [`SLOW`], where there are too few beats for autocorrelation. The beats must be steep,
+/// regular and separated by a quiet baseline.
 fn very_slow(values: &[i32]) -> Option<Rhythm> {
     let rises = values.iter().zip(values.iter().skip(2)).map(|(a, b)| b - a);
     let steepest = rises.clone().max()?;
@@ -124,7 +128,7 @@ fn very_slow(values: &[i32]) -> Option<Rhythm> {
     (tenths < SLOW && regular && quiet && steep).then_some(Rhythm { tenths, percent: 30 })
 }
 
-/// Rate of an interval: 600 tenths of a minute x 12.5 Hz x 256 parts of a sample.
+/// Converts a beat interval, in 1/256 sample at 12.5 Hz, to a rate in tenths per minute.
 fn tenths(interval: i32) -> Option<u64> {
     u64::try_from(600 * 25 * 128 / interval).ok()
 }
@@ -143,7 +147,8 @@ fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<Rhythm> {
         Some((interval, agreeing(interval).or_else(|| (clear && !doubled).then_some(30))?))
     });
     let (interval, percent) = counted.or_else(|| {
-        // Beats with a second wave as strong: what is left beside the stronger has to be regular.
+        // Fallback for strong secondary waves: count only the strongest wave in each period, and require a regular
+        // result.
         let (period, _) = clear_period.filter(|_| still)?;
         let Beats { interval, clear } = beats(values, SECOND_WITHIN.min(period * ALONE / 100))?;
         Some((interval, agreeing(interval).filter(|_| clear)?))
@@ -170,7 +175,7 @@ fn period(values: &[i32]) -> Option<(i32, i32)> {
     Some((vertex(lag, before, at, after), at))
 }
 
-/// Correlation of the values with themselves `lag` earlier, per mille of the two parts' amplitudes.
+/// Returns the normalised autocorrelation at `lag`, per mille.
 fn autocorrelation(values: &[i32], lag: usize) -> i32 {
     let (late, early) = (values.split_at(lag).1, values.split_at(values.len() - lag).0);
     let scale = sqrt(energy(late)) * sqrt(energy(early));
@@ -179,13 +184,13 @@ fn autocorrelation(values: &[i32], lag: usize) -> i32 {
 }
 
 struct Beats {
-    /// Mean, in 1/256 sample.
+    /// The mean beat interval, in 1/256 sample.
     interval: i32,
-    /// No doubt which waves are beats.
+    /// Whether the beats are regular and clearly distinct from other waves.
     clear: bool,
 }
 
-/// Waves with a stronger one closer than `alone` (1/256 sample) are none.
+/// Finds the beats and their mean interval, ignoring any wave within `alone` (1/256 sample) of a stronger one.
 fn beats(values: &[i32], alone: i32) -> Option<Beats> {
     let mut waves = [Wave::default(); MOST_WAVES];
     let waves = find_waves(values, &mut waves)?;
@@ -216,7 +221,7 @@ fn beats(values: &[i32], alone: i32) -> Option<Beats> {
             count += 1;
         }
     }
-    // Second waves among the beats: twice the rate.
+    // Too many beats look like secondary waves, which would double the rate.
     if small * 4 > count {
         return None;
     }
@@ -234,9 +239,9 @@ fn beats(values: &[i32], alone: i32) -> Option<Beats> {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Wave {
-    /// Of the maximum, in 1/256 sample.
+    /// The time of the wave's maximum, in 1/256 sample.
     time: i32,
-    /// From the minimum before.
+    /// The wave's height above the preceding minimum.
     rise: i32,
 }
 
@@ -266,7 +271,7 @@ fn find_waves<'a>(values: &[i32], waves: &'a mut [Wave; MOST_WAVES]) -> Option<&
     waves.get(..found)
 }
 
-/// Place of the top of a parabola through three neighbours, the middle one the highest, in 1/256.
+/// Returns a peak's position in 1/256 sample, by parabolic interpolation through three points.
 const fn vertex(middle: i32, before: i32, at: i32, after: i32) -> i32 {
     middle * 256 + 128 * (after - before) / (2 * at - before - after)
 }

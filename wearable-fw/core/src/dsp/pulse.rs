@@ -1,9 +1,7 @@
-//! Pulse rate from the optical pulse.
+//! Pulse rate from the PPG.
 //!
-//! Owns the pulse rate and the choice of its method. Knows no calibration.
-//!
-//! At rest, and where no accelerometer tells: `period` on the infrared light. In motion: spectra of both lights
-//! and of the accelerometer once a second into `tracker`.
+//! At rest or without an accelerometer, `period` analyses the infrared signal. In motion, `tracker` receives the red,
+//! infrared and accelerometer spectra once a second.
 
 use super::motion::{Accelerometer, Motion};
 use super::optics::{Light, PulseBand, RATE_HZ};
@@ -13,12 +11,12 @@ use super::tracker::{Estimate, Tracker};
 use super::{Measurement, Method, Quality, Rate, Reading, Reason};
 
 const SETTLING: u8 = 50; // 2 s, four time constants of the high-pass
-/// From Q20 to the 16 bits of a [`Span`]: 20 % of perfusion fits.
+/// Right shift from Q20 to the 16 bits of a [`Span`], leaving room for a perfusion index of 20 %.
 const SPAN_SHIFT: u32 = 2;
-/// Perfusion index (peak-to-peak AC/DC, taken as 2 sqrt(2) rms) 0.3 % and 20 %, as energy of 8 s.
+/// Signal energy over 8 s at the perfusion index limits of 0.3 % and 20 % (peak-to-peak AC/DC, taken as 2 sqrt(2) rms).
 const FAINT: i64 = energy_at_perfusion(3);
 const TOO_STRONG: i64 = energy_at_perfusion(200);
-/// Centre of the spectra's window, and what the belief lags behind (measured on a known ramp).
+/// Delay of the pulse rate in motion: half the spectral window plus the tracker's lag, measured on a known ramp.
 const TRACKER_DELAY_MS: u32 = 6500;
 
 const fn energy_at_perfusion(per_mille: i64) -> i64 {
@@ -68,7 +66,7 @@ impl Window {
         }
     }
 
-    /// A second later. The tracker starts anew where the accelerometer is silent.
+    /// Updates the pulse estimates once a second. The tracker is reset if there is no accelerometer data.
     fn step(&mut self, accelerometer: Option<&Accelerometer>) {
         if self.red.len() < LENGTH {
             return;
@@ -88,7 +86,7 @@ impl Window {
     fn at_rest(&self) -> Reading<Rate> {
         let Rhythm { tenths, percent } = self.rhythm.ok_or(Reason::LowQuality)?;
         let value = Rate::clamped(tenths, 30..=3000);
-        // The middle of the beats' window, 80 ms a value.
+        // The delay is half the window, at 80 ms per sample.
         let delay = u32::try_from(self.infrared.len()).unwrap_or(0) * 40;
         Ok(self.measurement(value, percent, Method::PulsePeriod, delay))
     }
@@ -116,7 +114,7 @@ impl Pulse {
         Self { window: Err(Reason::NoSignal) }
     }
 
-    /// `accelerometer` where it is heard.
+    /// Processes one PPG sample. Pass `accelerometer` only if it is delivering data.
     pub(super) fn push(&mut self, light: Light, accelerometer: Option<&Accelerometer>) {
         match &mut self.window {
             Ok(window) => window.push(light, accelerometer),
@@ -124,12 +122,12 @@ impl Pulse {
         }
     }
 
-    /// Forgets everything: the light is of no use.
+    /// Resets the pulse analysis because the PPG signal is unusable for `reason`.
     pub(super) const fn lose(&mut self, reason: Reason) {
         self.window = Err(reason);
     }
 
-    /// How clean the signal is; `None` before enough of it was seen.
+    /// Returns the PPG signal quality, or `None` if there is no pulse rate.
     pub(super) fn signal_quality(&self) -> Option<Quality> {
         self.rate().ok().map(|rate| rate.quality)
     }
@@ -142,7 +140,8 @@ impl Pulse {
             return Err(Reason::Settling);
         }
         let energy: i64 = window.infrared.newest(LENGTH).map(|value| i64::from(value).pow(2)).sum();
-        // Pauses between slow beats, and the band's edge for fast ones, leave less energy of the same pulse.
+        // Extreme rates need a lower energy threshold: slow beats have long pauses, and the band-pass attenuates fast
+        // ones.
         let is_extreme = window.rhythm.is_some_and(|rhythm| !(290..=2000).contains(&rhythm.tenths));
         match window.motion {
             _ if energy < if is_extreme { FAINT / 8 } else { FAINT } => Err(Reason::LowPerfusion),

@@ -1,7 +1,5 @@
-//! Respiration rate: from breathing's traces in the optical pulse, and from the chest's impedance.
-//!
-//! Owns both methods and the reading of a rhythm that they share. Knows neither wavelengths nor beats of the ECG.
-//! A rate is told only where independent ways to read it agree.
+//! Respiratory rate from the modulation of the PPG or from chest impedance. Both methods cross-check independent
+//! estimates before reporting a rate.
 
 mod baseline;
 mod beats;

@@ -26,7 +26,7 @@ const TICK_MS: u32 = 1000 / HZ;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Rhythm {
-    /// The ECG was analysed and shows none of the others.
+    /// The ECG was analysed and no arrhythmia was found.
     NoFinding,
     /// Irregular intervals for 30 s.
     AtrialFibrillation,

@@ -1,33 +1,32 @@
-//! Power spectra of the last 8 s over the rates a pulse can have.
+//! Power spectra of the last 8 s over the range of pulse rates.
 //!
-//! Owns decimation to 12.5 Hz, the window and the Fourier transform. Knows neither light nor movement.
-//!
-//! 100 samples under a Hann window, two real signals in one complex transform of 256: bins 2.93 /min apart, 30 /min
-//! between the zeros of one line (Harris 1978, "On the use of windows for harmonic analysis").
+//! Signals are decimated to 12.5 Hz, and 100 samples are Hann-windowed. Two real signals share one complex 256-point
+//! FFT. Bins are 2.93 /min apart, and the main lobe is 30 /min wide (Harris 1978, "On the use of windows for harmonic
+//! analysis").
 #![expect(
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
     reason = "positions are reduced modulo constant lengths, none comes from outside; values are bounded where they arise"
 )]
 
-/// Bins of a spectrum: [`tenths`] 293..=2402.
+/// The number of spectrum bins, covering 29.3 to 240.2 /min.
 pub(super) const BINS: usize = 73;
-/// Lines of the transform below the first bin.
+/// The FFT index of the first spectrum bin.
 pub(super) const FIRST: usize = 10;
-/// Values of a spectrum's window.
+/// Samples in the spectral analysis window.
 pub(super) const LENGTH: usize = 100;
 const POINTS: usize = 256;
 
-/// Powers of the bins.
+/// The power in each frequency bin.
 pub(super) type Spectrum = [u32; BINS];
 
-/// Rate of `bin`, 0.1 /min, the bin given in 1/256.
+/// Converts a position in 1/256 bin to a rate in tenths per minute.
 pub(super) const fn tenths(bin: u64) -> u64 {
     // 600 x 12.5 Hz / 256 points.
     (bin + FIRST as u64 * 256) * 1875 / (64 * 256)
 }
 
-/// The last `N` values of a signal, given at 25 Hz and kept at 12.5 Hz.
+/// A ring buffer that decimates a 25 Hz signal to 12.5 Hz and holds the last `N` values.
 #[derive(Clone, Debug)]
 pub(super) struct Span<const N: usize> {
     before: [i32; 2],
@@ -42,7 +41,7 @@ impl<const N: usize> Span<N> {
         Self { before: [0; 2], odd: false, next: 0, filled: 0, values: [0; N] }
     }
 
-    /// One value; every second time a mean of three, weighted 1 2 1, is kept. Saturates at +-2^15.
+    /// Adds a sample, clamped to 16 bits. Every second call stores a 1-2-1 weighted mean.
     pub(super) fn push(&mut self, value: i32) {
         let value = value.clamp(i16::MIN.into(), i16::MAX.into());
         if self.odd {
@@ -54,25 +53,25 @@ impl<const N: usize> Span<N> {
         self.odd = !self.odd;
     }
 
-    /// How many values there are.
+    /// Returns the number of stored values.
     pub(super) fn len(&self) -> usize {
         self.filled.into()
     }
 
-    /// The newest `count` values, oldest first; zeros before the first.
+    /// Returns the newest `count` values, oldest first, padded with leading zeros if necessary.
     pub(super) fn newest(&self, count: usize) -> impl Iterator<Item = i32> + Clone {
         let (late, early) = self.values.split_at(self.next.into());
         early.iter().chain(late).skip(N - count).copied().map(i32::from)
     }
 
-    /// The newest values of a spectrum, without their mean, under the window.
+    /// Returns the newest samples with their mean removed and a Hann window applied.
     fn windowed(&self) -> impl Iterator<Item = i32> {
         let mean = self.newest(LENGTH).sum::<i32>() / LENGTH as i32;
         self.newest(LENGTH).zip(&HANN).map(move |(value, weight)| ((value - mean) * i32::from(*weight)) >> 15)
     }
 }
 
-/// Spectra of two signals.
+/// Computes the power spectra of two signals with one FFT.
 pub(super) fn spectra<const N: usize, const M: usize>(first: &Span<N>, second: &Span<M>) -> [Spectrum; 2] {
     let mut points = [[0; 2]; POINTS];
     for (point, (real, imaginary)) in points.iter_mut().zip(first.windowed().zip(second.windowed())) {
@@ -89,7 +88,7 @@ pub(super) fn spectra<const N: usize, const M: usize>(first: &Span<N>, second: &
     spectra
 }
 
-/// Below 2^32 for any input: the transform of one signal is below 2^21.7.
+/// Returns a bin's scaled power. It always fits in 32 bits, because one signal's FFT stays below 2^21.7.
 fn power(real: i32, imaginary: i32) -> u32 {
     let power = i64::from(real).pow(2) + i64::from(imaginary).pow(2);
     u32::try_from(power >> 14).unwrap_or(u32::MAX)
@@ -122,33 +121,33 @@ fn transform(points: &mut [[i32; 2]; POINTS]) {
     }
 }
 
-/// Cosine of `at / 256` of a turn, Q15, negated so that 1 fits in 16 bits.
+/// FFT twiddle factors: `cos(2 pi at / 256)` in Q15, negated so that 1 fits in 16 bits.
 const TURNS: [i16; POINTS / 2] = {
     let mut turns = [0; POINTS / 2];
     let mut point = [1 << 30, 0];
     let mut at = 0;
     while at < turns.len() {
         turns[at] = -((point[0] + (1 << 14)) >> 15) as i16;
-        point = turn(point, [1_073_418_433, 26_350_943]); // 2 pi / 256
+        point = turn(point, [1_073_418_433, 26_350_943]); // rotate by 2 pi / 256
         at += 1;
     }
     turns
 };
 
-/// `(1 - cos(2 pi (at + 1/2) / 100)) / 2`, Q15.
+/// The Hann window, `(1 - cos(2 pi (at + 1/2) / 100)) / 2`, in Q15.
 const HANN: [i16; LENGTH] = {
     let mut hann = [0; LENGTH];
-    let mut point = [1_073_211_997, 33_727_046]; // pi / 100
+    let mut point = [1_073_211_997, 33_727_046]; // start at angle pi / 100
     let mut at = 0;
     while at < hann.len() {
         hann[at] = (((1 << 30) - point[0]) >> 16) as i16;
-        point = turn(point, [1_071_623_040, 67_420_807]); // 2 pi / 100
+        point = turn(point, [1_071_623_040, 67_420_807]); // rotate by 2 pi / 100
         at += 1;
     }
     hann
 };
 
-/// `point` turned by the angle with these cosine and sine, all Q30.
+/// Rotates `point` by the angle whose cosine and sine are `by`. All values are Q30.
 const fn turn(point: [i64; 2], by: [i64; 2]) -> [i64; 2] {
     [(point[0] * by[0] - point[1] * by[1]) >> 30, (point[0] * by[1] + point[1] * by[0]) >> 30]
 }
@@ -157,7 +156,7 @@ const fn turn(point: [i64; 2], by: [i64; 2]) -> [i64; 2] {
 mod tests {
     use super::*;
 
-    /// Sines of these rates per minute and amplitudes.
+    /// Returns a sum of sines, each given as a rate per minute and an amplitude.
     fn sines(parts: &[(f64, f64)]) -> Span<LENGTH> {
         let mut span = Span::new();
         for sample in 0..300 {
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn two_signals_in_one_transform_stay_apart() {
+    fn shared_fft_separates_two_signals() {
         for (one, other) in [(40.0, 200.0), (90.0, 95.0), (150.0, 60.0), (230.0, 32.0)] {
             let [first, second] = spectra(&sines(&[(one, 20_000.0)]), &sines(&[(other, 300.0)]));
             assert!((strongest(&first) as f64 - 10.0 * one).abs() < 20.0, "{one}");

@@ -1,30 +1,25 @@
-//! Oxygen saturation (SpO2) from red and infrared pulses, and the perfusion index.
+//! Oxygen saturation and perfusion index from the red and infrared PPG.
 //!
-//! Owns the ratio of ratios, what makes it credible, and the perfusion index. Takes the light of [`super::optics`] and
-//! whether the body moves. Knows no pulse rate; the table from ratio to saturation is [`calibration`]'s.
+//! The input comes from [`super::optics`], and [`calibration`] maps the ratio of ratios R to a saturation. A reading
+//! covers at most the last 8 s; old values are never held.
 //!
-//! # Chain
+//! # Method
 //!
-//! 1. **Slopes**: change of ln(light) over 160 ms, about as long as a pulse rises, in both wavelengths. The rise is the
-//!    arteries' own; wander and venous blood are slow (the derivative method: Webster, *Design of Pulse Oximeters*,
-//!    1997, chapter 9). No filter has to settle, so the first value needs one pulse only. A jump that no pulse
-//!    makes (a lamp's current, a finger put down) starts anew.
-//! 2. **Segments** of 1 s keep sums of squares and products; what a line explains of a segment's slopes is taken out
-//!    of it, so a finger that is being pressed or warms has no vote.
-//! 3. **Ratio**: the direction of the cloud of (infrared, red) slopes by Deming's regression (*Statistical Adjustment of
-//!    Data*, 1943), because noise is in both: as many counts of it in either, so the darker light has more.
-//!    Ordinary least squares would lower R when the pulse is weak. Over the 1.6 to 8 s that there are since contact;
-//!    segments of the moving body or of far more energy than usual are left out.
-//! 4. **Credibility**: red and infrared have to show the same pulse (correlation), and the standard error of the
-//!    saturation has to be small: the larger of what the correlation allows for and of what leaving out each
-//!    segment in turn shows (the jackknife, Tukey 1958). Movement has ratios of its own, often near 1 (78 %), and
-//!    may well move both wavelengths alike; it gives itself away by more energy than usual and by disagreeing with
-//!    the pulse around it.
+//! 1. **Slopes**: the change of ln(light) over 160 ms, about one pulse upstroke, in both wavelengths. This favours
+//!    arterial blood over slow drift and venous blood (the derivative method: Webster, *Design of Pulse Oximeters*,
+//!    1997, chapter 9). No filter has to settle, so one pulse gives a first value. A jump too large for a pulse, such
+//!    as a change of LED current, restarts the segment.
+//! 2. **Segments** of 1 s accumulate sums of squares and products. Each is linearly detrended, which removes the effect
+//!    of pressing or warming the finger.
+//! 3. **Ratio**: the slope of red against infrared by Deming regression (*Statistical Adjustment of Data*, 1943). Both
+//!    have equal noise in counts, so the darker one is relatively noisier; ordinary least squares would underestimate R
+//!    for a weak pulse. The fit covers 1.6 to 8 s and omits segments with movement or unusually high energy.
+//! 4. **Validation**: red and infrared must correlate, and the standard error must be small. It is the larger of the
+//!    estimates from the correlation and from a jackknife over segments (Tukey 1958). Movement can affect both
+//!    wavelengths alike, often giving R near 1 (78 %), but shows as excess energy and as disagreement between segments.
 //!
-//! The perfusion index is 2 sqrt(2) times the root mean square of ln(infrared) about a line over 2 s, which is the
-//! peak-to-peak height of a sine; the middle one of the last 8 s.
-//!
-//! Nothing is held: a reading describes the last 8 s at most.
+//! The perfusion index is 2 sqrt(2) times the rms of the detrended ln(infrared) over 2 s, which is the peak-to-peak
+//! height of a sine. The median over the last 8 s is reported.
 #![expect(
     clippy::indexing_slicing,
     reason = "positions are constants or counts of what was put into the array"
@@ -38,51 +33,53 @@ use super::filter::{sort, sqrt};
 use super::optics::{Light, RATE_HZ};
 use super::{Measurement, Method, PerfusionIndex, Quality, Reading, Reason, Saturation};
 
-/// Span of a slope: 160 ms.
+/// Samples over which a slope is measured (160 ms).
 const LAG: usize = 4;
-/// Change of ln(light) in 40 ms, Q20, beyond any pulse: a strong one (20 % of the light) rises in 100 ms at least.
+/// A change of ln(light) in 40 ms (Q20) above this is an artefact. Even a strong pulse (20 % of the light) takes 100 ms
+/// to rise.
 const JUMP: i32 = (1 << 20) / 10;
-/// Samples that are not looked at after contact or a jump, while lamps and finger settle: 0.2 s.
+/// Samples ignored after contact or a signal jump (0.2 s), while the LEDs and finger settle.
 const SETTLING: usize = 5;
-/// Samples of a segment: 1 s, about a beat.
+/// Samples per segment: 1 s, about one beat.
 const SEGMENT: i64 = RATE_HZ as i64;
 const SEGMENTS: usize = 8;
-/// Slopes of the shortest window: 1.6 s hold a whole beat of 38 bpm.
+/// Minimum samples for a reading: 1.6 s, which covers one beat at 38 bpm.
 const FEWEST: i64 = 40;
-/// A segment of this many times the usual energy (1.7 times the height) is no pulse: breathing and extrasystoles change
-/// the height by half, and a slow heart's rises fall into two segments of three.
+/// A segment with this multiple of the usual energy (1.7 times the height) is an artefact. Breathing and extrasystoles
+/// change the height by only half, and even a slow heart has an upstroke in two of three segments.
 const OUTLIER: i64 = 3;
-/// Seconds in which the usual energy follows.
+/// Time constant of the usual pulse energy, in seconds.
 const LEARNING: i64 = 8;
-/// When this many of the last 24 segments are outliers, the pulse has changed and its energy is the usual one.
+/// If this many of the last 24 segments are outliers, the pulse has really changed and its energy becomes the new
+/// reference.
 const LASTING: u32 = 15;
-/// Lowest saturation reported, 0.1 %; a lower one reads as this.
+/// The lowest saturation reported, in 0.1 %. Lower values are clamped to it.
 const LOWEST: i64 = 500;
-/// Ratio, Q16, beyond that of blood without any oxygen.
+/// A ratio of ratios (Q16) this high is impossible, even for fully deoxygenated blood.
 const NO_BLOOD: i64 = 5 << 16;
 /// Squared correlation of red and infrared, percent, below which they do not show the same pulse.
 const SAME_PULSE: i64 = 50;
-/// Standard error of the saturation, 0.1 %, that a reading may have: with the 3.1 % of the calibration it stays within
-/// the 4 % of ISO 80601-2-61.
+/// Maximum standard error of a saturation reading, in 0.1 %. Combined with the calibration's 3.1 %, it stays within the
+/// 4 % of ISO 80601-2-61.
 const LARGEST_ERROR: i64 = 25;
 /// Perfusion, 0.01 %, below which ISO 80601-2-61 no longer expects an oximeter to measure (test signals of 0.3 %).
 const FAINT: i64 = 30;
-/// Perfusion, 0.01 %, above every pulse.
+/// The highest plausible perfusion index, in 0.01 %.
 const TOO_STRONG: i64 = 2000;
 /// Quality of a value outside the range that its calibration was validated for.
 const EXTRAPOLATED: Quality = Quality(30);
 
-/// Sums over up to 1 s.
+/// Regression sums over up to 1 s of PPG.
 #[derive(Clone, Copy, Debug, Default)]
 struct Segment {
     count: i64,
     moving: bool,
-    /// Slopes of red and infrared, Q20: sum, sum weighted with the position.
+    /// For each wavelength, the sum and the position-weighted sum of its slopes, in Q20.
     red: [i64; 2],
     infrared: [i64; 2],
-    /// Squares of red, of infrared, and products.
+    /// Sums of the squared red slopes, the squared infrared slopes and their products.
     products: [i64; 3],
-    /// ln(infrared) less the first one, Q16: sum, sum weighted with the position, squares.
+    /// Sum, position-weighted sum and sum of squares of ln(infrared) relative to its first value, in Q16.
     level: [i64; 3],
 }
 
@@ -103,7 +100,7 @@ impl Segment {
         self.moving |= moving;
     }
 
-    /// Squares and products of the slopes about a line.
+    /// Returns the slopes' sums of squares and products after linear detrending.
     fn slopes(&self) -> Slopes {
         let about_line = |product, a, b| about_line(self.count, product, a, b);
         let [red, infrared, common] = self.products;
@@ -115,7 +112,7 @@ impl Segment {
         }
     }
 
-    /// Variance of the infrared level about a line over this and the next segment, Q32.
+    /// Returns the variance (Q32) of the detrended infrared level over this segment and the next.
     fn variance_with(&self, next: &Self) -> i64 {
         let count = self.count + next.count;
         let sums =
@@ -124,8 +121,8 @@ impl Segment {
     }
 }
 
-/// What a straight line does not explain of a sum of products; each side is its sum and its sum weighted with the
-/// position 0..count. Weighted sums below 2^29.
+/// Removes the linear trend from a sum of products. `a` and `b` hold each factor's sum and its sum weighted by position
+/// (0..count), which must be below 2^29.
 const fn about_line(count: i64, product: i64, a: [i64; 2], b: [i64; 2]) -> i64 {
     if count < 2 {
         return 0;
@@ -134,7 +131,7 @@ const fn about_line(count: i64, product: i64, a: [i64; 2], b: [i64; 2]) -> i64 {
     product - a[0] * b[0] / count - 3 * tilt_a * tilt_b / (count * (count * count - 1))
 }
 
-/// Squares and products of slopes, Q40.
+/// Sums of squares and products of the red and infrared slopes, in Q40.
 #[derive(Clone, Copy, Debug, Default)]
 struct Slopes {
     count: i64,
@@ -157,7 +154,7 @@ impl Slopes {
         if self.count == 0 { 0 } else { (self.red + self.infrared) / self.count }
     }
 
-    /// Scaled to below 2^27, so that products of two fit.
+    /// Scales the sums to below 2^27, so that multiplying two cannot overflow.
     const fn scaled(self) -> Self {
         let most = if self.red > self.infrared { self.red } else { self.infrared };
         let shift = 37_u32.saturating_sub(most.leading_zeros());
@@ -169,8 +166,8 @@ impl Slopes {
         }
     }
 
-    /// Red over infrared, Q16, by Deming's regression with the ratio of red's noise to infrared's (energies, Q16, at
-    /// most e^2). `None` if red does not rise with infrared.
+    /// Returns the ratio of red to infrared (Q16) by Deming regression, or `None` unless they correlate positively.
+    /// `noise` is the ratio of their noise energies (Q16, at most e^2).
     fn ratio(self, noise: i64) -> Option<i64> {
         let Self { red, infrared, common, .. } = self.scaled();
         if common <= 0 {
@@ -181,10 +178,10 @@ impl Slopes {
         Some(((along << 16) / (2 * common)).min(Self::LARGEST))
     }
 
-    /// A ratio beyond every calibration.
+    /// Upper limit for the ratio of ratios, beyond any calibration table.
     const LARGEST: i64 = 16 << 16;
 
-    /// Standard error of `ratio`, Q16, as far as red and infrared disagree; `None` if they do too much.
+    /// Returns the standard error of `ratio` (Q16), or `None` if red and infrared correlate too poorly.
     fn error(self, ratio: i64) -> Option<i64> {
         let Self { count, red, infrared, common } = self.scaled();
         let (all, explained) = (red * infrared, common * common);
@@ -196,18 +193,18 @@ impl Slopes {
     }
 }
 
-/// What was seen since the finger is on.
+/// Oximetry state accumulated since the finger made contact.
 #[derive(Clone, Copy, Debug)]
 struct Contact {
-    /// Why there is no reading until there is enough.
+    /// The reason to report until there is enough data for a reading.
     until_enough: Reason,
     first_infrared: i32,
     recent: [Light; LAG],
     /// Samples since contact or the last jump, until there are enough for a slope.
     steady: usize,
-    /// The newest is last and still filling.
+    /// Recent one-second segments. The last is the newest and is still being filled.
     segments: [Segment; SEGMENTS],
-    /// Samples without a slope since the last second of them: time passes, and segments age.
+    /// Discarded samples, counted so that old segments still expire while the signal is unusable.
     lost: i64,
     usual_energy: i64,
     /// One bit for each of the last 24 segments: whether it was an outlier.
@@ -221,10 +218,11 @@ struct Estimate {
     error: i64,
 }
 
-/// Energy of red's noise over infrared's, Q16, where both have as many counts: exp(2 (ln infrared - ln red)).
+/// Returns the ratio of red to infrared noise energy (Q16), assuming equal noise in counts: exp(2 (ln infrared - ln
+/// red)).
 fn noise_ratio(light: Light) -> i64 {
     let exponent = 2 * i64::from(light.infrared - light.red);
-    // (1 + x / 256)^256
+    // Approximate exp(x) as (1 + x / 256)^256.
     let root = (1 << 20) + exponent.clamp(-2 << 20, 2 << 20) / 256;
     (0..8).fold(root, |power, _| (power * power) >> 20) >> 4
 }
@@ -282,7 +280,7 @@ impl Contact {
         self.segments[SEGMENTS - 1] = Segment::default();
     }
 
-    /// Once a second.
+    /// Updates the usual pulse energy from a completed segment.
     const fn learn(&mut self, energy: i64) {
         let is_outlier = energy > OUTLIER * self.usual_energy;
         self.outliers = (self.outliers << 1 | is_outlier as u32) & 0xff_ffff;
@@ -294,7 +292,7 @@ impl Contact {
         };
     }
 
-    /// Segments at rest, oldest first, or why there are too few.
+    /// Returns the segments without movement, oldest first, or the reason why there are too few.
     fn at_rest(&self) -> Result<impl Iterator<Item = &Segment> + Clone, Reason> {
         if self.segments[SEGMENTS - 2..].iter().any(|segment| segment.moving) {
             return Err(Reason::Motion);
@@ -327,12 +325,12 @@ impl Contact {
         let variances = &mut variances[..found];
         sort(variances);
         let at = |quarters| variances.get(found * quarters / 4).copied().unwrap_or(0).min(1 << 32);
-        // 2 sqrt(2) rms, from Q16.
+        // Convert the variance to a peak-to-peak height (2 sqrt(2) rms) and remove the Q16 scaling.
         let hundredths = sqrt(8 * 100_000_000 * at(2)) >> 16;
         Ok((hundredths, Quality::clamped(sqrt(10_000 * at(1) / at(3).max(1)))))
     }
 
-    /// The ratio of the window.
+    /// Estimates the ratio of ratios and its standard error over the window.
     fn estimate(&self) -> Result<Estimate, Reason> {
         let mut parts = [Slopes::default(); SEGMENTS];
         let mut energies = [0; SEGMENTS];
@@ -364,7 +362,7 @@ impl Contact {
     }
 }
 
-/// Standard error of the ratio of the `whole`, Q16, by leaving out each of its `parts`.
+/// Estimates the standard error of the ratio (Q16) by leaving out each of `parts` in turn.
 fn jackknife<'a>(whole: Slopes, parts: impl Iterator<Item = &'a Slopes>, noise: i64) -> Option<i64> {
     let mut ratios = [0; SEGMENTS];
     let mut found = 0;
@@ -391,7 +389,7 @@ impl Oximeter {
         Self { calibration, contact: Err(Reason::NoSignal) }
     }
 
-    /// The next light, and whether the body moves.
+    /// Processes one PPG sample. `moving` indicates vigorous movement.
     pub(super) fn push(&mut self, light: Light, moving: bool) {
         match &mut self.contact {
             Ok(contact) => contact.push(light, moving),
@@ -399,12 +397,12 @@ impl Oximeter {
         }
     }
 
-    /// Forgets everything: the light is of no use.
+    /// Resets the oximeter because the PPG signal is unusable for `reason`.
     pub(super) const fn lose(&mut self, reason: Reason) {
         self.contact = Err(reason);
     }
 
-    /// Saturation of the last 1.7 to 8 s, saturating at 50 and 100 %.
+    /// Returns the oxygen saturation over the last 1.7 to 8 s, clamped to 50 to 100 %.
     pub(super) fn saturation(&self) -> Reading<Saturation> {
         let contact = self.contact.as_ref().map_err(|reason| *reason)?;
         match contact.perfusion()?.0 {
@@ -417,9 +415,10 @@ impl Oximeter {
             self.calibration.at(ratio).filter(|_| ratio < NO_BLOOD).ok_or(Reason::LowQuality)?;
         let error = (error * fall) >> 24;
         let value = (value + 128) >> 8;
-        // The error grows with the ratio. Far below every alarm limit, a larger one does not change the finding.
+        // The error grows as saturation falls. Tolerate more of it far below every alarm limit, where it cannot change
+        // the outcome.
         let largest_error = LARGEST_ERROR.max((800 - value) / 8);
-        // Up to 3 % above full is calibration error; more is a wrong signal.
+        // Treat up to 103 % as calibration error and report 100 %. Anything higher is a bad signal.
         let tenths = u16::try_from(value.max(LOWEST))
             .ok()
             .filter(|tenths| *tenths <= 1030 && error <= largest_error)
@@ -439,7 +438,7 @@ impl Oximeter {
         })
     }
 
-    /// Strength of the infrared pulse over the last 1.7 to 8 s.
+    /// Returns the perfusion index over the last 1.7 to 8 s.
     pub(super) fn perfusion(&self) -> Reading<PerfusionIndex> {
         let contact = self.contact.as_ref().map_err(|reason| *reason)?;
         let (hundredths, quality) = contact.perfusion()?;

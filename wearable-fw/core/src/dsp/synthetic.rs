@@ -1,10 +1,9 @@
-//! Signals of known rate and saturation for the tests of this room.
-//!
-//! Owns no rule; only tests read it.
+//! Synthetic signals with known rates and saturation, for the signal processing tests.
 
 use std::f64::consts::PI;
 
-/// ECG in microvolt from t = 0: R at each whole beat (1 mV, 80 ms), T 300 ms later or sooner (0.3 mV), baseline wander.
+/// Generates an ECG in microvolts with baseline wander: R waves (1 mV, 80 ms) from t = 0, each followed within 300 ms
+/// by a T wave (0.3 mV).
 pub(super) fn ecg(bpm: f64, rate_hz: u16) -> impl Iterator<Item = i32> {
     let hump = |t: f64, width: f64| if (0.0..width).contains(&t) { (PI * t / width).sin() } else { 0.0 };
     (0..).map(move |sample: u32| {
@@ -16,7 +15,8 @@ pub(super) fn ecg(bpm: f64, rate_hz: u16) -> impl Iterator<Item = i32> {
     })
 }
 
-/// Red and infrared counts: pulse with a second wave, `perfusion` per mille, ratio of ratios `ratio`.
+/// Generates red and infrared counts for a pulse with a secondary wave, given its `perfusion` (per mille) and ratio of
+/// ratios.
 pub(super) fn ppg(bpm: f64, rate_hz: u16, perfusion: f64, ratio: f64) -> impl Iterator<Item = [i32; 2]> {
     (0..).map(move |sample: u32| {
         let turn = 2.0 * PI * bpm / 60.0 * f64::from(sample) / f64::from(rate_hz);
@@ -26,7 +26,7 @@ pub(super) fn ppg(bpm: f64, rate_hz: u16, perfusion: f64, ratio: f64) -> impl It
     })
 }
 
-/// Impedance of a chest, milliohm: breathing, and the heart on top of it.
+/// Generates chest impedance in milliohms: breathing plus a small cardiac oscillation.
 pub(super) fn impedance(breaths: f64, rate_hz: u16) -> impl Iterator<Item = i32> {
     (0..).map(move |sample: u32| {
         let time = f64::from(sample) / f64::from(rate_hz);
@@ -35,7 +35,7 @@ pub(super) fn impedance(breaths: f64, rate_hz: u16) -> impl Iterator<Item = i32>
     })
 }
 
-/// Acceleration in mg of somebody who lies still but for some seconds of walking at 2 steps/s.
+/// Generates acceleration in mg for a wearer who walks at 2 steps/s during `seconds` and otherwise lies still.
 pub(super) fn walk(rate_hz: u16, seconds: core::ops::Range<u32>) -> impl Iterator<Item = [i32; 3]> {
     (0..).map(move |sample: u32| {
         let time = f64::from(sample) / f64::from(rate_hz);
@@ -45,9 +45,8 @@ pub(super) fn walk(rate_hz: u16, seconds: core::ops::Range<u32>) -> impl Iterato
     })
 }
 
-/// A wrist in motion: both lights, and the acceleration in mg. `pulse` tells the heart's rate at each second (0: none),
-/// the arm swings `swing` times a minute and is shaken by two steps each time (0: at rest), and both appear in the light
-/// at `artefact` per mille.
+/// Generates the PPG and acceleration (mg) of a moving wrist. `pulse` maps time to heart rate (0 for none). The arm
+/// swings `swing` times a minute with two steps per swing (0 for rest), which disturbs the PPG by `artefact` per mille.
 pub(super) fn wrist(
     rate_hz: u16,
     pulse: impl Fn(f64) -> f64,

@@ -1,13 +1,12 @@
-//! Pulse rate under movement: which rate is likely, given each second's spectra and all before.
+//! Tracks the pulse rate during movement with a probability distribution (the belief) over rates.
 //!
-//! Owns the belief over rates. Knows neither sensors nor units.
+//! Each second, the accelerometer's normalised amplitude spectrum is subtracted from those of both wavelengths
+//! (spectral subtraction, Boll 1979). The result is the likelihood in a forward filter (Rabiner 1989) that allows a
+//! drift of about 3 /min per second. Every rate retains a small probability, so a lost pulse can be reacquired.
 //!
-//! Per second: amplitude spectra of both lights less that of the accelerometer, each relative to its largest line
-//! (spectral subtraction, Boll 1979), as likelihood of every rate in a forward filter over rates (Rabiner 1989); the
-//! rate of a body drifts with a scale of 3 /min in a second. A lost track is found again by the evidence alone: any
-//! rate keeps a small belief. Belief alone would follow an artefact, so an estimate also needs evidence over some
-//! seconds: its line stands clear of the movement's lines, and stands out of what they leave. It must
-//! not be a harmonic of a slow pulse, whose own line the band or the movement may hide.
+//! The filter alone would follow artefacts. A rate is therefore reported only if, over several seconds, its peak is
+//! separate from the movement's peaks and prominent in the residual spectrum. It must also not be a harmonic of a slow
+//! pulse whose fundamental is hidden by the band-pass or by movement.
 #![expect(
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
@@ -18,47 +17,49 @@
 use super::filter::sqrt;
 use super::spectrum::{BINS, FIRST, Spectrum, tenths};
 
-/// The sum of a belief.
+/// Fixed-point 1.0: the total probability over all rates.
 const ONE: u32 = 1 << 20;
 /// Bins either side that count as the same rate: 8.8 /min, the half width of a spectral line.
 const NEAR: usize = 3;
 
-/// A line of the movement this much weaker than its greatest (-10 dB) explains nothing.
+/// Movement power below this level (-10 dB from its peak) is ignored.
 const MOVES: u32 = 0xffff / 10;
-/// The share of the lights' power that must stand at the rate, clear of the movement's lines, percent. Artefacts of
-/// recorded running, the pulse replaced by functions of the acceleration, leave 0..2; running hearts 5..40.
+/// Minimum percentage of PPG power at the pulse rate, outside the movement's peaks. In recordings of running, artefacts
+/// alone (the pulse replaced by functions of the acceleration) give 0 to 2, and real pulses 5 to 40.
 const CLEAR_PERCENT: i32 = 5;
-/// The share of what the movement leaves that must stand at the rate, percent: 10 of a flat spectrum, hardly 30 of the
-/// greatest line of noise.
+/// Minimum percentage of the power left after removing movement that must be at the pulse rate. A flat spectrum gives
+/// 10, and noise peaks rarely reach 30.
 const LONE_PERCENT: i32 = 30;
-/// The belief that must stand at the rate.
+/// Minimum probability, in percent, for reporting a rate.
 const BELIEVED_PERCENT: i32 = 60;
-/// Power of other harmonics, in percent of the rate's own, from which the pulse may be slower.
+/// If a slower pulse's harmonics reach this percentage of the tracked peak's power, the tracked rate may itself be a
+/// harmonic.
 const HARMONICS_PERCENT: i32 = 6;
-/// A rate below this (0.1 /min) is published even then, because it already shows a slow pulse.
+/// A rate below this (in 0.1 /min) is reported even if it may be a harmonic, because it already indicates a slow pulse.
 const SLOW: u64 = 495;
 /// The last bins at which harmonics may be too close to resolve (67 /min), and may outweigh the pulse (97 /min).
 const UNRESOLVED: usize = 13;
 const LAST_HARMONIC: usize = 23;
 
-/// Belief over rates, and the evidence for the likeliest.
+/// The probability distribution over pulse rates, and the evidence for the most likely one.
 #[derive(Clone, Debug)]
 pub(super) struct Tracker {
     belief: [u32; BINS],
-    /// The likeliest bin, and means of about 8 s of the two shares there, percent in Q8.
+    /// The most likely bin. `clear` and `lone` are its shares of the total and residual power, averaged over about 8 s
+    /// (percent, Q8).
     best: usize,
     clear: i32,
     lone: i32,
-    /// The same mean of [`harmonics`].
+    /// The result of [`harmonics`], averaged over about 8 s.
     harmonics: i32,
 }
 
-/// The likeliest rate.
+/// The most likely pulse rate and its confidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Estimate {
-    /// 0.1 /min.
+    /// The rate in tenths per minute.
     pub(super) tenths: u64,
-    /// The weaker of belief and evidence.
+    /// Confidence in percent: the lower of the rate's probability and its share of the residual power.
     pub(super) percent: i32,
 }
 
@@ -67,14 +68,14 @@ impl Tracker {
         Self { belief: [ONE / BINS as u32; BINS], best: 0, clear: 0, lone: 0, harmonics: 0 }
     }
 
-    /// A second later.
+    /// Updates the tracker with the latest second's spectra.
     pub(super) fn step(&mut self, lights: &[Spectrum; 2], movement: &Spectrum) {
         let (lights, movement) = (lights.each_ref().map(relative), relative(movement));
         let rests = lights.map(|light| rest(&light, &movement));
         self.update(&likelihood(&lights, &rests));
         let best = self.best();
         if best.abs_diff(self.best) > NEAR {
-            // What spoke for another rate does not speak for this one.
+            // The best rate has jumped, so discard the evidence collected for the previous one.
             (self.clear, self.lone, self.harmonics) = (0, 0, 0);
         }
         self.best = best;
@@ -106,7 +107,8 @@ impl Tracker {
         }
     }
 
-    /// The belief after a second of drift: a two-sided exponential, 3/8 from bin to bin, and a thousandth anywhere.
+    /// Predicts the rate distribution one second ahead: it spreads exponentially (3/8 per bin), plus a uniform floor of
+    /// 1/1000.
     fn drifted(&self) -> [u32; BINS] {
         let mut drifted = self.belief;
         let mut carried = 0;
@@ -122,7 +124,7 @@ impl Tracker {
         drifted
     }
 
-    /// The rate, if belief and evidence are enough.
+    /// Returns the pulse rate if its probability and spectral evidence are sufficient.
     pub(super) fn estimate(&self) -> Option<Estimate> {
         let near = near(self.best);
         let belief = &self.belief[near.clone()];
@@ -142,7 +144,8 @@ impl Tracker {
     }
 }
 
-/// Power where only a slower pulse than `best` has lines, in percent (Q8) of that at `best`; at most 25.
+/// Returns the power at frequencies that only a pulse slower than `best` would produce, in percent (Q8) of the power at
+/// `best`, capped at 25.
 fn harmonics(light: &[u32; BINS], movement: &[u32; BINS], best: usize) -> i32 {
     if best > LAST_HARMONIC {
         return 0;
@@ -153,7 +156,7 @@ fn harmonics(light: &[u32; BINS], movement: &[u32; BINS], best: usize) -> i32 {
     let power = if best <= UNRESOLVED {
         unexplained(18).max(unexplained(21))
     } else {
-        // Lines of half and of a third of the rate, above the noise between them.
+        // Measure the harmonics of a half and a third of the rate against the noise between them.
         let half = unexplained(18).saturating_sub(at(15).midpoint(at(21)));
         let third = at(8).min(at(16)).min(4 * at(20)).saturating_sub(3 * at(18));
         half.max(third)
@@ -165,27 +168,26 @@ fn near(bin: usize) -> core::ops::Range<usize> {
     bin.saturating_sub(NEAR)..BINS.min(bin + NEAR + 1)
 }
 
-/// What the movement does not explain of a light: power of the difference of the amplitudes, each relative to its
-/// largest line.
+/// Returns the PPG power spectrum left after subtracting the movement's normalised amplitudes.
 fn rest(light: &[u32; BINS], movement: &[u32; BINS]) -> [u32; BINS] {
     core::array::from_fn(|bin| less(light[bin], movement[bin]))
 }
 
-/// How well each rate explains what the movement does not, Q14 of at most 1.25.
+/// Returns the likelihood of each rate given the spectra with movement removed, in Q14 (at most 1.25).
 fn likelihood(lights: &[[u32; BINS]; 2], rests: &[[u32; BINS]; 2]) -> [u32; BINS] {
-    // The largest lines say little of the ratio of the amplitudes: a part of each line stays whatever moves.
+    // Normalising by peak height matches the amplitudes only roughly, so always retain 1/12 of the original power.
     let stays = |light: usize, bin: usize| rests[light][bin].max(lights[light][bin] / 12);
     let powers: [u32; BINS] = core::array::from_fn(|bin| stays(0, bin) + stays(1, bin));
     let greatest = powers.iter().copied().max().unwrap_or(0).max(1);
     powers.map(|power| (power << 14) / greatest + (1 << 12))
 }
 
-/// Percent in Q8 that `part` is of all `powers`.
+/// Returns `part` as a percentage (Q8) of the total power.
 fn share(part: u32, powers: &[u32; BINS]) -> i32 {
     (u64::from(part) * 25_600 / u64::from(powers.iter().sum::<u32>().max(1))) as i32
 }
 
-/// Power of the difference of two amplitudes.
+/// Subtracts two powers as amplitudes, and returns the remaining power or 0.
 const fn less(light: u32, movement: u32) -> u32 {
     if light <= movement {
         0
@@ -194,7 +196,7 @@ const fn less(light: u32, movement: u32) -> u32 {
     }
 }
 
-/// Powers relative to the greatest, Q16 (below 2^16).
+/// Normalises a spectrum to its peak, in Q16 (below 2^16).
 fn relative(spectrum: &Spectrum) -> [u32; BINS] {
     let greatest = spectrum.iter().copied().max().unwrap_or(0);
     let shift = (u32::BITS - greatest.leading_zeros()).saturating_sub(16);

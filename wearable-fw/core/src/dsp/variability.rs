@@ -1,20 +1,19 @@
-//! Heart-rate variability from accepted beats.
+//! Heart rate variability: SDNN and RMSSD over the last 5 minutes of normal beat intervals.
 //!
-//! Owns SDNN and RMSSD, as the Task Force of ESC and NASPE 1996 (Circulation 93:1043) defines them for short
-//! recordings: over the last 5 min, from intervals between normal beats only. An interval is normal when both of its
-//! beats lie in a trusted span and it is within 20 % of the one before (the filter that the Task Force names).
-//! Knows no signal.
+//! Follows the definitions for short recordings of the Task Force of ESC and NASPE 1996 (Circulation 93:1043). An
+//! interval is normal if both its beats are trusted and it is within 20 % of the previous one, the filter that the Task
+//! Force names.
 #![expect(clippy::indexing_slicing, reason = "a block is one of ten")]
 
 use super::filter::sqrt;
 use super::{Measurement, Method, Quality, Reading, Reason};
 
-/// Intervals are in 1/16 of 10 ms.
+/// Beat intervals are measured in units of 0.625 ms.
 const UNITS_PER_SECOND: u32 = 1600;
-/// Blocks of 30 s; the oldest gives way.
+/// The number of 30 s blocks in the sliding window.
 const BLOCKS: usize = 10;
 const BLOCK: u32 = 30 * UNITS_PER_SECOND;
-/// Normal intervals must last this long in all.
+/// Minimum total duration of normal intervals for a reading.
 const LEAST: u32 = 60 * UNITS_PER_SECOND;
 
 /// Variability of the intervals between normal beats over the last 5 min.
@@ -26,10 +25,11 @@ pub struct Variability {
     pub rmssd: u16,
 }
 
-/// Sums over the normal intervals of one block. No sum passes 2^32: intervals are below 3 s and last 33 s in all.
+/// Sums over one block's normal intervals. They cannot overflow, because intervals are below 3 s and total at most 33
+/// s.
 #[derive(Clone, Copy, Debug, Default)]
 struct Block {
-    /// Time that passed, normal or not.
+    /// Total elapsed time, including abnormal intervals.
     elapsed: u32,
     count: u16,
     pairs: u16,
@@ -38,7 +38,7 @@ struct Block {
     differences: u32,
 }
 
-/// The intervals of the last 5 min, as sums.
+/// Running sums over the beat intervals of the last 5 minutes.
 #[derive(Clone, Debug)]
 pub(super) struct Tachogram {
     blocks: [Block; BLOCKS],
@@ -49,7 +49,7 @@ pub(super) struct Tachogram {
 #[derive(Clone, Copy, Debug)]
 struct Previous {
     interval: u32,
-    /// Whether its second beat was trusted.
+    /// Whether the beat that ended the interval was trusted.
     trusted: bool,
     normal: bool,
 }
@@ -60,7 +60,7 @@ impl Tachogram {
         Self { blocks: [EMPTY; BLOCKS], current: 0, previous: None }
     }
 
-    /// The next interval, below 3 s, and whether the beat that ends it is trusted.
+    /// Adds a beat interval, which must be below 3 s. `trusted` refers to the beat that ends it.
     pub(super) fn push(&mut self, interval: u32, trusted: bool) {
         let previous = self.previous.filter(|previous| previous.trusted && trusted);
         let normal =
@@ -84,12 +84,13 @@ impl Tachogram {
         }
     }
 
-    /// A pause: what follows does not succeed what was.
+    /// Marks a pause, so that the next interval is not compared with the previous one.
     pub(super) const fn interrupt(&mut self) {
         self.previous = None;
     }
 
-    /// Needs a minute of normal intervals. Its quality is their share of the time.
+    /// Returns the variability once there is a minute of normal intervals. Its quality is their share of the elapsed
+    /// time.
     pub(super) fn variability(&self) -> Reading<Variability> {
         let total = |part: fn(&Block) -> u64| self.blocks.iter().map(part).sum::<u64>();
         let elapsed = total(|block| block.elapsed.into());
@@ -98,7 +99,7 @@ impl Tachogram {
             return Err(if elapsed < 2 * u64::from(LEAST) { Reason::Settling } else { Reason::LowQuality });
         }
         let spread = (total(|block| block.squares.into()) * count).saturating_sub(sum * sum);
-        // 6.25 is 1/16 of 10 ms in 0.1 ms; its square is 625/16.
+        // One interval unit is 6.25 tenths of a millisecond, so squares scale by 625/16.
         let root = |squares: u64| u16::try_from(sqrt((squares * 625 / 16).cast_signed())).unwrap_or(u16::MAX);
         let value = Variability {
             sdnn: root(spread / (count * count.saturating_sub(1)).max(1)),
@@ -118,7 +119,7 @@ impl Tachogram {
 mod tests {
     use super::*;
 
-    /// Alternates 800 and 800 + `difference` units for `beats` beats.
+    /// Adds `beats` intervals that alternate between 800 ms and `difference` units longer.
     fn alternating(beats: u32, difference: u32, trusted: impl Fn(u32) -> bool) -> Tachogram {
         let mut tachogram = Tachogram::new();
         (0..beats).for_each(|beat| tachogram.push(1280 + beat % 2 * difference, trusted(beat)));
@@ -127,7 +128,7 @@ mod tests {
 
     #[test]
     fn known_intervals_give_known_variability() {
-        // 800 and 850 ms in turn: deviation 25 ms, difference 50 ms.
+        // Alternating 800 and 850 ms gives an SDNN of 25 ms and an RMSSD of 50 ms.
         let value = alternating(400, 80, |_| true).variability().unwrap().value;
         assert!(value.sdnn.abs_diff(250) <= 1 && value.rmssd.abs_diff(500) <= 1, "{value:?}");
         let even = alternating(400, 0, |_| true).variability().unwrap().value;
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_is_needed_and_five_are_remembered() {
+    fn variability_needs_one_minute_and_covers_five() {
         assert_eq!(alternating(60, 80, |_| true).variability(), Err(Reason::Settling));
         let mut tachogram = alternating(400, 80, |_| true);
         (0..420).for_each(|_| tachogram.push(1280, true));

@@ -1,5 +1,4 @@
-//! A flash in memory for tests: a write only clears bits, power can fail at any write or erase or in the middle of one,
-//! bits can flip, and wear is counted.
+//! An in-memory NOR flash for tests. It simulates power cuts and bit flips, and counts erases.
 
 use alloc::{vec, vec::Vec};
 use core::ops::Range;
@@ -9,7 +8,7 @@ use embedded_storage::nor_flash::{
     check_read, check_write,
 };
 
-/// `PAGE` bytes are erased at once, `WORD` bytes are read or written at least.
+/// An in-memory flash with `PAGE`-byte erase pages and `WORD`-byte read and write units.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RamFlash<const PAGE: usize = 4096, const WORD: usize = 4> {
     bytes: Vec<u8>,
@@ -19,22 +18,22 @@ pub struct RamFlash<const PAGE: usize = 4096, const WORD: usize = 4> {
     off: bool,
 }
 
-/// Where power fails: at this write or erase, counted from 0 at the flash's making.
+/// A simulated power cut at the given write or erase, counted from 0 since the flash was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cut {
-    /// Nothing of it is done.
+    /// Power fails before the operation starts.
     Before(u64),
-    /// So many 256ths of its bytes are done, and the next byte is half done.
+    /// Power fails after the given number of 256ths of the operation, leaving the next byte half changed.
     Within(u64, u8),
 }
 
-/// An operation that was not done.
+/// A failed operation on the in-memory flash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RamFlashError {
-    /// The caller's fault.
+    /// The access is out of bounds or misaligned.
     #[error("outside the flash or not aligned: {0:?}")]
     Address(NorFlashErrorKind),
-    /// Power failed. Until [`RamFlash::power_on`] nothing works.
+    /// Power has been cut. All operations fail until [`RamFlash::power_on`].
     #[error("the flash has no power")]
     NoPower,
 }
@@ -49,24 +48,24 @@ impl NorFlashError for RamFlashError {
 }
 
 impl<const PAGE: usize, const WORD: usize> RamFlash<PAGE, WORD> {
-    /// Erased pages.
+    /// Creates a flash with `pages` erased pages.
     #[must_use]
     pub fn new(pages: usize) -> Self {
         Self { bytes: vec![0xff; pages * PAGE], erases: vec![0; pages], operations: 0, cut: None, off: false }
     }
 
-    /// Lets power fail there.
+    /// Schedules a power cut.
     pub const fn cut_at(&mut self, cut: Cut) {
         self.cut = Some(cut);
     }
 
-    /// Power is back; the next cut is off.
+    /// Restores power and cancels any scheduled cut.
     pub const fn power_on(&mut self) {
         self.cut = None;
         self.off = false;
     }
 
-    /// Writes and erases so far.
+    /// Returns the number of writes and erases so far.
     #[must_use]
     pub const fn operations(&self) -> u64 {
         self.operations
@@ -78,20 +77,20 @@ impl<const PAGE: usize, const WORD: usize> RamFlash<PAGE, WORD> {
         &self.erases
     }
 
-    /// What stands there, for a test to look at.
+    /// Returns the raw flash contents.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Turns these bits of a byte over, as radiation or wear would. Nothing happens outside the flash.
+    /// Flips `bits` at `address` to simulate corruption. An address outside the flash is ignored.
     pub fn flip(&mut self, address: usize, bits: u8) {
         if let Some(byte) = self.bytes.get_mut(address) {
             *byte ^= bits;
         }
     }
 
-    /// How many of `len` bytes are to be done.
+    /// Counts an operation and returns how many of its `len` bytes complete before any power cut.
     fn allowed(&mut self, len: usize) -> Result<usize, RamFlashError> {
         self.powered()?;
         let now = self.operations;
@@ -189,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn power_fails_in_the_middle() {
+    fn power_cut_leaves_partial_write_or_erase() {
         let mut flash = Small::new(1);
         flash.cut_at(Cut::Within(1, 128));
         flash.write(0, &[0; 4]).unwrap();

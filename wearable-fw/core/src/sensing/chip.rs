@@ -1,14 +1,14 @@
-//! Whether one sensor is at work. Owns when it is started and given up; knows no register and no signal.
+//! Tracks whether a sensor chip is working, and restarts it after a failure.
 
 use wearable_drivers::{Drained, Fault};
 
 use super::Trouble;
 use crate::dsp::Reason;
 
-/// A sensor that brings nothing for so many seconds is started again; in one second a late reader may miss it.
+/// A sensor that delivers no samples for this many seconds is restarted. One empty second could just be a late poll.
 const QUIET_SECONDS: u8 = 2;
 
-/// One sensor.
+/// The operating state of one sensor chip.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Chip {
     state: State,
@@ -21,11 +21,11 @@ enum State {
     On { has_brought: bool, quiet_seconds: u8 },
 }
 
-/// What was taken out of a FIFO.
+/// The result of draining a sensor's FIFO.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Taken {
     pub(super) count: usize,
-    /// Samples are missing after these.
+    /// Whether samples were lost after this batch.
     pub(super) gap: bool,
 }
 
@@ -34,7 +34,7 @@ impl Chip {
         Self { state: State::Off(Trouble::Starting), overflows: 0 }
     }
 
-    /// Starts it, if it is off.
+    /// Starts the sensor if it is off.
     pub(super) fn start(&mut self, start: impl FnOnce() -> Result<(), Fault>) {
         if matches!(self.state, State::Off(_)) {
             self.state = match start() {
@@ -44,14 +44,14 @@ impl Chip {
         }
     }
 
-    /// Reads one value, if it is on.
+    /// Reads one value if the sensor is on.
     pub(super) fn read<T>(&mut self, read: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
         let value = self.ask(read)?;
         self.state = State::On { has_brought: true, quiet_seconds: 0 };
         Some(value)
     }
 
-    /// Empties its FIFO, if it is on.
+    /// Drains the sensor's FIFO if it is on.
     pub(super) fn drain(&mut self, drain: impl FnOnce() -> Result<Drained, Fault>) -> Taken {
         let Some(Drained { count, lost }) = self.ask(drain) else {
             return Taken { count: 0, gap: true };
@@ -63,7 +63,7 @@ impl Chip {
         Taken { count, gap: lost > 0 }
     }
 
-    /// Ends a second; whether the sensor is given up with it.
+    /// Advances by one second, and returns whether the sensor has just timed out.
     pub(super) const fn end_second(&mut self) -> bool {
         let State::On { quiet_seconds, .. } = &mut self.state else { return false };
         *quiet_seconds += 1;
@@ -82,7 +82,7 @@ impl Chip {
         }
     }
 
-    /// Why a value that is not there is not there.
+    /// Returns the reason to report when this sensor has no value.
     pub(super) const fn reason(&self) -> Reason {
         match self.state {
             State::On { .. } => Reason::Settling,
@@ -94,7 +94,7 @@ impl Chip {
         self.overflows
     }
 
-    /// Asks beside what it is there for, if it is on: an answer is no sample.
+    /// Queries the sensor if it is on. A reply does not count as a sample, so it does not reset the timeout.
     pub(super) fn ask<T>(&mut self, ask: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
         match self.state {
             State::On { .. } => ask().map_err(|fault| self.state = State::Off(fault.into())).ok(),

@@ -1,8 +1,8 @@
-//! From sensors to what the device knows each second: the one door between the drivers and [`crate::dsp`].
+//! Polls the sensor drivers, feeds [`crate::dsp`] and produces one set of measurements per second.
 //!
-//! Owns which sensor is asked when, what its fault means for a reading, and that one which comes back starts anew. Knows no
-//! clock: the caller [`polls`](Sensors::poll) at least every 100 ms and takes a [`Second`] every second. Board and
-//! simulator share all of it; they differ in the buses they hand in. `quantities` makes of a second what travels.
+//! A failed sensor's readings become unavailable until it has been restarted. The caller supplies the buses,
+//! [`polls`](Sensors::poll) at least every 100 ms and collects a [`Second`] every second. `quantities` converts that to
+//! the wire format.
 
 mod chip;
 #[cfg(feature = "link")]
@@ -23,64 +23,64 @@ use crate::dsp::{
     Monitor, Readings, Reason, SampleRates, Stream, UnsupportedRate, ecg::Electrodes, spo2::Calibration,
 };
 
-/// Longest time between two polls, milliseconds: the ECG's FIFO is full after 125.
+/// Maximum time between polls, in milliseconds. The ECG's FIFO fills in 125 ms.
 pub const POLL_MS: u32 = 100;
-/// The motion sensor's FIFO in parts.
+/// The number of reads needed to drain the motion sensor's full FIFO.
 const PARTS: usize = 6;
 
-/// Which sensors there are and how they are run.
+/// Settings for all of a device's sensors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Config {
-    /// Red and infrared light.
+    /// Settings for the optical pulse sensor.
     pub light: max30102::Config,
-    /// Acceleration.
+    /// Settings for the accelerometer.
     pub motion: mpu6050::Config,
     /// The motion sensor's address.
     pub motion_address: MotionAddress,
-    /// Body temperature.
+    /// Settings for the body thermometer.
     pub temperature: tmp10x::Config,
-    /// The ECG, up to 256 samples a second.
+    /// Settings for the ECG front end, at up to 256 samples per second.
     pub ecg: max30003::Config,
 }
 
 /// How the motion sensor's pin AD0 is wired.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MotionAddress {
-    /// To ground.
+    /// AD0 is tied to ground.
     #[default]
     Low = mpu6050::ADDRESS as isize,
-    /// To the supply.
+    /// AD0 is tied to the supply.
     High = mpu6050::ADDRESS_AD0_HIGH as isize,
 }
 
-/// Why a sensor brings nothing.
+/// The reason why a sensor delivers no samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Trouble {
-    /// It was not asked yet, or its first measurement is not done.
-    #[error("the sensor starts")]
+    /// The sensor has not been polled yet, or its first measurement is not ready.
+    #[error("sensor starting")]
     Starting,
-    /// It cannot be read.
+    /// The sensor cannot be read.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// It answers, and measures nothing.
+    /// The sensor responds but delivers no samples.
     #[error(
-        "the sensor answers and brings no samples; check its clock and its supply. It is started again each second"
+        "the sensor responds but sends no samples; check its clock and power supply. It restarts automatically"
     )]
     Silent,
 }
 
-/// How each sensor is.
+/// The status of each sensor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// MAX30102.
+    /// Status of the MAX30102 optical sensor.
     pub light: Result<(), Trouble>,
-    /// MPU-6050.
+    /// Status of the MPU-6050 accelerometer.
     pub motion: Result<(), Trouble>,
-    /// TMP10x.
+    /// Status of the `TMP10x` thermometer.
     pub temperature: Result<(), Trouble>,
-    /// MAX30003.
+    /// Status of the MAX30003 ECG front end.
     pub ecg: Result<(), Trouble>,
-    /// Times that a FIFO was full before it was read.
+    /// The number of FIFO overflows across all sensors.
     pub overflows: u32,
 }
 
@@ -89,7 +89,7 @@ pub struct Health {
 pub struct Celsius(i16);
 
 impl Celsius {
-    /// 3712 is 37.12 C.
+    /// Creates a temperature from hundredths of a degree: 3712 is 37.12 C.
     #[must_use]
     pub const fn from_hundredths(hundredths: i16) -> Self {
         Self(hundredths)
@@ -101,7 +101,7 @@ impl Celsius {
         self.0
     }
 
-    /// As the drivers tell it, to the nearest hundredth.
+    /// Converts from the drivers' unit of 1/16 degree, rounding to the nearest hundredth.
     #[must_use]
     pub fn from_sixteenths(sixteenths: i16) -> Self {
         let hundredths = (i32::from(sixteenths) * 25 + 2).div_euclid(4);
@@ -109,10 +109,10 @@ impl Celsius {
     }
 }
 
-/// What the device knows at the end of a second.
+/// All measurements available at the end of one second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Second {
-    /// About the body.
+    /// The vital signs from signal processing.
     pub readings: Readings,
     /// Body temperature.
     pub body: Result<Celsius, Reason>,
@@ -122,22 +122,22 @@ pub struct Second {
     pub imu: Result<Celsius, Reason>,
     /// The newest acceleration, x, y, z in mg.
     pub acceleration: Result<[i16; 3], Reason>,
-    /// The newest infrared light, counts of 18 bits.
+    /// The latest infrared sample, in 18-bit counts.
     pub raw_pulse: Result<u32, Reason>,
 }
 
-/// What one poll brought, oldest first.
+/// The waveform samples read in one poll, oldest first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waves<'a> {
-    /// Microvolt.
+    /// ECG samples in microvolts.
     pub ecg: &'a [i32],
-    /// Counts of 18 bits.
+    /// Red PPG samples, in 18-bit counts.
     pub red: &'a [i32],
-    /// Counts of 18 bits, one for each of `red`.
+    /// Infrared PPG samples, in 18-bit counts, paired with `red`.
     pub infrared: &'a [i32],
-    /// ECG samples are missing after these.
+    /// Whether ECG samples were lost after this batch.
     pub ecg_gap: bool,
-    /// Light is missing after these.
+    /// Whether PPG samples were lost after this batch.
     pub light_gap: bool,
 }
 
@@ -150,7 +150,7 @@ pub struct Sensors {
     motion: Chip,
     temperature: Chip,
     ecg: Chip,
-    /// A second began: what is slow is read, and what is off is started.
+    /// Set at the start of each second, so that the next poll reads the temperatures and restarts failed sensors.
     fresh: bool,
     newest: Newest,
     microvolts: [i32; max30003::DEPTH],
@@ -158,7 +158,7 @@ pub struct Sensors {
     infrared: [i32; max30102::DEPTH],
 }
 
-/// Of this second.
+/// The latest raw sensor values in the current second.
 #[derive(Clone, Copy, Debug, Default)]
 struct Newest {
     body: Option<Celsius>,
@@ -168,10 +168,10 @@ struct Newest {
 }
 
 impl Sensors {
-    /// Sensors that were not asked yet.
+    /// Creates the sensor set. The chips are started by the first poll.
     ///
     /// # Errors
-    /// [`UnsupportedRate`] for sample rates that the signal processing does not take.
+    /// [`UnsupportedRate`] if signal processing does not support a configured sample rate.
     pub fn new(config: Config, calibration: Calibration) -> Result<Self, UnsupportedRate> {
         let rates = SampleRates {
             ecg_hz: config.ecg.rate.hz(),
@@ -194,8 +194,8 @@ impl Sensors {
         })
     }
 
-    /// Reads what the sensors have. Once a second also the temperatures, and it starts what is not at work. Waits for
-    /// nothing but the buses, some 10 ms of I2C at 400 kHz.
+    /// Reads all buffered sensor samples. Once a second, it also reads the temperatures and restarts failed sensors.
+    /// Blocks only for bus transfers: about 10 ms of I2C at 400 kHz.
     pub fn poll(&mut self, i2c: &mut impl I2c, spi: &mut impl SpiDevice) -> Waves<'_> {
         if core::mem::take(&mut self.fresh) {
             self.read_temperatures(i2c);
@@ -212,7 +212,8 @@ impl Sensors {
         }
     }
 
-    /// Ends a second. The processor's temperature comes from the board, if it has one.
+    /// Ends the current second and returns its measurements. `mcu` is the processor's temperature, if the board
+    /// measures it.
     pub fn second(&mut self, mcu: Option<Celsius>) -> Second {
         self.fresh = true;
         for (chip, stream) in [
@@ -235,7 +236,7 @@ impl Sensors {
         }
     }
 
-    /// How each sensor is now.
+    /// Returns the current status of each sensor.
     #[must_use]
     pub const fn health(&self) -> Health {
         Health {
@@ -264,7 +265,8 @@ impl Sensors {
         self.newest.imu = imu.map(Celsius);
     }
 
-    /// Each movement before the light that it disturbs.
+    /// Reads acceleration and PPG samples, interleaving them so that each movement is processed before the PPG sample
+    /// it disturbs.
     fn read_motion_and_light(&mut self, i2c: &mut impl I2c) -> Taken {
         let mut lights = [Light::default(); max30102::DEPTH];
         let light = self.light.drain(|| Max30102::new(&mut *i2c).drain(&mut lights));
@@ -316,7 +318,7 @@ impl Sensors {
         });
         self.monitor.set_electrodes(if leads_off { Electrodes::Off } else { Electrodes::On });
         for microvolt in self.microvolts.iter().take(taken.count).copied() {
-            // The converter ends long before the rail of `dsp`.
+            // The ADC clips far below the input limit of `dsp`, so map clipped samples to that limit.
             let is_railed = microvolt.abs() >= config.gain.reach();
             self.monitor.push_ecg(if is_railed { microvolt.signum() * i32::MAX } else { microvolt });
         }

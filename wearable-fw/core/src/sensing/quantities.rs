@@ -1,5 +1,4 @@
-//! From a second to the quantities that travel. Owns the units, which quantity has which name and the numbers of methods and
-//! reasons; knows neither numbers nor time of samples. What could not be measured says why.
+//! Converts one second's measurements to protocol quantities, with their units, methods and reasons for missing values.
 
 use alloc::{vec, vec::Vec};
 
@@ -12,8 +11,8 @@ use protocol::{
 use super::{Celsius, Second};
 use crate::dsp::{self, motion::Motion};
 
-/// The quantities of a second, what matters most first. Each is there, with a value or the reason why there is none.
-/// The rhythm comes last, preceded by its rate if the finding has one.
+/// Converts one second's measurements to quantities, most important first. Each has a value or the reason why it is
+/// missing. The rhythm comes last, preceded by its rate if it has one.
 #[must_use]
 pub fn quantities(second: &Second) -> Vec<Quantity> {
     use KnownQuantity as Known;
@@ -70,7 +69,7 @@ fn celsius(known: KnownQuantity, reading: Result<Celsius, dsp::Reason>) -> Quant
     direct(known, reading.map(|celsius| celsius.hundredths().into()), -2)
 }
 
-/// Straight from a sensor.
+/// Builds a quantity from a direct sensor reading.
 fn direct(known: KnownQuantity, reading: Result<i32, dsp::Reason>, exponent: i8) -> Quantity {
     match reading {
         Ok(mantissa) => known.measured(mantissa, exponent),
@@ -95,13 +94,13 @@ fn measured<T: Copy>(
     })
 }
 
-/// Neither the motion state nor a signal's quality is itself assessed.
+/// Builds a quantity without a quality score, as used for motion and signal quality.
 fn unassessed(known: KnownQuantity, mantissa: i32, method: Method) -> Quantity {
     let value = Decimal { mantissa, exponent: 0 };
     known.reading(Ok(Measurement { value, quality: None, method, calibration: 0 }))
 }
 
-/// Unknown for the reason that there is no acceleration, if that is so.
+/// Builds the motion quantity. An unknown state reports the accelerometer's error, or else that it is settling.
 fn motion(state: Motion, acceleration: Result<[i16; 3], dsp::Reason>) -> Quantity {
     let moving = match state {
         Motion::Unknown => {
@@ -113,7 +112,8 @@ fn motion(state: Motion, acceleration: Result<[i16; 3], dsp::Reason>) -> Quantit
     unassessed(KnownQuantity::MOTION, moving, Method::ACCELERATION)
 }
 
-/// A signal that cannot be judged has no quality for the reason that its rate is not measured, but for a finding.
+/// Builds a signal quality quantity. If it is missing, it reuses the rate's reason, except that `NoBeat` becomes
+/// settling because it is a clinical finding.
 fn signal<T: Copy>(known: KnownQuantity, quality: Option<dsp::Quality>, rate: dsp::Reading<T>) -> Quantity {
     match quality {
         Some(quality) => unassessed(known, quality.percent().into(), Method::SIGNAL_INDEX),

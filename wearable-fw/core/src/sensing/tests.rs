@@ -1,11 +1,11 @@
-//! Sensors that fail, return and come late: each second says what is known, and why the rest is not.
+//! Tests of readings and health reports when sensors are missing, fail or recover.
 
 use embedded_hal::{i2c, spi};
 use std::vec::Vec;
 
 use super::*;
 
-/// A bus with a TMP105 alone, as the emulated board has it; without, nobody acknowledges.
+/// A mock I2C bus with an optional TMP105, as on the emulated board. Absent chips do not acknowledge.
 #[derive(Default)]
 struct Bus {
     thermometer: Option<Thermometer>,
@@ -13,7 +13,7 @@ struct Bus {
     held: bool,
 }
 
-/// An MPU-6050 that answers and takes no samples, as after a dip of its supply.
+/// A mock MPU-6050 that responds but takes no samples, as after a brownout.
 #[derive(Default)]
 struct Sleeper {
     register: u8,
@@ -80,7 +80,7 @@ impl I2c for Bus {
     }
 }
 
-/// An SPI line that nobody drives.
+/// A mock SPI bus with no chip attached.
 struct OpenLine;
 
 impl spi::ErrorType for OpenLine {
@@ -116,7 +116,7 @@ fn seconds(sensors: &mut Sensors, bus: &mut Bus, count: usize) -> Vec<Second> {
 }
 
 #[test]
-fn a_board_without_sensors_says_so_and_gives_no_number() {
+fn missing_sensors_report_no_signal() {
     let mut sensors = sensors();
     let second = seconds(&mut sensors, &mut Bus::default(), 5)[4];
     let Readings { heart_rate, variability, pulse_rate, spo2, perfusion, respiration, .. } = second.readings;
@@ -138,7 +138,7 @@ fn a_board_without_sensors_says_so_and_gives_no_number() {
 }
 
 #[test]
-fn a_thermometer_alone_is_read_each_second_and_comes_back() {
+fn thermometer_is_read_each_second_and_recovers() {
     let mut sensors = sensors();
     let mut bus = Bus { thermometer: Some(Thermometer::at(38 * 16 + 8)), ..Bus::default() };
     let warm = Ok(Celsius::from_hundredths(3850));
@@ -156,7 +156,7 @@ fn a_thermometer_alone_is_read_each_second_and_comes_back() {
 }
 
 #[test]
-fn a_sensor_without_samples_is_given_up_after_two_seconds_and_started_again() {
+fn sensor_without_samples_is_restarted() {
     let mut chip = Chip::new();
     let mut starts = 0;
     for _ in 0..9 {
@@ -171,7 +171,7 @@ fn a_sensor_without_samples_is_given_up_after_two_seconds_and_started_again() {
 }
 
 #[test]
-fn a_motion_sensor_that_tells_its_temperature_and_no_motion_is_started_again() {
+fn motion_sensor_reporting_only_temperature_is_restarted() {
     let mut sensors = sensors();
     let mut bus = Bus { sleeper: Some(Sleeper::default()), ..Bus::default() };
     let last = seconds(&mut sensors, &mut bus, 9)[8];
@@ -181,7 +181,7 @@ fn a_motion_sensor_that_tells_its_temperature_and_no_motion_is_started_again() {
 }
 
 #[test]
-fn sixteenths_become_the_nearest_hundredth() {
+fn sixteenths_round_to_nearest_hundredth() {
     let table = [(0, 0), (1, 6), (2, 13), (3, 19), (-1, -6), (-2, -12), (592, 3700), (-880, -5500)];
     for (sixteenths, hundredths) in table {
         assert_eq!(Celsius::from_sixteenths(sixteenths).hundredths(), hundredths, "{sixteenths}");
@@ -189,7 +189,7 @@ fn sixteenths_become_the_nearest_hundredth() {
 }
 
 #[test]
-fn rates_beyond_the_signal_processing_are_refused() {
+fn unsupported_sample_rate_is_rejected() {
     let ecg = max30003::Config { rate: max30003::SampleRate::Sps512, ..max30003::Config::default() };
     let refused = Sensors::new(Config { ecg, ..Config::default() }, Calibration::V1);
     assert_eq!(refused.unwrap_err().hz, 512);
@@ -216,14 +216,14 @@ mod travelling {
     }
 
     #[test]
-    fn every_quantity_is_there_and_says_why_it_has_no_value() {
+    fn missing_quantities_carry_a_reason() {
         let all = quantities(&absent());
         assert_eq!(all.len(), 18);
         assert!(all.iter().all(|quantity| quantity.reading == Err(Why::NO_SIGNAL)), "{all:?}");
     }
 
     #[test]
-    fn values_come_in_their_units() {
+    fn quantities_use_correct_units() {
         let celsius = |hundredths| Ok(Celsius::from_hundredths(hundredths));
         let measured = |value, method, calibration| {
             Ok(Measurement { value, quality: Quality::clamped(80), method, calibration, delay_ms: 4000 })
@@ -273,7 +273,7 @@ mod travelling {
     }
 
     #[test]
-    fn motion_unknown_is_settling_or_no_accelerometer() {
+    fn unknown_motion_reports_settling_or_no_signal() {
         let settling = Second { acceleration: Ok([0, 0, 1000]), ..absent() };
         let motion = |second: &Second| of(&quantities(second), KnownQuantity::MOTION).reading;
         assert_eq!([motion(&settling), motion(&absent())], [Err(Why::SETTLING), Err(Why::NO_SIGNAL)]);

@@ -1,29 +1,29 @@
-//! The bootloader's decision. It ends with a slot whose image was verified just now.
+//! The bootloader's slot selection. The selected image is verified at every boot.
 
 use embedded_storage::nor_flash::NorFlash;
 use protocol::image::{Header, Refusal};
 
 use super::{ATTEMPTS, Area, Layout, LayoutError, Record, Slot, Trust};
 
-/// What to start.
+/// The firmware image selected for booting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Boot {
-    /// The slot.
+    /// The selected slot.
     pub slot: Slot,
-    /// Its image.
+    /// The image's header.
     pub header: Header,
-    /// First byte of its body in the flash.
+    /// The flash address of the image's body.
     pub body: u32,
-    /// Whether it is on trial and has to be confirmed.
+    /// Whether the image is on trial and must be confirmed.
     pub trial: bool,
-    /// An image that was to start and does not: its version (0 if it cannot be read) and why.
+    /// The version (0 if unreadable) of a preferred image that was skipped, and the reason.
     pub given_up: Option<(u32, Refusal)>,
 }
 
-/// Decides which slot starts: the one on trial if it has attempts left, else the confirmed one, else whichever verifies.
-/// `None` if neither does: then the device needs its maker's tool.
+/// Selects the slot to boot: the image on trial if it has attempts left, else the confirmed image, else any valid one.
+/// Returns `None` if neither is valid; the device must then be reflashed with the manufacturer's tool.
 ///
-/// A start on trial is counted in the flash before this returns; if that cannot be written, the trial does not start.
+/// A trial boot is counted in flash first, and is skipped if that write fails.
 ///
 /// # Errors
 /// [`LayoutError`].
@@ -47,7 +47,7 @@ pub fn boot<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Resul
                 let version = boot.header.version();
                 given_up = Some((version, Refusal::ROLLED_BACK));
                 record = Record { trial: None, rolled_back: record.rolled_back.max(version), ..record };
-                // If it cannot be written, the next start comes to the same end.
+                // Ignore a failed write: the next boot reaches the same decision.
                 record.save(flash, layout).ok();
             }
             Err((version, refusal)) => {
@@ -68,7 +68,7 @@ pub fn boot<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Resul
     }
 }
 
-/// The state of a flash without a record: fresh from the factory, or both copies damaged.
+/// Rebuilds the boot record from the slots, on a new device or when both copies are damaged.
 fn recover<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Option<Record> {
     let mut version = |slot| verified(flash, layout, trust, slot).ok().map(|boot| boot.header.version());
     let mut record = match (version(Slot::A), version(Slot::B)) {

@@ -1,4 +1,4 @@
-//! Which slot runs and whether the other is tried: a record in two copies. Knows no image.
+//! The boot record, stored in two copies: which slot is confirmed, and whether the other is on trial.
 
 use core::ops::Range;
 
@@ -11,18 +11,18 @@ const MAGIC: [u8; 4] = *b"VWUP";
 const LENGTH: usize = 24;
 const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
-/// What is remembered of updates.
+/// The persistent firmware update state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Record {
-    /// Grows with every copy written.
+    /// Incremented on every write, to identify the newer copy.
     pub(super) sequence: u32,
     /// The slot whose image is confirmed.
     pub(super) runs: Slot,
-    /// The other slot is to be tried, and was started so often.
+    /// If the other slot is on trial, the number of times it has been booted.
     pub(super) trial: Option<u8>,
     /// The highest version ever confirmed.
     pub(super) floor: u32,
-    /// The highest version that was rolled back; 0: none.
+    /// The highest version that was rolled back, or 0 if none.
     pub(super) rolled_back: u32,
 }
 
@@ -31,7 +31,7 @@ impl Record {
         Self { sequence: 0, runs, trial, floor, rolled_back: 0 }
     }
 
-    /// The newest valid copy. One that cannot be read is not valid.
+    /// Loads the newest valid copy of the boot record. Read errors count as invalid copies.
     pub(super) fn load<F: NorFlash>(flash: &mut F, layout: &Layout) -> Option<Self> {
         let [first, second] = &layout.record;
         let (first, second) = (Self::read(flash, first), Self::read(flash, second));
@@ -39,7 +39,7 @@ impl Record {
         Some(if two.sequence > one.sequence { two } else { one })
     }
 
-    /// Writes the next copy over the older one.
+    /// Saves the boot record over its older copy.
     pub(super) fn save<F: NorFlash>(&mut self, flash: &mut F, layout: &Layout) -> Result<(), F::Error> {
         self.sequence = self.sequence.saturating_add(1);
         let [even, odd] = &layout.record;

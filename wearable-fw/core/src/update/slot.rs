@@ -1,17 +1,16 @@
-//! One slot: where its head, its pages and their words lie, and whether its image verifies. Knows nothing of the other
-//! slot.
+//! Reads, writes and verifies the firmware image in one slot.
 
 use embedded_storage::nor_flash::NorFlash;
 use protocol::image::{HEADER, Header, Refusal};
 
 use super::{BLOCK, Layout, Slot, Trust};
 
-/// A slot's place.
+/// The addresses and geometry of one image slot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Area {
     start: u32,
     end: u32,
-    /// First byte of the body.
+    /// The flash address of the image's body.
     body: u32,
     page: u32,
     word: u32,
@@ -21,7 +20,7 @@ const BLOCK_U32: u32 = 256;
 const _: () = assert!(BLOCK_U32 as usize == BLOCK && HEADER <= BLOCK);
 
 impl Area {
-    /// Of a layout that is checked.
+    /// Computes a slot's addresses from a validated layout.
     pub(super) fn new<F: NorFlash>(layout: &Layout, slot: Slot) -> Self {
         let range = layout.of(slot);
         let size = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX);
@@ -32,24 +31,24 @@ impl Area {
         Self { start: range.start, end: range.end, body: range.start.saturating_add(head), page, word }
     }
 
-    /// First byte of the body.
+    /// Returns the flash address of the image's body.
     pub(super) const fn body(&self) -> u32 {
         self.body
     }
 
-    /// Longest body.
+    /// Returns the maximum size of an image body.
     pub(super) const fn room(&self) -> u32 {
         self.end.saturating_sub(self.body)
     }
 
-    /// The header that stands there; not verified.
+    /// Reads the slot's image header without verifying it.
     pub(super) fn header<F: NorFlash>(&self, flash: &mut F) -> Result<Header, Refusal> {
         let mut block = [0; BLOCK];
         flash.read(self.start, &mut block).map_err(|_| Refusal::FLASH)?;
         Header::parse(&block)
     }
 
-    /// The image that stands there, all of it verified.
+    /// Verifies the slot's entire image and returns its header.
     pub(super) fn verify<F: NorFlash>(&self, flash: &mut F, trust: &Trust) -> Result<Header, Refusal> {
         let header = self.header(flash)?;
         trust.judge(&header)?;
@@ -66,7 +65,7 @@ impl Area {
         check.finish().map(|()| header)
     }
 
-    /// Empties the head and writes this header.
+    /// Starts a new image: erases the header pages and writes `header`.
     pub(super) fn begin<F: NorFlash>(&self, flash: &mut F, header: &Header) -> Result<(), F::Error> {
         self.clear(flash)?;
         let mut block = [0xff; BLOCK];
@@ -74,12 +73,13 @@ impl Area {
         flash.write(self.start, block.get(..HEADER.next_multiple_of(F::WRITE_SIZE)).unwrap_or(&block))
     }
 
-    /// Empties the head: no image stands there any more.
+    /// Invalidates the slot's image by erasing its header pages.
     pub(super) fn clear<F: NorFlash>(&self, flash: &mut F) -> Result<(), F::Error> {
         flash.erase(self.start, self.body)
     }
 
-    /// Writes the next block of the body, which begins at a multiple of [`BLOCK`] and is whole unless it is the last.
+    /// Writes the next block of the image body. `offset` must be a multiple of [`BLOCK`], and only the last block may
+    /// be partial.
     pub(super) fn put<F: NorFlash>(
         &self,
         flash: &mut F,
@@ -98,7 +98,7 @@ impl Area {
         Ok(())
     }
 
-    /// How much of the body is there in whole pages.
+    /// Returns the number of body bytes stored in completed pages.
     pub(super) fn received<F: NorFlash>(&self, flash: &mut F, header: &Header) -> Result<u32, F::Error> {
         let mut page = 0;
         let mut word = [0; BLOCK];

@@ -1,4 +1,4 @@
-//! A whole update under everything that can go wrong: cuts, torn writes, flipped bits, and images that must not run.
+//! Tests of firmware updates under power cuts, torn writes, bit flips and invalid images.
 
 use std::{format, string::ToString, vec, vec::Vec};
 
@@ -23,7 +23,7 @@ fn trust() -> Trust {
     Trust { maker: maker(1).verifying_key(), hardware: HARDWARE }
 }
 
-/// Slots of a head and five pages.
+/// A layout whose slots have one header page and five body pages.
 fn layout() -> Layout {
     let page = u32::try_from(PAGE).unwrap();
     Layout {
@@ -45,7 +45,7 @@ fn image(version: u32) -> Vec<u8> {
     image_by(&maker(1), HARDWARE, version, &body(version, 1_700))
 }
 
-/// A device fresh from the factory with version 1 in slot A, started once.
+/// Returns the flash of a new device that has booted version 1 from slot A once.
 fn fresh() -> Flash {
     let mut flash = Flash::new(19);
     assert_eq!(factory(&mut flash, &layout(), &trust(), &image(1)), Ok(1));
@@ -61,7 +61,7 @@ fn updater(flash: &mut Flash, running: Slot) -> Updater {
     Updater::open(flash, layout(), trust(), running).unwrap()
 }
 
-/// Offers an image and sends its body in pieces of `piece` bytes from where it is wanted.
+/// Offers an image, sends its body in chunks of `piece` bytes from the requested offset, and installs it.
 fn send(updater: &mut Updater, flash: &mut Flash, image: &[u8], piece: usize) -> Result<u32, Refusal> {
     let mut wanted = updater.offer(flash, &image[..HEADER])? as usize;
     let body = &image[HEADER..];
@@ -72,7 +72,7 @@ fn send(updater: &mut Updater, flash: &mut Flash, image: &[u8], piece: usize) ->
     updater.install(flash)
 }
 
-/// Brings an image in, starts it and confirms it.
+/// Installs, boots and confirms an image.
 fn update(flash: &mut Flash, image: &[u8]) -> Boot {
     let before = started(flash);
     send(&mut updater(flash, before.slot), flash, image, 300).unwrap();
@@ -83,7 +83,7 @@ fn update(flash: &mut Flash, image: &[u8]) -> Boot {
 }
 
 #[test]
-fn an_update_is_tried_confirmed_and_stays() {
+fn confirmed_update_persists_across_boots() {
     let mut flash = fresh();
     let first = started(&mut flash);
     assert_eq!((first.slot, first.trial, first.given_up), (Slot::A, false, None));
@@ -110,7 +110,7 @@ fn an_update_is_tried_confirmed_and_stays() {
 }
 
 #[test]
-fn an_image_that_never_proves_healthy_is_rolled_back_and_not_taken_again() {
+fn unconfirmed_image_is_rolled_back_and_refused() {
     let mut flash = fresh();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
     for _ in 0..ATTEMPTS {
@@ -119,7 +119,7 @@ fn an_image_that_never_proves_healthy_is_rolled_back_and_not_taken_again() {
     let back = started(&mut flash);
     assert_eq!((back.slot, back.header.version(), back.trial), (Slot::A, 1, false));
     assert_eq!(back.given_up, Some((2, Refusal::ROLLED_BACK)));
-    assert_eq!(started(&mut flash).given_up, None, "told once");
+    assert_eq!(started(&mut flash).given_up, None, "the rollback is reported only once");
     let mut old = updater(&mut flash, Slot::A);
     assert_eq!(old.rolled_back(), Some(2));
     assert_eq!(old.offer(&mut flash, &image(2)), Err(Refusal::ROLLED_BACK));
@@ -127,7 +127,7 @@ fn an_image_that_never_proves_healthy_is_rolled_back_and_not_taken_again() {
 }
 
 #[test]
-fn two_bad_images_are_not_tried_in_turn() {
+fn all_rolled_back_versions_stay_refused() {
     let mut flash = fresh();
     for version in [5, 6] {
         send(&mut updater(&mut flash, Slot::A), &mut flash, &image(version), 256).unwrap();
@@ -139,11 +139,11 @@ fn two_bad_images_are_not_tried_in_turn() {
         assert_eq!(old.offer(&mut flash, &image(version)), Err(Refusal::ROLLED_BACK), "{version}");
     }
     assert_eq!(update(&mut flash, &image(7)).header.version(), 7);
-    assert_eq!(updater(&mut flash, Slot::B).rolled_back(), None, "a better one runs");
+    assert_eq!(updater(&mut flash, Slot::B).rolled_back(), None, "a newer version is running");
 }
 
 #[test]
-fn nothing_comes_over_the_image_before_while_the_new_one_is_on_trial() {
+fn offers_are_refused_during_trial() {
     let mut flash = fresh();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
     let running = started(&mut flash).slot;
@@ -156,7 +156,7 @@ fn nothing_comes_over_the_image_before_while_the_new_one_is_on_trial() {
 }
 
 #[test]
-fn what_must_not_run_is_refused_by_its_header_and_changes_nothing() {
+fn invalid_header_is_refused_without_writing_flash() {
     let mut flash = fresh();
     update(&mut flash, &image(5));
     let mut device = updater(&mut flash, Slot::B);
@@ -179,12 +179,12 @@ fn what_must_not_run_is_refused_by_its_header_and_changes_nothing() {
         (b"\x7fELF".to_vec(), Refusal::NOT_AN_IMAGE),
     ] {
         assert_eq!(device.offer(&mut flash, &image), Err(refusal));
-        assert_eq!(device.write(&mut flash, 0, b"x"), Err(Refusal::INCOMPLETE), "nothing is taken");
+        assert_eq!(device.write(&mut flash, 0, b"x"), Err(Refusal::INCOMPLETE), "no data is accepted");
         assert_eq!(device.install(&mut flash), Err(Refusal::INCOMPLETE));
     }
     assert_eq!(flash, before);
     let fits = image_by(&maker(1), HARDWARE, 6, &body(6, 5 * PAGE));
-    assert_eq!(send(&mut device, &mut flash, &fits, 1_000), Ok(6), "to the last byte");
+    assert_eq!(send(&mut device, &mut flash, &fits, 1_000), Ok(6), "an image that exactly fills the slot fits");
     assert_eq!(started(&mut flash).header.version(), 6);
 }
 
@@ -199,16 +199,16 @@ fn an_altered_truncated_or_longer_body_is_never_installed() {
     assert_eq!(started(&mut flash).header.version(), 1);
 
     let good = image(2);
-    assert_eq!(device.offer(&mut flash, &good), Ok(0), "the altered one left nothing behind");
+    assert_eq!(device.offer(&mut flash, &good), Ok(0), "the altered image was discarded");
     assert_eq!(device.write(&mut flash, 0, &good[HEADER..good.len() - 1]), Ok(1_699));
     assert_eq!(device.install(&mut flash), Err(Refusal::INCOMPLETE));
     assert_eq!(device.write(&mut flash, 1_699, b"ab"), Err(Refusal::INCOMPLETE), "one byte too many");
     assert_eq!(started(&mut flash).header.version(), 1);
-    assert_eq!(send(&mut device, &mut flash, &good, 1), Ok(2), "and goes on after all that");
+    assert_eq!(send(&mut device, &mut flash, &good, 1), Ok(2), "a valid image still installs");
 }
 
 #[test]
-fn bytes_from_elsewhere_are_let_go() {
+fn chunks_at_wrong_offset_are_ignored() {
     let mut flash = fresh();
     let mut device = updater(&mut flash, Slot::A);
     let image = image(2);
@@ -218,14 +218,14 @@ fn bytes_from_elsewhere_are_let_go() {
     assert_eq!(device.write(&mut flash, 0, &body[..700]), Ok(700), "sent twice");
     assert_eq!(device.write(&mut flash, 900, &body[900..950]), Ok(700), "too far");
     assert_eq!(device.write(&mut flash, 700, &[]), Ok(700));
-    assert_eq!(device.offer(&mut flash, &image), Ok(700), "a connection was lost: from where it stopped");
+    assert_eq!(device.offer(&mut flash, &image), Ok(700), "the download resumes where it stopped");
     assert_eq!(device.receiving().map(|(header, at)| (header.version(), at)), Some((2, 700)));
     assert_eq!(device.write(&mut flash, 700, &body[700..]), Ok(1_700));
     assert_eq!(device.install(&mut flash), Ok(2));
 }
 
 #[test]
-fn after_a_power_cut_it_goes_on_at_the_first_page_that_is_not_whole() {
+fn download_resumes_at_incomplete_page_after_power_cut() {
     let mut flash = fresh();
     let image = image(2);
     let body = &image[HEADER..];
@@ -240,7 +240,7 @@ fn after_a_power_cut_it_goes_on_at_the_first_page_that_is_not_whole() {
 }
 
 #[test]
-fn another_image_replaces_one_on_its_way_or_installed() {
+fn new_offer_replaces_partial_or_installed_image() {
     let mut flash = fresh();
     let mut device = updater(&mut flash, Slot::A);
     device.offer(&mut flash, &image(2)).unwrap();
@@ -248,14 +248,14 @@ fn another_image_replaces_one_on_its_way_or_installed() {
     assert_eq!(send(&mut device, &mut flash, &image(3), 500), Ok(3));
     assert!(device.is_installed());
     assert_eq!(device.offer(&mut flash, &image(4)), Ok(0));
-    assert!(!device.is_installed(), "the record does not point at what is being overwritten");
+    assert!(!device.is_installed(), "the boot record must not refer to the slot being overwritten");
     assert_eq!(started(&mut flash).header.version(), 1);
     assert_eq!(send(&mut device, &mut flash, &image(4), 500), Ok(4));
     assert_eq!(started(&mut flash).header.version(), 4);
 }
 
 #[test]
-fn what_is_installed_may_be_offered_again() {
+fn installed_image_can_be_offered_again() {
     let mut flash = fresh();
     let mut device = updater(&mut flash, Slot::A);
     assert_eq!(send(&mut device, &mut flash, &image(2), 500), Ok(2));
@@ -263,9 +263,10 @@ fn what_is_installed_may_be_offered_again() {
     assert_eq!(started(&mut flash).header.version(), 2);
 }
 
-/// Runs B (5); A holds 1. Every single flipped bit in B's image or head: A starts, and nothing older than 5 is taken.
+/// Slot B runs version 5 and slot A holds version 1. After a bit flip in B, A boots and versions below 5 are still
+/// refused.
 #[test]
-fn a_damaged_image_falls_back_and_its_version_can_come_back_but_none_older() {
+fn corrupt_image_falls_back_without_allowing_downgrade() {
     let mut flash = fresh();
     update(&mut flash, &image(5));
     let slot = layout().of(Slot::B).start as usize;
@@ -275,7 +276,7 @@ fn a_damaged_image_falls_back_and_its_version_can_come_back_but_none_older() {
         let back = started(&mut damaged);
         assert_eq!((back.slot, back.header.version(), back.trial), (Slot::A, 1, false), "{address:#x}");
         assert!(back.given_up.is_some());
-        assert_eq!(started(&mut damaged).given_up, None, "from then on A is what runs");
+        assert_eq!(started(&mut damaged).given_up, None, "slot A is now the confirmed slot");
         let mut device = updater(&mut damaged, Slot::A);
         assert_eq!(device.offer(&mut damaged, &image(4)), Err(Refusal::NOT_NEWER));
         assert_eq!(send(&mut device, &mut damaged, &image(5), 700), Ok(5));
@@ -284,7 +285,7 @@ fn a_damaged_image_falls_back_and_its_version_can_come_back_but_none_older() {
 }
 
 #[test]
-fn a_damaged_image_that_waits_for_its_trial_is_not_started() {
+fn corrupt_pending_image_is_not_booted() {
     let mut flash = fresh();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
     let slot = layout().of(Slot::B).start as usize;
@@ -292,24 +293,24 @@ fn a_damaged_image_that_waits_for_its_trial_is_not_started() {
     let back = started(&mut flash);
     assert_eq!((back.header.version(), back.given_up), (1, Some((2, Refusal::ALTERED))));
     let mut device = updater(&mut flash, Slot::A);
-    assert_eq!(device.offer(&mut flash, &image(2)), Ok(0), "what is there is damaged: from the beginning");
+    assert_eq!(device.offer(&mut flash, &image(2)), Ok(0), "a damaged download restarts from the beginning");
     assert_eq!(send(&mut device, &mut flash, &image(2), 256), Ok(2));
 }
 
 #[test]
-fn with_both_images_damaged_nothing_starts() {
+fn nothing_boots_if_both_images_are_corrupt() {
     let mut flash = fresh();
     update(&mut flash, &image(2));
     for slot in [Slot::A, Slot::B] {
         flash.flip(layout().of(slot).start as usize + PAGE, 1);
     }
     assert_eq!(boot(&mut flash, &layout(), &trust()), Ok(None));
-    assert_eq!(boot(&mut Flash::new(19), &layout(), &trust()), Ok(None), "nor from an empty flash");
+    assert_eq!(boot(&mut Flash::new(19), &layout(), &trust()), Ok(None), "an empty flash does not boot");
 }
 
-/// The last image that works, although it was rolled back, is better than none.
+/// Booting an image that was rolled back is better than booting none.
 #[test]
-fn the_last_image_that_verifies_starts() {
+fn only_valid_image_boots_even_if_rolled_back() {
     let mut flash = fresh();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
     (0..=ATTEMPTS).for_each(|_| assert!(started(&mut flash).header.version() > 0));
@@ -317,10 +318,10 @@ fn the_last_image_that_verifies_starts() {
     assert_eq!(started(&mut flash).header.version(), 2);
 }
 
-/// At each step of an update one copy of the record, or both, is lost. What runs next is verified, a confirmed image is
-/// never given up for an older one, and a trial still ends.
+/// After losing either or both copies of the boot record, a confirmed image still boots and an unconfirmed one is still
+/// rolled back.
 #[test]
-fn a_lost_record_costs_no_version_and_no_rollback() {
+fn lost_boot_record_preserves_version_and_rollback() {
     let record = layout().record.map(|range| range.start as usize + 8);
     let lost = |flash: &Flash, copies: &[usize]| {
         let mut flash = flash.clone();
@@ -348,9 +349,9 @@ fn a_lost_record_costs_no_version_and_no_rollback() {
     }
 }
 
-/// A fallback leaves the floor in both copies: with either one lost, nothing older than what was confirmed comes in.
+/// After a fallback, both copies of the boot record hold the minimum version, so losing one does not allow a downgrade.
 #[test]
-fn the_floor_survives_the_loss_of_a_copy() {
+fn minimum_version_survives_loss_of_one_record_copy() {
     let mut flash = fresh();
     update(&mut flash, &image(5));
     let slot = layout().of(Slot::B).start as usize;
@@ -365,7 +366,7 @@ fn the_floor_survives_the_loss_of_a_copy() {
 }
 
 #[test]
-fn a_layout_that_the_flash_cannot_keep_is_refused() {
+fn invalid_update_layout_is_rejected() {
     let page = u32::try_from(PAGE).unwrap();
     let good = layout();
     let with = |change: fn(&mut Layout, u32)| {
@@ -387,9 +388,9 @@ fn a_layout_that_the_flash_cannot_keep_is_refused() {
     assert!(LayoutError::Geometry.to_string().contains("flash driver"));
 }
 
-/// One word at a time, or all of a block: the same images come out.
+/// Covers flash word sizes from one byte to a whole block.
 #[test]
-fn words_of_every_size() {
+fn update_works_with_every_flash_word_size() {
     fn run<const WORD: usize>() {
         let mut flash = RamFlash::<PAGE, WORD>::new(64);
         let page = u32::try_from(PAGE).unwrap();
@@ -413,7 +414,7 @@ fn words_of_every_size() {
 }
 
 #[test]
-fn the_factory_takes_only_what_the_device_will_start() {
+fn factory_install_rejects_unbootable_images() {
     let mut flash = Flash::new(19);
     let mut install = |image: &[u8]| factory(&mut flash, &layout(), &trust(), image);
     assert_eq!(install(&image_by(&maker(2), HARDWARE, 1, b"x")), Err(Refusal::OTHER_MAKER));

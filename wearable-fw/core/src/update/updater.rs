@@ -1,11 +1,11 @@
-//! The running firmware's side of an update.
+//! Downloads, installs and confirms updates from within the running firmware.
 
 use embedded_storage::nor_flash::NorFlash;
 use protocol::image::{Header, Refusal};
 
 use super::{Area, BLOCK, Layout, LayoutError, Record, Slot, Trust};
 
-/// Takes images for the slot that does not run.
+/// Writes firmware images to the inactive slot.
 #[derive(Debug)]
 pub struct Updater {
     layout: Layout,
@@ -16,18 +16,18 @@ pub struct Updater {
     receiving: Option<Receiving>,
 }
 
-/// An image on its way into a slot.
+/// A firmware download in progress.
 #[derive(Debug)]
 struct Receiving {
     header: Header,
-    /// Bytes of the body that are here.
+    /// Body bytes received so far.
     offset: u32,
-    /// The last of them, back to a multiple of [`BLOCK`]; erased behind.
+    /// The partial [`BLOCK`] not yet written to flash, padded with 0xff.
     block: [u8; BLOCK],
 }
 
 impl Updater {
-    /// For the firmware that runs in `running`, as [`fn@super::boot`] decided.
+    /// Opens the updater. `running` is the slot that [`fn@super::boot`] selected.
     ///
     /// # Errors
     /// [`LayoutError`].
@@ -43,13 +43,13 @@ impl Updater {
         Ok(Self { layout, trust, running, version, record, receiving: None })
     }
 
-    /// Version of the image that runs.
+    /// Returns the running firmware's version.
     #[must_use]
     pub const fn version(&self) -> u32 {
         self.version
     }
 
-    /// Whether the image that runs must still be confirmed.
+    /// Whether the running firmware still needs to be confirmed.
     #[must_use]
     pub fn on_trial(&self) -> bool {
         self.record.trial.is_some_and(|attempts| attempts > 0) && self.running != self.record.runs
@@ -61,25 +61,26 @@ impl Updater {
         self.record.trial == Some(0) && self.running == self.record.runs
     }
 
-    /// The highest version that was rolled back, unless a higher one runs by now. It and what is older is not taken.
+    /// Returns the highest rolled-back version, if it is newer than the running one. Versions up to it are refused.
     #[must_use]
     pub const fn rolled_back(&self) -> Option<u32> {
         let version = self.record.rolled_back;
         if version > self.version { Some(version) } else { None }
     }
 
-    /// The image on its way, and how many bytes of its body are here.
+    /// Returns the header of the image being downloaded and the number of body bytes received.
     #[must_use]
     pub fn receiving(&self) -> Option<(&Header, u32)> {
         self.receiving.as_ref().map(|receiving| (&receiving.header, receiving.offset))
     }
 
-    /// Judges an image by its header. If it may come, says which byte of its body is wanted next; its length: none, it is
-    /// all here, go on with [`Self::install`]. Takes as long as a signature check, and the head's erasure if it is new or a
-    /// hash over the image if it is all here.
+    /// Checks an image's header and returns the body offset to request next. If that equals the image's length, call
+    /// [`Self::install`].
+    ///
+    /// Blocks for a signature check, plus an erase for a new image or a hash for a complete one.
     ///
     /// # Errors
-    /// The reason why it is not taken; then nothing was changed, except for [`Refusal::FLASH`].
+    /// The reason for refusing the image. Nothing has changed, except after [`Refusal::FLASH`].
     pub fn offer<F: NorFlash>(&mut self, flash: &mut F, header: &[u8]) -> Result<u32, Refusal> {
         let header = Header::parse(header)?;
         self.trust.judge(&header)?;
@@ -90,7 +91,8 @@ impl Updater {
         if header.version() <= self.version || header.version() < self.record.floor {
             return Err(Refusal::NOT_NEWER);
         }
-        // An older one is not tried either: with two bad images a device would go back and forth for ever.
+        // Also refuse versions below the rolled-back one; otherwise the device could alternate between two bad images
+        // forever.
         if header.version() <= self.record.rolled_back {
             return Err(Refusal::ROLLED_BACK);
         }
@@ -103,7 +105,7 @@ impl Updater {
         self.receiving = None;
         let stored = area.header(flash).is_ok_and(|stored| stored == header);
         let mut offset = if stored { area.received(flash, &header).map_err(|_| Refusal::FLASH)? } else { 0 };
-        // What was whole once may have been damaged since.
+        // Verify a completed download again, because it may have been corrupted since.
         if !stored || (offset == header.length() && area.verify(flash, &self.trust).is_err()) {
             self.forget_installed(flash)?;
             area.begin(flash, &header).map_err(|_| Refusal::FLASH)?;
@@ -113,11 +115,11 @@ impl Updater {
         Ok(offset)
     }
 
-    /// Takes bytes of the body. Says which byte is wanted next; bytes from elsewhere are let go. Takes as long as writing
-    /// them, and a page's erasure when a page begins.
+    /// Writes a chunk of the image body and returns the next offset. Chunks at any other offset are ignored. Blocks for
+    /// the write, plus an erase at the start of each page.
     ///
     /// # Errors
-    /// [`Refusal::INCOMPLETE`] for bytes behind the end or without an offer, [`Refusal::FLASH`]: the image must be offered
+    /// [`Refusal::INCOMPLETE`] for data past the end or without an offer. After [`Refusal::FLASH`], offer the image
     /// again.
     pub fn write<F: NorFlash>(&mut self, flash: &mut F, offset: u32, bytes: &[u8]) -> Result<u32, Refusal> {
         let area = self.area::<F>();
@@ -132,11 +134,11 @@ impl Updater {
         taken
     }
 
-    /// Reads the whole image back, verifies it, and marks it: the next [`fn@super::boot`] tries it. Takes as long as a signature
-    /// check and a hash over the image. Gives its version.
+    /// Verifies the downloaded image, marks it for trial at the next [`fn@super::boot`] and returns its version. Blocks
+    /// for a signature check and a hash of the image.
     ///
     /// # Errors
-    /// [`Refusal::INCOMPLETE`] before the last byte; any other: the slot is empty again.
+    /// [`Refusal::INCOMPLETE`] if the download is unfinished. If verification fails, the slot is cleared.
     pub fn install<F: NorFlash>(&mut self, flash: &mut F) -> Result<u32, Refusal> {
         let receiving = self.receiving.take_if(|receiving| receiving.offset == receiving.header.length());
         let wanted = receiving.ok_or(Refusal::INCOMPLETE)?.header;
@@ -151,10 +153,10 @@ impl Updater {
         verified
     }
 
-    /// The image that runs is healthy: it stays. Nothing to do if it is not on trial.
+    /// Makes the running firmware permanent. Does nothing unless it is on trial.
     ///
     /// # Errors
-    /// [`Refusal::FLASH`]: not recorded; try again, or it is rolled back.
+    /// [`Refusal::FLASH`] if the write fails. Retry, or the firmware will be rolled back.
     pub fn confirm<F: NorFlash>(&mut self, flash: &mut F) -> Result<(), Refusal> {
         if !self.on_trial() {
             return Ok(());
@@ -163,7 +165,7 @@ impl Updater {
         self.save(flash, Record { runs: self.running, trial: None, floor, ..self.record })
     }
 
-    /// An image that waits for its trial will be overwritten; the record must not point at it then.
+    /// Cancels a pending trial before its image is overwritten.
     fn forget_installed<F: NorFlash>(&mut self, flash: &mut F) -> Result<(), Refusal> {
         if self.record.trial.is_none() {
             return Ok(());
@@ -205,10 +207,10 @@ impl Receiving {
     }
 }
 
-/// Puts the first image into slot A of an empty flash, where [`fn@super::boot`] finds it.
+/// Installs the first firmware image in slot A, where [`fn@super::boot`] will find it.
 ///
 /// # Errors
-/// Why the image is not taken, or [`Refusal::FLASH`].
+/// The reason for refusing the image, or [`Refusal::FLASH`].
 pub fn factory<F: NorFlash>(
     flash: &mut F,
     layout: &Layout,

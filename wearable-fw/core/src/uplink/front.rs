@@ -1,4 +1,4 @@
-//! The oldest item of a queue, as it is thinned or dropped.
+//! Reads a queue's oldest item before it is downsampled or dropped.
 
 use protocol::{id::Seq, vitals::Sample};
 
@@ -11,13 +11,13 @@ use crate::flash::Flash;
 
 /// The oldest item of a queue.
 pub(super) enum Front {
-    /// `None` if only its number can be read.
+    /// A sample's sequence number, and its contents if they can be decoded.
     Sample(Seq, Option<Sample>),
     Mark(Mark),
 }
 
 impl Front {
-    /// If it is on this page.
+    /// Returns the queue's oldest item if it is on `page`.
     pub(super) fn of<F: Flash>(
         queue: &mut Queue,
         flash: &mut F,

@@ -1,24 +1,24 @@
-//! Numbers that are missing. Knows nothing of why.
+//! Ranges of lost samples.
 
 use protocol::id::Seq;
 
-/// Samples that were lost: so many of the numbers from the first to the last.
+/// A range of sequence numbers in which some or all samples were lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
-    /// The first one.
+    /// The first lost sequence number.
     pub first: Seq,
-    /// The last one.
+    /// The last lost sequence number.
     pub last: Seq,
-    /// How many.
+    /// The number of samples lost within the range.
     pub samples: u64,
 }
 
-/// Numbers that are lost, as they come up.
+/// Accumulates lost sequence numbers into one gap.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Lost(Option<Gap>);
 
 impl Lost {
-    /// Adds all from the first to the last.
+    /// Records `first..=last` as lost.
     pub(super) fn add(&mut self, first: Seq, last: Seq) {
         let samples = (last.0 - first.0).saturating_add(1);
         let gap = self.0.get_or_insert(Gap { first, last, samples: 0 });

@@ -1,4 +1,4 @@
-//! What stands in the queues: samples, and marks of how far things are. Owns their bytes.
+//! Encoding of the items in the flash queues: samples and progress checkpoints.
 
 use alloc::vec::Vec;
 
@@ -7,27 +7,27 @@ use serde::{Deserialize, Serialize};
 
 const SAMPLE: u8 = 0;
 const MARK: u8 = 1;
-/// Longest mark: its tag, four numbers of at most 10 bytes, a hash.
+/// Maximum size of an encoded checkpoint: a tag, four numbers of up to 10 bytes and a hash.
 pub(super) const MAX_MARK: usize = 1 + 4 * 10 + 32;
 
-/// How far things were.
+/// A checkpoint of upload progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Mark {
-    /// Grows with each mark that is written.
+    /// Incremented for each checkpoint written.
     pub(super) serial: u64,
-    /// The gateway has everything up to here.
+    /// The highest sequence number that the gateway has acknowledged.
     pub(super) acknowledged: Seq,
-    /// The last number used.
+    /// The last sequence number used.
     pub(super) taken: Seq,
-    /// How many of the numbers up to `acknowledged` it never got.
+    /// The number of samples up to `acknowledged` that never reached the gateway.
     pub(super) lost: u64,
-    /// What the next batch names as its predecessor.
+    /// The hash that the next batch must reference as its predecessor.
     #[serde(deserialize_with = "protocol::codec::array")]
     pub(super) previous: [u8; 32],
 }
 
 impl Mark {
-    /// Before the first sample.
+    /// The checkpoint before the first sample.
     pub(super) const START: Self =
         Self { serial: 0, acknowledged: Seq(0), taken: Seq(0), lost: 0, previous: [0; 32] };
 
@@ -36,7 +36,7 @@ impl Mark {
     }
 }
 
-/// The two newest marks on flash. The newest counts; the other is there should that be damaged.
+/// The two newest checkpoints in flash. The older one is a fallback in case the newest is corrupted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Marks {
     pub(super) newest: Option<Mark>,
@@ -44,7 +44,7 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    /// A mark that was written or found. One may be found twice.
+    /// Records a checkpoint that was written or read. Duplicates are ignored.
     pub(super) fn add(&mut self, mark: Mark) {
         let serial = |mark: Option<Mark>| mark.map_or(0, |mark| mark.serial);
         if mark.serial > serial(self.newest) {
@@ -54,7 +54,7 @@ impl Marks {
         }
     }
 
-    /// Whether it is neither.
+    /// Whether `mark` is not one of the two newest checkpoints.
     pub(super) fn outdates(&self, mark: Mark) -> bool {
         [self.newest, self.before].iter().flatten().all(|kept| kept.serial != mark.serial)
     }
@@ -65,14 +65,14 @@ impl Marks {
     }
 }
 
-/// An item as it was read.
+/// A sample or checkpoint read from a queue.
 #[derive(Debug)]
 pub(super) enum Item<'a> {
     Sample(Stored<'a>),
     Mark(Mark),
 }
 
-/// A sample of which only the number was read so far.
+/// A stored sample with only its sequence number decoded.
 #[derive(Debug)]
 pub(super) struct Stored<'a> {
     pub(super) seq: Seq,
@@ -80,7 +80,7 @@ pub(super) struct Stored<'a> {
 }
 
 impl<'a> Item<'a> {
-    /// `None` for what no firmware of ours up to this one wrote.
+    /// Parses a queue item, or returns `None` if its format is unknown.
     pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (tag, bytes) = bytes.split_first()?;
         match *tag {
@@ -95,7 +95,7 @@ impl<'a> Item<'a> {
 }
 
 impl Stored<'_> {
-    /// Bytes of the sample, in a batch too.
+    /// Returns the sample's encoded size, which is the same in a batch.
     pub(super) const fn len(&self) -> usize {
         self.bytes.len()
     }
@@ -114,6 +114,6 @@ pub(crate) fn encode_sample(sample: &Sample) -> Vec<u8> {
 }
 
 fn encode(tag: u8, value: &impl Serialize) -> Vec<u8> {
-    // Writing to a growing vector fails only for types that serde cannot size; these are not.
+    // Serialising to a vector fails only for sequences of unknown length, which these types do not contain.
     postcard::to_extend(value, [tag].to_vec()).unwrap_or_default()
 }

@@ -1,8 +1,7 @@
-//! A region of flash as a queue of [`Item`]s, on `sequential-storage`. Owns how pages fill and empty; knows no numbers.
+//! A queue of [`Item`]s in a flash region, built on `sequential-storage`.
 //!
-//! The library writes an item's header and data under CRCs, repairs what a power cut left, uses the pages in turn, and
-//! erases a page when the last item on it was taken out. It has one thing only by item: which page an item is on. The
-//! adapter below notes the last address, and that tells.
+//! That library protects items with CRCs, repairs interrupted writes, rotates through the pages and erases emptied
+//! ones. It does not reveal which page an item is on, so a flash adapter records the last address accessed.
 
 use alloc::{vec, vec::Vec};
 use core::{
@@ -31,17 +30,17 @@ use crate::flash::Flash;
 type PageCache = Cache<HeapPageStates, HeapPagePointers, Uncached>;
 type Storage<'a, F> = QueueStorage<Noting<'a, F>, PageCache>;
 
-/// Fewer cannot keep one page free and still hold something while the oldest is emptied.
+/// A queue needs one free page, one being emptied and at least one holding data.
 const MIN_PAGES: usize = 3;
 const MIN_PAGE_SIZE: usize = 256;
-/// What the library puts before an item.
+/// Size of the `sequential-storage` item header, in bytes.
 const HEADER: usize = 8;
-/// Most items have room in so many bytes; the buffer grows for those that have not.
+/// Initial size of the item buffer, in bytes. It grows for larger items.
 const BUFFER: usize = 512;
-/// How often an item is written at most, should cells not take it.
+/// Maximum write attempts per item when verification fails.
 const TRIES: usize = 4;
 
-/// What to do about an item that was shown.
+/// The action to take after visiting a queue item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Then {
     Keep,
@@ -49,22 +48,22 @@ pub(super) enum Then {
     Stop,
 }
 
-/// Where an item stands.
+/// An item's location in flash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Place {
     /// The page, counted from the start of the region.
     pub(super) page: usize,
-    /// The first address behind it.
+    /// The address just past the item.
     pub(super) end: u32,
 }
 
-/// Whether there was room.
+/// The result of appending an item to the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub(super) enum Pushed {
-    /// It is on flash. The page after this one comes next.
+    /// The item was stored on this page.
     On(usize),
-    /// The next page, this one, still has items.
+    /// The queue is full: this page must be emptied first.
     Full(usize),
 }
 
@@ -73,13 +72,15 @@ pub(super) struct Queue {
     pages: usize,
     page_size: usize,
     cache: Option<PageCache>,
-    /// Holds one item. Its length is that of the longest seen, at most a page.
+    /// Read buffer for one item. It grows to the longest item seen, at most a page.
     buffer: Vec<u8>,
 }
 
 impl Queue {
+    /// Creates a queue over the flash region `range`.
+    ///
     /// # Errors
-    /// [`StoreError::Layout`].
+    /// [`StoreError::Layout`] if the region is misaligned or too small.
     pub(super) fn new<F: Flash>(range: &Range<u32>) -> Result<Self, StoreError> {
         QueueConfig::<Noting<'_, F>>::try_new(range.clone()).map_err(|_| StoreError::Layout)?;
         let pages = range.len() / F::ERASE_SIZE;
@@ -95,7 +96,7 @@ impl Queue {
         })
     }
 
-    /// The longest item that leaves room for two marks on its page, in bytes.
+    /// Returns the maximum item size in bytes that leaves room for two checkpoints on the same page.
     pub(super) const fn longest<F: Flash>(&self) -> usize {
         let marks = 2 * (padded::<F>(HEADER) + padded::<F>(MAX_MARK));
         self.page_size.saturating_sub(2 * word::<F>() + marks + padded::<F>(HEADER))
@@ -105,7 +106,7 @@ impl Queue {
         (page + 1) % self.pages
     }
 
-    /// Puts an item behind the others. A next page on which nothing is readable is erased for it.
+    /// Appends an item. If the next page holds only unreadable data, it is erased first.
     pub(super) fn push<F: Flash>(&mut self, flash: &mut F, item: &[u8]) -> Result<Pushed, StoreError> {
         match self.try_push(flash, item, false)? {
             Pushed::Full(page) if self.front_page(flash)? != Some(page) => self.try_push(flash, item, true),
@@ -113,7 +114,7 @@ impl Queue {
         }
     }
 
-    /// Where a cell does not take what is written, the item is written once more, behind.
+    /// Appends an item, retrying at the next position if the write fails verification.
     fn try_push<F: Flash>(&mut self, flash: &mut F, item: &[u8], erase: bool) -> Result<Pushed, StoreError> {
         for _ in 0..TRIES {
             let notes = Notes::default();
@@ -123,7 +124,7 @@ impl Queue {
                     Err(Error::FullStorage) => Ok(false),
                     Err(error) => Err(error),
                 })?;
-            // The last address is in the item, or where the library found that the next page is not empty.
+            // The last address accessed is in the new item or, if the queue is full, in the page that blocked it.
             let page = self.page_of(notes.last.get());
             match (pushed, notes.unlike.get()) {
                 (false, _) => return Ok(Pushed::Full(page)),
@@ -134,8 +135,8 @@ impl Queue {
         Err(StoreError::WornOut)
     }
 
-    /// Shows the items from the oldest on. One that cannot be understood is taken out. The closure
-    /// is behind a pointer: a copy of this for each would be another 1.2 KB of flash.
+    /// Visits the items, oldest first, and removes any that cannot be parsed. The closure is `dyn` because each generic
+    /// copy would cost 1.2 KB of flash.
     pub(super) fn visit<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -181,7 +182,7 @@ impl Queue {
         Ok(page)
     }
 
-    /// Takes out the oldest item.
+    /// Removes the oldest item.
     pub(super) fn take_out_front<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
         let mut then = Then::TakeOut;
         self.visit(flash, &mut |_, _| core::mem::replace(&mut then, Then::Stop))
@@ -193,14 +194,15 @@ impl Queue {
         flash.erase(self.range.start, self.range.end).map_err(|error| StoreError::Flash(error.kind()))
     }
 
-    /// Most items that the region can hold.
+    /// Returns the maximum number of items that the region can hold.
     pub(super) fn most_items(&self) -> u64 {
         (self.range.len() / (2 * HEADER)) as u64
     }
 
-    /// Erases pages whose erasing was interrupted, and those that were begun and have no item: one before the newest items,
-    /// as damage leaves it, would hide those. Says whether the rest is as the library leaves it: the pages that are in
-    /// use follow each other, and only the last of them has room. Else what is put behind might not be found.
+    /// Repairs the queue's pages and returns whether they are consistent: used pages are contiguous and only the last
+    /// is open. Otherwise, newly appended items might not be found.
+    ///
+    /// Erases half-erased pages, and opened pages without items, which could hide newer ones.
     pub(super) fn mend<F: Flash>(&mut self, flash: &mut F) -> Result<bool, StoreError> {
         let (mut first, mut before) = (None, None);
         let (mut ends, mut with_room) = (0, 0);
@@ -224,7 +226,7 @@ impl Queue {
         Ok(ends <= 1 && with_room <= 1)
     }
 
-    /// As the library sees it: half a byte of zeros is enough.
+    /// Whether a page marker is set. As in `sequential-storage`, four zero bits are enough.
     fn is_marked<F: Flash>(&mut self, flash: &mut F, marker: Range<u32>) -> Result<bool, StoreError> {
         let marker_len = (marker.end - marker.start) as usize;
         let bytes = self.buffer.get_mut(..marker_len).ok_or(StoreError::Layout)?;
@@ -232,8 +234,8 @@ impl Queue {
         Ok(bytes.iter().map(|byte| byte.count_zeros()).sum::<u32>() >= 4)
     }
 
-    /// Bytes behind the newest item where there may have been others that cannot be read now. `front` is the page of the
-    /// oldest item.
+    /// Counts the written but unreadable bytes after the newest item, which may have held lost items. `front` is the
+    /// page of the oldest item.
     pub(super) fn unreadable<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -257,7 +259,8 @@ impl Queue {
         Ok(bytes)
     }
 
-    /// Where the items end that a power cut left without their last word: nobody was ever shown them.
+    /// Skips items that a power cut left without their last word, and returns the next address. Such items were never
+    /// sent.
     fn behind_torn<F: Flash>(&mut self, flash: &mut F, mut at: u32, end: u32) -> Result<u32, StoreError> {
         let behind = |at: u32, length: usize| {
             at.saturating_add(u32::try_from(padded::<F>(length)).unwrap_or(u32::MAX))
@@ -280,14 +283,14 @@ impl Queue {
         Ok(at)
     }
 
-    /// Where the items of a page begin and end.
+    /// Returns the start and end addresses of a page's item area.
     fn body<F: Flash>(&self, page: usize) -> [u32; 2] {
         let size = (self.range.end - self.range.start) / u32::try_from(self.pages).unwrap_or(u32::MAX);
         let start = self.range.start + size * u32::try_from(page).unwrap_or(u32::MAX);
         [start + word_u32::<F>(), start + size - word_u32::<F>()]
     }
 
-    /// The address behind the last byte that is not erased.
+    /// Returns the address just past the last non-erased byte in `range`, if any.
     fn written_until<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -345,12 +348,13 @@ impl fmt::Debug for Queue {
     }
 }
 
-/// Where the last byte stands that is not erased. A start reads all free pages through this; not generic, it is optimised in every build.
+/// Returns the index of the last non-erased byte. Boot scans all free pages with this, so it is non-generic to be
+/// optimised in every build.
 fn last_written(bytes: &[u8]) -> Option<usize> {
     bytes.iter().rposition(|byte| *byte != 0xff)
 }
 
-/// 1 if the pages in use end with the first of two neighbours (in use, full), or ought to.
+/// Returns 1 if the run of used pages ends, or should end, between `page` and `next`. Each is given as (used, closed).
 const fn end_of_use(page: (bool, bool), next: (bool, bool)) -> usize {
     match (page, next) {
         ((true, _), (false, _)) | ((true, false), (true, _)) => 1,
@@ -358,7 +362,7 @@ const fn end_of_use(page: (bool, bool), next: (bool, bool)) -> usize {
     }
 }
 
-/// What the library writes behind the length of an item: CRC-16F/4.2, but never that of erased flash.
+/// Computes the `sequential-storage` checksum of an item's length: CRC-16F/4.2, avoiding the erased value 0xffff.
 fn length_check(length: [u8; 2]) -> [u8; 2] {
     let mut crc = !u16::from_le_bytes(length);
     for _ in 0..16 {
@@ -367,7 +371,7 @@ fn length_check(length: [u8; 2]) -> [u8; 2] {
     (!crc).min(0xfffe).to_le_bytes()
 }
 
-/// The result of a future that never waits; a blocking flash makes none that does.
+/// Polls a future once. With a blocking flash, it always completes immediately.
 fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(done) => Some(done),
@@ -377,7 +381,7 @@ fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
 
 const fn word<F: Flash>() -> usize {
     let word = if F::READ_SIZE > F::WRITE_SIZE { F::READ_SIZE } else { F::WRITE_SIZE };
-    // The library's page markers are a word: with less than 4 bytes, a few flipped bits could hide a page.
+    // Page markers are one word long. With fewer than 4 bytes, a few flipped bits could hide a page.
     if word < 4 { 4 } else { word }
 }
 
@@ -393,11 +397,12 @@ const fn padded<F: Flash>(length: usize) -> usize {
 struct Notes {
     /// The last address read or written.
     last: Cell<u32>,
-    /// Whether something did not stay as it was written.
+    /// Whether a write failed verification.
     unlike: Cell<bool>,
 }
 
-/// A blocking flash as the library wants it, in words of at least 4 bytes.
+/// Adapts a blocking flash for `sequential-storage`, with words of at least 4 bytes. Verifies writes and records the
+/// last address accessed.
 struct Noting<'a, F> {
     flash: &'a mut F,
     notes: &'a Notes,

@@ -1,4 +1,5 @@
-//! What a restart finds on flash: where things were, what is left of an interrupted change, and what cannot be read.
+//! Recovers the sample queue at boot: restores progress, completes interrupted operations and accounts for unreadable
+//! data.
 
 use alloc::vec::Vec;
 
@@ -13,22 +14,22 @@ use super::{
 };
 use crate::flash::{Flash, Layout};
 
-/// What was found.
+/// The state of the sample queue as recovered at boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Recovery {
-    /// Samples that the gateway does not have yet.
+    /// The number of unacknowledged samples.
     pub waiting: u64,
-    /// As [`Uplink::lost`].
+    /// The total number of lost samples; see [`Uplink::lost`].
     pub lost: u64,
-    /// Numbers missing between the samples (not between the thinned ones, where that is the rule): damaged, or left out
-    /// at an earlier restart. Told at each restart until they are acknowledged.
+    /// Sequence numbers missing from the full-resolution queue, because of corruption or a skip at an earlier boot.
+    /// Reported at every boot until acknowledged.
     pub missing: Option<Gap>,
-    /// Numbers that will never be used, because something unreadable stands where samples with them may have been and may have
-    /// been sent. What a power cut left of a sample that was never whole is no such thing, unless only its last word is torn.
+    /// Sequence numbers skipped because unreadable data may have held samples that were already sent. An interrupted
+    /// write causes a skip only if just its last word is torn.
     pub skipped: Option<Gap>,
 }
 
-/// What stands in a queue.
+/// A summary of a queue's contents.
 struct Scan {
     marks: Marks,
     samples: u64,
@@ -39,7 +40,7 @@ struct Scan {
     shortest: Option<usize>,
     front: Option<usize>,
     newest: Option<Place>,
-    /// Numbers that may have stood in pages that had to be erased.
+    /// The maximum number of samples that were in pages erased during repair.
     erased: u64,
 }
 
@@ -58,7 +59,7 @@ impl Scan {
         }
     }
 
-    /// A queue whose pages contradict each other is erased.
+    /// Scans a queue, and erases it if its pages are inconsistent.
     fn of<F: Flash>(queue: &mut Queue, flash: &mut F) -> Result<Self, StoreError> {
         let mended = queue.mend(flash)?;
         match Self::try_of(queue, flash) {
@@ -97,11 +98,13 @@ impl Scan {
 }
 
 impl Uplink {
-    /// Takes up what a flash holds; an erased one holds nothing. Reads both queues once or twice as a whole, item by item.
-    /// `reserved`: what [`Self::reserve`] gave last; if all that remembers the last number is damaged, numbers go on behind it.
+    /// Opens the sample store, scanning both queues once or twice. An erased flash gives an empty store.
+    ///
+    /// `reserved` is the last value from [`Self::reserve`]. Numbering continues after it if corruption has destroyed
+    /// the last sequence number.
     ///
     /// # Errors
-    /// [`StoreError::Flash`], [`StoreError::Layout`]. Damage is no error: see [`Recovery`].
+    /// [`StoreError::Flash`] or [`StoreError::Layout`]. Corruption is reported in [`Recovery`] instead.
     pub fn open<F: Flash>(
         flash: &mut F,
         layout: &Layout,
@@ -137,14 +140,15 @@ impl Uplink {
         }
         uplink.waiting = thinned.samples + samples.samples;
         if uplink.written.newest.is_none() {
-            // From now on, a flash without a mark is a damaged one.
+            // Write a first checkpoint, so that a missing checkpoint later indicates corruption.
             uplink.write(flash, uplink.next_mark())?;
         }
         let (waiting, lost) = (uplink.waiting, uplink.lost());
         Ok((uplink, Recovery { waiting, lost, missing: samples.missing.gap(), skipped }))
     }
 
-    /// Without any mark, what came before the first sample counts as acknowledged; without any sample, all of it.
+    /// Restores the newest checkpoint. If there is none, all numbers before the first stored sample (or up to
+    /// `reserved`) count as acknowledged.
     fn restore_mark(&mut self, thinned: &Scan, samples: &Scan, reserved: Seq) {
         self.written = thinned.marks.merge(samples.marks);
         self.mark = self.written.newest.unwrap_or_else(|| {
@@ -153,7 +157,7 @@ impl Uplink {
             Mark { acknowledged, ..Mark::START }
         });
         self.mark.taken = self.mark.taken.max(thinned.last).max(samples.last).max(self.mark.acknowledged);
-        // Any of them may have been sent before the restart.
+        // Any stored sample may have been sent before the restart.
         self.formed = self.mark.taken;
     }
 
@@ -169,7 +173,7 @@ impl Uplink {
         })
     }
 
-    /// Leaves out the numbers of what may have stood where nothing can be read now: they may have been sent.
+    /// Skips the sequence numbers that unreadable data may have used, because those samples may already have been sent.
     fn skip<F: Flash>(
         &mut self,
         flash: &mut F,
@@ -177,12 +181,13 @@ impl Uplink {
         samples: &Scan,
         reserved: Seq,
     ) -> Result<Option<Gap>, StoreError> {
-        /// A sample without a single quantity, and its header.
+        /// The size of a sample without quantities, including its header.
         const SHORTEST: u64 = 24;
         let bytes = self.samples.unreadable(flash, samples.newest, samples.front)?;
         let shortest = [samples.shortest, thinned.shortest].into_iter().flatten().min();
         let shortest = shortest.map_or(SHORTEST, |len| (len as u64).max(SHORTEST));
-        // Samples differ in length, but hardly by more than half.
+        // Double the estimate, because a lost sample may have been as little as half the size of the shortest one
+        // seen.
         let in_bytes = if bytes == 0 { 0 } else { 1 + 2 * bytes / shortest };
         let mut numbers = in_bytes + samples.erased;
         let last = self.mark.taken.0.saturating_add(numbers);
@@ -197,7 +202,7 @@ impl Uplink {
         Ok(Some(Gap { first, last: self.mark.taken, samples: numbers }))
     }
 
-    /// Takes out the samples that a power cut left here after they were put among the thinned ones.
+    /// Removes samples from the main queue that had already been downsampled when a power cut occurred.
     fn take_out_thinned<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
         let kept = self.thinning.kept();
         self.samples.visit(flash, &mut |item, _| match item {

@@ -1,4 +1,4 @@
-//! Samples from the first write to the acknowledgement; what may go wrong in between has files of its own below.
+//! Tests of the sample queue from storage to acknowledgement. The submodules cover failures.
 
 use alloc::{vec, vec::Vec};
 
@@ -22,7 +22,7 @@ mod world;
 
 use world::Step;
 
-/// Five small samples on a page.
+/// A flash whose pages hold five small samples each.
 type Small = RamFlash<256>;
 
 const LAYOUT: Layout = Layout { config: 0..1024, samples: 1024..3072, thinned: 3072..4096 };
@@ -32,7 +32,7 @@ fn flash() -> Small {
     Small::new(16)
 }
 
-/// A sample that says which one it is.
+/// Creates a sample that carries `tag` as its timestamp, to identify it.
 fn sample(seq: Seq, tag: u64) -> Sample {
     Sample {
         seq,
@@ -70,7 +70,7 @@ fn numbers(batches: &[VitalsBatch]) -> Vec<Vec<u64>> {
     batches.iter().map(|batch| batch.samples.iter().map(|sample| sample.seq.0).collect()).collect()
 }
 
-/// Everything that waits, as the gateway gets it.
+/// Sends and acknowledges all queued samples, and returns their sequence numbers.
 fn drained(flash: &mut Small, uplink: &mut Uplink) -> Vec<u64> {
     let mut all = Vec::new();
     uplink.reconnected();
@@ -101,7 +101,7 @@ fn a_sample_is_kept_until_it_is_acknowledged() {
 }
 
 #[test]
-fn batches_keep_their_limits_and_few_are_in_flight() {
+fn batches_respect_size_and_in_flight_limits() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 20);
     let sent = send(&mut flash, &mut uplink);
@@ -119,7 +119,7 @@ fn batches_keep_their_limits_and_few_are_in_flight() {
 }
 
 #[test]
-fn after_a_reconnect_the_same_batches_are_sent_again_byte_for_byte() {
+fn reconnect_resends_identical_batches() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 10);
     let sent = send(&mut flash, &mut uplink);
@@ -133,7 +133,7 @@ fn after_a_reconnect_the_same_batches_are_sent_again_byte_for_byte() {
 }
 
 #[test]
-fn each_batch_names_the_hash_of_the_one_before_and_a_restart_keeps_that() {
+fn batch_hash_chain_survives_restart() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 9);
     let sent = send(&mut flash, &mut uplink);
@@ -151,7 +151,7 @@ fn each_batch_names_the_hash_of_the_one_before_and_a_restart_keeps_that() {
 }
 
 #[test]
-fn only_what_was_sent_can_be_acknowledged_and_only_once() {
+fn unsent_and_duplicate_acknowledgements_are_ignored() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 6);
     let refused = uplink.acknowledge(&mut flash, Seq(1)).unwrap();
@@ -167,7 +167,7 @@ fn only_what_was_sent_can_be_acknowledged_and_only_once() {
 }
 
 #[test]
-fn numbers_only_grow_and_what_no_page_takes_is_refused() {
+fn reused_sequence_oversized_sample_and_bad_layout_fail() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 3);
     let again = uplink.take(&mut flash, &sample(Seq(3), 0));
@@ -182,13 +182,13 @@ fn numbers_only_grow_and_what_no_page_takes_is_refused() {
 }
 
 #[test]
-fn a_full_store_thins_the_oldest_then_drops_them_and_says_so() {
+fn full_store_thins_then_drops_oldest_and_reports_loss() {
     let (mut flash, mut uplink) = opened();
     let mut gaps = Vec::new();
     while gaps.is_empty() {
         gaps.extend(take(&mut flash, &mut uplink, 1));
     }
-    // The first of a page is kept, for its number is the tenth after the last one kept.
+    // Downsampling retains the page's first sample and drops the rest.
     let per_page = gaps[0].last.0;
     assert_eq!(gaps[0], Gap { first: Seq(2), last: Seq(per_page), samples: per_page - 1 });
     gaps.extend(take(&mut flash, &mut uplink, 400));
@@ -222,13 +222,13 @@ fn thinning_keeps_each_change_of_state() {
 }
 
 #[test]
-fn a_factory_reset_erases_the_samples_and_not_the_numbers() {
+fn factory_reset_erases_samples_but_continues_numbering() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 100);
     uplink.erase(&mut flash).unwrap();
     assert_eq!((uplink.waiting(), uplink.lost(), uplink.next_seq()), (0, 0, Seq(101)));
     let written = flash.bytes().iter().filter(|byte| **byte != 0xff).count();
-    assert!(written < 200, "two marks and two page markers are all that is left: {written}");
+    assert!(written < 200, "only two checkpoints and two page markers should remain: {written}");
     let (mut uplink, recovery) = reopened(&mut flash);
     assert_eq!(recovery, Recovery { waiting: 0, lost: 0, missing: None, skipped: None });
     take(&mut flash, &mut uplink, 1);
@@ -237,7 +237,7 @@ fn a_factory_reset_erases_the_samples_and_not_the_numbers() {
 }
 
 #[test]
-fn a_batch_that_was_thinned_under_way_holds_nothing_up() {
+fn thinned_in_flight_batch_does_not_block_upload() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 4);
     assert_eq!(numbers(&send(&mut flash, &mut uplink)), [[1, 2, 3, 4]]);
@@ -249,9 +249,9 @@ fn a_batch_that_was_thinned_under_way_holds_nothing_up() {
     assert_eq!(numbers(&send(&mut flash, &mut uplink)).concat()[..2], [11, 21]);
 }
 
-/// With marks written and no samples taken, the free page fills up too.
+/// Checkpoints alone can fill the spare page when no new samples are stored.
 #[test]
-fn the_last_number_survives_an_acknowledgement_of_everything_in_a_full_store() {
+fn last_sequence_survives_power_cut_while_acking_full_store() {
     for single in 0..12 {
         let (mut flash, _) = opened();
         let limits = Limits { in_flight: 9, samples_per_batch: 9, ..LIMITS };

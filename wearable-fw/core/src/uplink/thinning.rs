@@ -1,6 +1,6 @@
-//! Which of the oldest samples are kept when there is no room for all: one in ten, and every one at which a quantity
-//! began or ceased to have a value, or has none for another reason, or the rhythm changed. A course keeps its shape that way,
-//! and each event its beginning and its end.
+//! Downsamples the oldest samples when storage is full. It retains one in ten, plus every sample at which the rhythm, a
+//! quantity's availability or its reason for being missing changes. This preserves trends and the start and end of each
+//! event.
 
 use crc::{CRC_32_ISO_HDLC, Crc, NoTable};
 use protocol::{
@@ -8,12 +8,12 @@ use protocol::{
     vitals::{Code, KnownQuantity, Sample},
 };
 
-/// One in so many is kept however alike they are.
+/// At least one in this many samples is retained, even if nothing changes.
 const KEEP_ONE_IN: u64 = 10;
 
 const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
-/// The last sample that was kept.
+/// Downsampling state, describing the last retained sample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Thinning {
     kept: Seq,
@@ -22,20 +22,20 @@ pub(super) struct Thinning {
 }
 
 impl Thinning {
-    /// Before the first sample.
+    /// The downsampling state before the first sample.
     pub(super) const START: Self = Self { kept: Seq(0), states: 0 };
 
-    /// As it was after the sample of this number was kept.
+    /// Returns the downsampling state after retaining sample `kept`.
     pub(super) fn after(kept: Seq, sample: Option<&Sample>) -> Self {
         Self { kept, states: sample.map_or(0, states) }
     }
 
-    /// Whether the next sample, in the order of their numbers, is kept.
+    /// Whether to retain `sample`. Samples must be checked in sequence order.
     pub(super) fn keeps(&self, sample: &Sample) -> bool {
         sample.seq.0 >= self.kept.0.saturating_add(KEEP_ONE_IN) || states(sample) != self.states
     }
 
-    /// The number of the last sample that was kept.
+    /// Returns the sequence number of the last retained sample.
     pub(super) const fn kept(&self) -> Seq {
         self.kept
     }

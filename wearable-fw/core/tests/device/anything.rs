@@ -1,5 +1,5 @@
-//! Anything in any order: people, strangers, a bad network, power. Whatever comes, a device takes only edges of the table,
-//! keeps what it took, and finds back to its gateway.
+//! Randomised test of user actions, invalid input, network faults and power cuts. The device must make only valid mode
+//! transitions and remain pairable.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -71,7 +71,7 @@ fn act(world: &mut World) {
 }
 
 #[test]
-fn whatever_happens_only_edges_of_the_table_are_taken_and_a_person_can_always_pair() {
+fn random_inputs_leave_device_valid_and_pairable() {
     let mut taken = BTreeSet::new();
     for seed in 300..340 {
         let mut world = World::new(seed);
@@ -80,7 +80,7 @@ fn whatever_happens_only_edges_of_the_table_are_taken_and_a_person_can_always_pa
             if !world.has_power() {
                 world.boot();
             }
-            // Refused while it is nobody's, lost with the power: both are told.
+            // Recording may fail here, because the device may be unpaired or lose power.
             drop(world.sample());
             let longest = [60, 300, 5_000, 5_000, 700_000][usize::try_from(below(&mut world, 5)).unwrap()];
             let pause = Duration::from_millis(below(&mut world, longest));
@@ -95,7 +95,7 @@ fn whatever_happens_only_edges_of_the_table_are_taken_and_a_person_can_always_pa
                 taken.insert(format!("{from} to {to}"));
             }
         }
-        // A person resets it and pairs it on a good day.
+        // On a working network, a factory reset followed by pairing must always succeed.
         world.cut_one_in = 0;
         world.boot();
         world.set_network(true);
@@ -113,5 +113,5 @@ fn whatever_happens_only_edges_of_the_table_are_taken_and_a_person_can_always_pa
         .map(|(from, _, to)| format!("{from} to {to}"))
         .collect();
     let missing: Vec<_> = legal.difference(&taken).collect();
-    assert!(missing.len() <= 6, "hardly anything happened, not: {missing:?}");
+    assert!(missing.len() <= 6, "too many transitions were not exercised: {missing:?}");
 }

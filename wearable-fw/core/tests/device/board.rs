@@ -1,4 +1,4 @@
-//! The parts of a board that stay when the device goes: its flash chip, and where it is.
+//! Mock flash and proximity sensor that persist across device reboots.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -11,7 +11,7 @@ use wearable_core::{
 
 pub(crate) type Chip = RamFlash<4096, 4>;
 
-/// The chip, which stays when the device goes.
+/// A shared flash chip whose contents survive a device reboot.
 #[derive(Debug, Clone)]
 pub(crate) struct SharedFlash(pub(crate) Rc<RefCell<Chip>>);
 
@@ -42,7 +42,7 @@ impl NorFlash for SharedFlash {
 
 impl MultiwriteNorFlash for SharedFlash {}
 
-/// What the test sets while the device asks.
+/// A proximity sensor that the test controls while the device uses it.
 #[derive(Debug, Clone)]
 pub(crate) struct Near(pub(crate) Rc<RefCell<ShortRange>>);
 

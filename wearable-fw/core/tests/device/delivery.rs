@@ -1,5 +1,4 @@
-//! Samples on their way: kept until they are acknowledged, in order, at the intervals that were agreed; and what a device
-//! tells and shows beside them.
+//! Tests of sample delivery (order, acknowledgement and intervals), status reports and waveform streaming.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -36,7 +35,7 @@ pub(crate) fn instruct(world: &mut World, instruction: &Instruction) {
 }
 
 #[test]
-fn a_device_is_small() {
+fn device_state_fits_in_5_kib() {
     let size = size_of::<Wearable>();
     assert!(
         size <= 5 * 1024,
@@ -46,7 +45,7 @@ fn a_device_is_small() {
 }
 
 #[test]
-fn an_outage_is_made_up_for_oldest_first() {
+fn backlog_is_uploaded_oldest_first_after_outage() {
     let mut world = World::bound(51);
     world.sample_for(3);
     world.set_network(false);
@@ -61,13 +60,13 @@ fn an_outage_is_made_up_for_oldest_first() {
 }
 
 #[test]
-fn while_the_gateway_s_disk_is_full_what_is_measured_now_is_shown_and_nothing_is_lost() {
+fn full_gateway_disk_gets_live_samples_and_loses_none() {
     let mut world = World::bound(57);
     world.sample_for(3);
     world.gateways[0].full = true;
     world.sample_for(20);
     let shown: Vec<u64> = world.gateways[0].live.iter().map(|sample| sample.seq.0).collect();
-    assert_eq!(shown, (8..=23).collect::<Vec<_>>(), "those behind four batches that are not acknowledged");
+    assert_eq!(shown, (8..=23).collect::<Vec<_>>(), "samples queued behind the four unacknowledged batches");
     assert_eq!(world.stored_at(0), [1, 2, 3]);
     world.gateways[0].full = false;
     world.set_network(false);
@@ -76,11 +75,11 @@ fn while_the_gateway_s_disk_is_full_what_is_measured_now_is_shown_and_nothing_is
     world.run(MOMENT);
     world.sample_for(1);
     assert_eq!(world.stored_at(0), (1..=24).collect::<Vec<_>>());
-    assert_eq!(world.gateways[0].live.len(), shown.len(), "no more than must be");
+    assert_eq!(world.gateways[0].live.len(), shown.len(), "live samples stop once the backlog clears");
 }
 
 #[test]
-fn a_person_vouches_for_a_gateway_whose_clock_was_ahead_when_it_was_paired() {
+fn clock_instruction_resets_a_future_time_floor() {
     let mut world = World::bound(58);
     let now = world.gateway_now();
     let ahead = UnixMillis(now.wall.0 + 10 * 86_400_000);
@@ -91,7 +90,7 @@ fn a_person_vouches_for_a_gateway_whose_clock_was_ahead_when_it_was_paired() {
         |event: &Event| matches!(event, Event::Refused(why) if why.contains("check the gateway's clock"));
     assert!(
         world.events.iter().any(refused),
-        "the heartbeat is earlier than what it knew: {:?}",
+        "the heartbeat's time is before the floor: {:?}",
         world.events
     );
     let now = world.gateway_now().wall;
@@ -106,7 +105,7 @@ fn a_person_vouches_for_a_gateway_whose_clock_was_ahead_when_it_was_paired() {
 }
 
 #[test]
-fn a_long_outage_thins_the_oldest_and_says_so() {
+fn long_outage_thins_oldest_samples_and_reports_loss() {
     let mut world = World::bound(52);
     world.set_network(false);
     let taken = 2_000;
@@ -135,7 +134,7 @@ fn a_long_outage_thins_the_oldest_and_says_so() {
 }
 
 #[test]
-fn a_bad_network_loses_nothing_repeats_nothing_and_keeps_the_order() {
+fn unreliable_network_delivers_all_samples_in_order() {
     for seed in 60..72 {
         let mut world = World::bound(seed);
         world.cut_one_in = 4 + seed % 9;
@@ -173,7 +172,7 @@ fn nothing_is_deleted_before_the_gateway_has_committed() {
     let mut world = World::bound(53);
     for _ in 0..5 {
         world.sample().unwrap();
-        // The gateway dies with the batch in its hands.
+        // The gateway crashes before committing the batch.
         world.gateways[0].lose_all();
         world.set_network(false);
         assert!(world.device().uplink().waiting() > 0);
@@ -186,7 +185,7 @@ fn nothing_is_deleted_before_the_gateway_has_committed() {
 }
 
 #[test]
-fn samples_wait_for_the_agreed_upload_and_the_gateway_is_told() {
+fn upload_interval_is_applied_reported_and_persisted() {
     let mut world = World::bound(54);
     let wanted = settings(1, 30);
     instruct(&mut world, &Instruction::Settings(wanted));
@@ -198,7 +197,7 @@ fn samples_wait_for_the_agreed_upload_and_the_gateway_is_told() {
     assert!(waiting >= 10, "{waiting}");
     world.sample_for(15);
     assert!(world.device().uplink().waiting() < 15);
-    // It holds over a restart.
+    // The settings survive a restart.
     world.boot();
     assert_eq!(world.device().settings(), wanted);
     let now = world.now();
@@ -208,7 +207,7 @@ fn samples_wait_for_the_agreed_upload_and_the_gateway_is_told() {
 }
 
 #[test]
-fn a_heart_that_does_not_beat_waits_for_no_upload() {
+fn asystole_bypasses_upload_interval() {
     let mut world = World::bound(56);
     instruct(&mut world, &Instruction::Settings(settings(1, 300)));
     world.run(MOMENT);
@@ -221,7 +220,7 @@ fn a_heart_that_does_not_beat_waits_for_no_upload() {
     assert_eq!(world.device().uplink().waiting(), 0);
 }
 
-/// Measures for a second as a board does. Returns whether the gateway has the measurement by then.
+/// Processes one second's measurement as a board would, and returns whether it reached the gateway within that second.
 pub(crate) fn arrives_at_once(world: &mut World, quantity: Quantity) -> bool {
     let (now, quantities) = (world.now(), vec![quantity]);
     let device = world.device();
@@ -235,7 +234,7 @@ pub(crate) fn arrives_at_once(world: &mut World, quantity: Quantity) -> bool {
 }
 
 #[test]
-fn low_spo2_or_a_lost_pulse_does_not_wait_for_a_five_minute_upload() {
+fn low_spo2_or_lost_pulse_bypasses_upload_interval() {
     let spo2 = KnownQuantity::SPO2;
     for danger in [spo2.measured(70, 0), spo2.reading(Err(Reason::LOW_PERFUSION))] {
         let mut world = World::bound(60);
@@ -247,8 +246,8 @@ fn low_spo2_or_a_lost_pulse_does_not_wait_for_a_five_minute_upload() {
 }
 
 #[test]
-fn abnormal_values_and_their_recovery_arrive_at_once_at_any_interval() {
-    // A sign, its last normal value in tenths, and the direction in which it worsens.
+fn abnormal_values_and_recovery_bypass_intervals() {
+    // Each row is a vital sign, its normal limit in tenths, and the direction in which it becomes abnormal.
     let limits = [
         (KnownQuantity::HEART_RATE, 500, -1),
         (KnownQuantity::HEART_RATE, 1200, 1),
@@ -281,7 +280,7 @@ fn abnormal_values_and_their_recovery_arrive_at_once_at_any_interval() {
             let normal = 0..world.rng.next_u32() % 240;
             let arrived: Vec<bool> =
                 normal.map(|_| arrives_at_once(&mut world, sign.measured(limit, -1))).collect();
-            assert!(arrived.iter().take(60).all(|arrived| *arrived), "seed {seed}: the recovery waits");
+            assert!(arrived.iter().take(60).all(|arrived| *arrived), "seed {seed}: the recovery was delayed");
             let later = arrived.iter().skip(120).filter(|arrived| **arrived).count();
             assert!(later <= 8, "seed {seed}: the intervals do not resume");
         }
@@ -314,7 +313,7 @@ fn normal_values_that_add_up_to_four_news2_points_are_urgent() {
     }
 }
 
-/// The numbers of the samples that a gateway has with a call for help.
+/// Returns the sequence numbers of the received samples that contain a call for help.
 fn calls(world: &World) -> Vec<u64> {
     let samples = world.gateways[0].batches.iter().flat_map(|batch| &batch.samples);
     let is_call = |sample: &&Sample| {
@@ -330,14 +329,14 @@ fn press(world: &mut World, pause: Duration) {
 }
 
 #[test]
-fn two_short_presses_call_for_help_in_a_sample_of_their_own_that_waits_for_no_upload() {
+fn double_press_sends_call_for_help_immediately() {
     let mut world = World::bound(58);
     instruct(&mut world, &Instruction::Settings(settings(300, 300)));
     world.sample().unwrap();
     press(&mut world, Duration::from_secs(2));
     press(&mut world, Duration::from_secs(2));
     let now = world.now();
-    assert!(!world.device().is_calling() && world.device().sample_due(now) > now, "two single ones");
+    assert!(!world.device().is_calling() && world.device().sample_due(now) > now, "two separate presses do not call for help");
     press(&mut world, Duration::from_millis(300));
     press(&mut world, Duration::ZERO);
     let now = world.now();
@@ -346,11 +345,11 @@ fn two_short_presses_call_for_help_in_a_sample_of_their_own_that_waits_for_no_up
     world.sample().unwrap();
     world.sample().unwrap();
     world.run(Duration::from_secs(2));
-    assert_eq!(calls(&world), [2], "once for both presses");
+    assert_eq!(calls(&world), [2], "a double press makes exactly one call");
 }
 
 #[test]
-fn a_call_for_help_outlives_the_network_and_the_power() {
+fn call_for_help_survives_outage_and_reboot() {
     let mut world = World::bound(59);
     world.set_network(false);
     press(&mut world, Duration::from_millis(300));
@@ -364,11 +363,11 @@ fn a_call_for_help_outlives_the_network_and_the_power() {
 }
 
 #[test]
-fn the_status_is_told_after_each_login_and_when_it_changes() {
+fn status_is_sent_after_login_and_on_change() {
     let mut world = World::bound(55);
     let statuses = |world: &World| world.gateways[0].statuses.len();
     world.sample_for(5);
-    assert_eq!(statuses(&world), 1, "samples are no change");
+    assert_eq!(statuses(&world), 1, "samples do not trigger a status report");
     for (percent, told) in [(80, 2), (80, 2), (79, 3)] {
         let now = world.now();
         world.device().set_battery(Some(Battery { percent, charging: Some(false) }), now);
@@ -387,7 +386,7 @@ fn the_status_is_told_after_each_login_and_when_it_changes() {
 }
 
 #[test]
-fn a_sample_that_no_gateway_would_take_is_refused_at_once() {
+fn invalid_sample_is_rejected_before_storage() {
     let mut world = World::bound(56);
     let now = world.now();
     let twice = vec![KnownQuantity::SPO2.measured(97, 0), KnownQuantity::SPO2.measured(98, 0)];
@@ -398,11 +397,11 @@ fn a_sample_that_no_gateway_would_take_is_refused_at_once() {
         Err(RecordError::Unfit(_))
     ));
     world.sample_for(1);
-    assert_eq!(world.stored_at(0), [1], "its number is not used up");
+    assert_eq!(world.stored_at(0), [1], "a rejected sample uses no sequence number");
 }
 
 #[test]
-fn nothing_piles_up_while_nobody_carries_the_bytes() {
+fn queues_stay_bounded_when_host_does_not_poll() {
     let mut world = World::bound(59);
     world.sample_for(1);
     for second in 1..9_u8 {
@@ -424,7 +423,7 @@ fn nothing_piles_up_while_nobody_carries_the_bytes() {
 }
 
 #[test]
-fn a_session_is_resumed_from_memory_and_never_from_flash() {
+fn session_resumes_after_reconnect_but_not_after_reboot() {
     let mut world = World::bound(49);
     let last = |world: &World| {
         world.events.iter().rev().find_map(|event| match event {
@@ -445,7 +444,7 @@ fn a_session_is_resumed_from_memory_and_never_from_flash() {
 }
 
 #[test]
-fn flash_that_changes_under_a_running_device_costs_samples_not_the_device() {
+fn running_device_survives_flash_corruption() {
     let mut reopened = 0;
     for seed in 200..220 {
         let mut world = World::bound(seed);
@@ -453,7 +452,7 @@ fn flash_that_changes_under_a_running_device_costs_samples_not_the_device() {
         for _ in 0..60 {
             world.sample().unwrap();
         }
-        // A few bits anywhere, or a page that stands all wrong.
+        // Corrupt either a few random bits or one whole page.
         let page = 2 + usize::try_from(seed % 10).unwrap();
         for flip in 0..if seed < 210 { 40 } else { 4096 } {
             let anywhere = usize::try_from(world.rng.next_u64() % (10 * 4096)).unwrap();
@@ -473,11 +472,11 @@ fn flash_that_changes_under_a_running_device_costs_samples_not_the_device() {
         assert_eq!(world.device().uplink().waiting(), 0, "seed {seed}");
         reopened += u32::from(world.events.iter().any(|event| matches!(event, Event::Storage(_))));
     }
-    assert!(reopened > 0, "none of it was noticed");
+    assert!(reopened > 0, "no corruption was detected");
 }
 
 #[test]
-fn a_device_whose_sample_store_was_destroyed_uses_no_number_twice() {
+fn wiped_sample_store_does_not_reuse_numbers() {
     let mut world = World::bound(222);
     world.sample_for(5);
     world.run(MOMENT);
@@ -489,15 +488,15 @@ fn a_device_whose_sample_store_was_destroyed_uses_no_number_twice() {
     world.sample_for(3);
     world.run(MOMENT);
     let stored = world.stored_at(0);
-    assert_eq!(stored.len(), 8, "none of them was taken for a repetition: {stored:?}");
+    assert_eq!(stored.len(), 8, "no sample may be treated as a duplicate: {stored:?}");
     assert_eq!(world.device().uplink().waiting(), 0);
 }
 
 #[test]
-fn a_reservation_of_numbers_that_could_not_be_written_is_not_relied_on() {
+fn failed_sequence_reservation_is_retried() {
     let mut world = World::bound(223);
     world.set_network(false);
-    // As many as were reserved with the pairing.
+    // Use up the sequence numbers reserved at pairing.
     for _ in 0..4_096 {
         world.sample().unwrap();
     }
@@ -511,11 +510,11 @@ fn a_reservation_of_numbers_that_could_not_be_written_is_not_relied_on() {
     let Layout { samples, thinned, .. } = layout();
     world.flash.borrow_mut().erase(samples.start, thinned.end).unwrap();
     world.boot();
-    assert!(world.device().uplink().next_seq() > taken, "the number of a sample that was taken");
+    assert!(world.device().uplink().next_seq() > taken, "a sequence number would be reused");
 }
 
 #[test]
-fn a_sample_is_kept_once_if_it_was_taken_and_not_at_all_if_it_was_refused() {
+fn record_succeeds_exactly_when_sample_is_stored() {
     let mut world = World::bound(221);
     world.set_network(false);
     world.sample_for(10);
@@ -535,7 +534,7 @@ fn a_sample_is_kept_once_if_it_was_taken_and_not_at_all_if_it_was_refused() {
     assert!(kept > 3 && refused > 3, "{kept} {refused}");
 }
 
-/// A second of ECG, in pieces.
+/// Feeds `seconds` of ECG in quarter-second chunks.
 fn show(world: &mut World, seconds: u32) {
     for second in 0..seconds {
         for piece in 0..4 {
@@ -549,7 +548,7 @@ fn show(world: &mut World, seconds: u32) {
 }
 
 #[test]
-fn a_signal_is_shown_on_request_only_without_gaps_and_only_so_long() {
+fn waveform_streams_without_gaps_only_while_requested() {
     let mut world = World::bound(57);
     show(&mut world, 2);
     assert_eq!(world.gateways[0].waveforms.len(), 0);
@@ -563,17 +562,17 @@ fn a_signal_is_shown_on_request_only_without_gaps_and_only_so_long() {
     let shown: Vec<i32> = waveforms.iter().flat_map(|waveform| waveform.samples.unpack()).collect();
     assert!((360..=3 * 360).contains(&shown.len()), "{}", shown.len());
     assert_eq!(shown, (0..i32::try_from(shown.len()).unwrap()).collect::<Vec<_>>());
-    assert_eq!(waveforms[0].first, 720, "numbers count what was taken, asked for or not");
+    assert_eq!(waveforms[0].first, 720, "indices include samples from before the request");
     instruct(&mut world, &Instruction::Waveform(WaveformRequest { signal: Signal::ECG, seconds: 600 }));
     instruct(&mut world, &Instruction::Waveform(WaveformRequest { signal: Signal::ECG, seconds: 0 }));
     assert!(!world.device().is_wanted(Signal::ECG));
     instruct(&mut world, &Instruction::Waveform(WaveformRequest { signal: Signal::PPG_RED, seconds: 9 }));
     let none = world.gateways[0].waveforms.last().unwrap();
-    assert!(none.signal == Signal::PPG_RED && none.samples.is_empty(), "there is no such signal here");
+    assert!(none.signal == Signal::PPG_RED && none.samples.is_empty(), "an unsupported signal returns an empty waveform");
 }
 
 #[test]
-fn vitals_go_before_signals() {
+fn vitals_take_priority_over_waveforms() {
     let mut world = World::bound(58);
     instruct(&mut world, &Instruction::Waveform(WaveformRequest { signal: Signal::ECG, seconds: 600 }));
     let now = world.now();

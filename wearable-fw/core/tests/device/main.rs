@@ -1,5 +1,5 @@
-//! A whole device against the protocol's gateway in memory: pairing, trust, delivery, whatever network and power do.
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may stop")]
+//! Tests of a complete device against an in-memory gateway, including network and power failures.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests may panic")]
 
 mod anything;
 mod board;

@@ -1,4 +1,4 @@
-//! How a device gets to know its gateway, and what it does not do without a person beside it.
+//! Tests of pairing and factory reset, and of the user actions that they require.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ fn was_told(world: &World, text: &str) -> bool {
 }
 
 #[test]
-fn a_held_button_and_a_code_bind_a_device_and_its_samples_arrive() {
+fn button_and_code_pair_device_and_samples_arrive() {
     let mut world = World::new(1);
     assert_eq!(world.mode(), Mode::Unprovisioned);
     assert!(matches!(world.sample(), Err(RecordError::NotBound)));
@@ -47,7 +47,7 @@ fn a_held_button_and_a_code_bind_a_device_and_its_samples_arrive() {
 }
 
 #[test]
-fn the_gateways_code_is_taken_in_an_open_window_only() {
+fn gateway_code_requires_open_pairing_window() {
     let mut world = World::new(2);
     let code = world.offer(0);
     let now = world.now();
@@ -71,7 +71,7 @@ fn a_code_may_come_over_a_short_range_channel() {
 }
 
 #[test]
-fn a_device_logs_in_with_what_its_board_offers() {
+fn login_uses_the_boards_preferred_suite() {
     for suites in [vec![Suite::Wearable], vec![Suite::Ascon], vec![Suite::Hybrid, Suite::Wearable]] {
         let mut world = World::new(16);
         world.suites.clone_from(&suites);
@@ -88,20 +88,20 @@ fn a_device_logs_in_with_what_its_board_offers() {
 }
 
 #[test]
-fn no_window_opens_by_a_short_press_or_with_nobody_near() {
+fn pairing_window_requires_hold_and_proximity() {
     let mut world = World::new(4);
     world.hold(HOLD - Duration::from_millis(1));
     assert_eq!((world.mode(), world.device().code()), (Mode::Unprovisioned, None));
     world.near.borrow_mut().near = false;
     world.hold(HOLD);
     assert_eq!((world.mode(), world.device().code()), (Mode::Unprovisioned, None));
-    assert!(was_told(&world, "nobody is near"));
+    assert!(was_told(&world, "out of range"));
     world.run(MOMENT);
-    assert_eq!(world.dials, 0, "a device that is nobody's does not even call");
+    assert_eq!(world.dials, 0, "an unpaired device does not connect");
 }
 
 #[test]
-fn a_window_without_a_code_at_the_gateway_closes_after_ten_minutes() {
+fn unused_pairing_window_closes_after_ten_minutes() {
     let mut world = World::new(5);
     world.open_window();
     world.run(WINDOW - Duration::from_secs(1));
@@ -111,15 +111,15 @@ fn a_window_without_a_code_at_the_gateway_closes_after_ten_minutes() {
     let dials = world.dials;
     world.run(MOMENT);
     assert_eq!(world.dials, dials);
-    // A person may try again at once.
+    // The user can start pairing again immediately.
     world.pair();
 }
 
 #[test]
-fn whoever_answers_with_a_wrong_code_gets_three_guesses() {
+fn peer_gets_three_guesses_at_pairing_code() {
     let mut world = World::new(6);
     let shown = world.open_window().unwrap();
-    // The same public part, another secret part.
+    // Use a code with the right public selector but the wrong secret.
     let mut wrong = world.offer(0);
     wrong.selector = shown.selector;
     world.enter_at_gateway(0, wrong);
@@ -131,7 +131,7 @@ fn whoever_answers_with_a_wrong_code_gets_three_guesses() {
 }
 
 #[test]
-fn an_answer_that_breaks_off_is_no_free_guess() {
+fn aborted_pairing_attempt_counts_as_guess() {
     let mut world = World::new(7);
     let shown = world.open_window().unwrap();
     let guesses = |world: &World| {
@@ -142,7 +142,7 @@ fn an_answer_that_breaks_off_is_no_free_guess() {
         let mut wrong = world.offer(0);
         wrong.selector = shown.selector;
         world.enter_at_gateway(0, wrong);
-        // The guess is checked against what the device confirmed; then the line goes dead before any refusal.
+        // The peer tests its guess against the device's confirmation, then disconnects without sending a refusal.
         let before = guesses(&world);
         assert!(world.run_until(MOMENT, |world| guesses(world) > before));
         world.set_network(false);
@@ -153,7 +153,7 @@ fn an_answer_that_breaks_off_is_no_free_guess() {
 }
 
 #[test]
-fn a_bound_device_pairs_again_only_with_the_switch_in_configuration() {
+fn re_pairing_requires_configuration_switch() {
     let mut world = World::bound(8);
     world.hold(HOLD);
     assert!(world.is_online() && was_told(&world, "slide the switch to Configuration"));
@@ -163,7 +163,7 @@ fn a_bound_device_pairs_again_only_with_the_switch_in_configuration() {
 }
 
 #[test]
-fn the_old_binding_and_the_samples_stay_until_the_new_gateway_validates() {
+fn old_binding_and_samples_remain_until_validation() {
     let mut world = World::bound(9);
     world.sample_for(2);
     let old = world.device().gateway().cloned();
@@ -173,12 +173,12 @@ fn the_old_binding_and_the_samples_stay_until_the_new_gateway_validates() {
     let code = world.open_window().unwrap();
     world.sample_for(2);
     assert_eq!(world.device().gateway().cloned(), old);
-    // Nobody enters the code: the old gateway goes on.
+    // The code is never entered, so the device returns to its old gateway.
     world.set_network(true);
     world.run(WINDOW);
     assert!(world.run_until(MOMENT, World::is_online));
     assert_eq!(world.stored_at(0), [1, 2, 3, 4, 5, 6, 7]);
-    // The clinic's new gateway; the samples taken in between go there.
+    // Pair with a new gateway, which receives the samples recorded in the meantime.
     world.set_network(false);
     world.sample_for(3);
     world.set_network(true);
@@ -193,7 +193,7 @@ fn the_old_binding_and_the_samples_stay_until_the_new_gateway_validates() {
 }
 
 #[test]
-fn a_binding_that_does_not_prove_itself_is_given_up_for_the_old_one() {
+fn failed_validation_falls_back_to_old_binding() {
     let mut world = World::bound(10);
     let old = world.device().gateway().cloned();
     world.slide(Switch::Configuration);
@@ -210,12 +210,12 @@ fn a_binding_that_does_not_prove_itself_is_given_up_for_the_old_one() {
     assert_eq!(world.mode(), Mode::Validating);
     assert!(world.run_until(Duration::from_secs(10), World::is_online));
     assert_eq!(world.device().gateway().cloned(), old);
-    // The old one proved itself: the other is not tried again.
+    // After a login with the old binding, the pending one is not retried.
     assert_eq!(world.boot().mode, Mode::Working(Link::Connecting));
 }
 
 #[test]
-fn without_an_old_binding_a_person_decides_what_comes_after_a_failed_validation() {
+fn failed_first_validation_waits_for_manual_retry() {
     let mut world = World::new(11);
     let code = world.open_window().unwrap();
     world.enter_at_gateway(0, code);
@@ -231,7 +231,7 @@ fn without_an_old_binding_a_person_decides_what_comes_after_a_failed_validation(
 }
 
 #[test]
-fn the_network_of_the_grant_is_sealed_and_never_shown() {
+fn network_credentials_are_encrypted_and_never_logged() {
     let mut world = World::new(12);
     let network =
         NetworkCredentials::new("ward-7".into(), String::from("correct horse battery").into()).unwrap();
@@ -250,12 +250,12 @@ fn the_network_of_the_grant_is_sealed_and_never_shown() {
 }
 
 #[test]
-fn a_factory_reset_asks_first_and_erases_all_but_the_identity() {
+fn confirmed_factory_reset_erases_all_but_identity() {
     let mut world = World::bound(13);
     world.set_network(false);
     world.sample_for(4);
     let id = world.device().id();
-    // With the switch in Working a long press asks nothing.
+    // With the switch in Working, a long press does not request a factory reset.
     world.hold(RESET_HOLD);
     assert!(!world.events.contains(&Event::ResetAsked));
     world.slide(Switch::Configuration);
@@ -275,7 +275,7 @@ fn a_factory_reset_asks_first_and_erases_all_but_the_identity() {
     assert!(erased, "keys stay on flash");
     assert_eq!(world.boot().mode, Mode::Unprovisioned);
     assert_eq!(world.device().id(), id);
-    // The numbers go on: the gateway would take old ones for samples that it has.
+    // Sequence numbers continue, because the gateway would treat reused ones as duplicates.
     world.set_network(true);
     world.pair();
     world.sample_for(2);
@@ -283,7 +283,7 @@ fn a_factory_reset_asks_first_and_erases_all_but_the_identity() {
 }
 
 #[test]
-fn a_short_press_confirms_the_reset_and_moving_the_switch_takes_it_back() {
+fn short_press_confirms_reset_and_switch_cancels_it() {
     let mut world = World::bound(14);
     world.slide(Switch::Configuration);
     world.hold(RESET_HOLD);
@@ -297,7 +297,7 @@ fn a_short_press_confirms_the_reset_and_moving_the_switch_takes_it_back() {
 }
 
 #[test]
-fn a_patients_place_is_not_taken_by_a_device_that_another_code_was_for() {
+fn code_issued_for_another_device_is_refused() {
     let mut world = World::new(15);
     let code = world.open_window().unwrap();
     let other = ClientId::Wearable(protocol::id::DeviceId::from_random([3; 16]));

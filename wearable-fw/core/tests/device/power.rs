@@ -1,5 +1,5 @@
-//! Power cuts at every write and erase, whole and torn: a device is in its old state or tries the new binding again, never
-//! in none; a sample that was taken arrives.
+//! Tests power cuts at every flash operation: the device must retain its old state or retry the new binding, and
+//! deliver every stored sample.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::world::World;
 
 const MOMENT: Duration = Duration::from_secs(30);
 
-/// Every operation of a piece of life, cut off before it and in its middle.
+/// Lists a power cut before and during each flash operation that the scenario `life` performs.
 pub(crate) fn cuts(life: impl Fn(&mut World), start: impl Fn() -> World) -> impl Iterator<Item = Cut> {
     let mut world = start();
     let from = world.flash.borrow().operations();
@@ -31,12 +31,12 @@ pub(crate) fn cuts(life: impl Fn(&mut World), start: impl Fn() -> World) -> impl
 }
 
 #[test]
-fn power_cut_at_every_write_of_a_first_pairing_leaves_nothing_or_a_binding() {
+fn first_pairing_is_atomic_under_power_cuts() {
     let pair = |world: &mut World| {
         if let Some(code) = world.open_window() {
             world.enter_at_gateway(0, code);
             world.run_until(MOMENT, |world| !world.has_power() || world.is_online());
-            // Refused as long as it is bound to nobody, and without power.
+            // Recording fails while the device is unpaired or has no power.
             drop(world.sample());
         }
     };
@@ -68,7 +68,7 @@ fn power_cut_at_every_write_of_a_first_pairing_leaves_nothing_or_a_binding() {
 }
 
 #[test]
-fn power_cut_at_every_write_of_a_new_pairing_leaves_the_old_or_the_new_gateway() {
+fn re_pairing_is_atomic_under_power_cuts() {
     let start = || {
         let mut world = World::bound(101);
         world.sample_for(2);
@@ -102,20 +102,20 @@ fn power_cut_at_every_write_of_a_new_pairing_leaves_the_old_or_the_new_gateway()
         assert!(world.run_until(MOMENT, World::is_online), "{cut:?}: {:?}", world.events);
         world.run(Duration::from_secs(5));
         assert_eq!(world.device().uplink().waiting(), 0, "{cut:?}");
-        // Torn in the middle of an acknowledgement a sample may be sent again, to whichever gateway it is now.
+        // After a cut during an acknowledgement, a sample may be resent to whichever gateway is now paired.
         assert_eq!(
             world.stored_at(answers),
             if answers == 0 { &[1, 2, 3, 4, 5][..] } else { &[3, 4, 5] },
             "{cut:?}"
         );
         let first = world.gateways[answers].batches.first().unwrap();
-        assert_eq!(first.previous, [0; 32], "{cut:?}: no gateway knows what another one was told");
+        assert_eq!(first.previous, [0; 32], "{cut:?}: each gateway's hash chain starts from zero");
     }
     assert!(gateways.iter().all(|times| *times > 0), "{gateways:?}");
 }
 
 #[test]
-fn power_cut_at_every_write_of_a_factory_reset_leaves_no_sample_without_its_keys() {
+fn factory_reset_is_atomic_under_power_cuts() {
     let start = || {
         let mut world = World::bound(102);
         world.set_network(false);
@@ -143,7 +143,7 @@ fn power_cut_at_every_write_of_a_factory_reset_leaves_no_sample_without_its_keys
 }
 
 #[test]
-fn a_factory_reset_that_the_flash_cut_off_is_ended_before_anybody_pairs() {
+fn failed_factory_reset_completes_before_pairing() {
     for operation in 0..4 {
         let mut world = World::bound(105);
         world.set_network(false);
@@ -155,7 +155,7 @@ fn a_factory_reset_that_the_flash_cut_off_is_ended_before_anybody_pairs() {
         let now = world.now();
         world.device().confirm(now);
         world.settle();
-        // The flash works again, and the device was not switched off.
+        // The flash recovers without a reboot of the device.
         assert!(!world.events.contains(&Event::ResetDone), "{cut:?}");
         world.flash.borrow_mut().power_on();
         world.set_network(true);
@@ -163,13 +163,13 @@ fn a_factory_reset_that_the_flash_cut_off_is_ended_before_anybody_pairs() {
         world.pair();
         world.sample_for(2);
         assert!(world.events.contains(&Event::ResetDone), "{cut:?}");
-        assert_eq!(world.stored_at(1), [4, 5], "{cut:?}: only what was taken since");
+        assert_eq!(world.stored_at(1), [4, 5], "{cut:?}: only samples recorded after the reset");
         assert_eq!(world.boot().mode, Mode::Working(Link::Connecting), "{cut:?}: not reset once more");
     }
 }
 
 #[test]
-fn power_cut_at_every_write_of_a_delivery_loses_no_sample_that_was_taken() {
+fn power_cut_during_delivery_loses_no_sample() {
     let start = || {
         let mut world = World::bound(103);
         world.set_network(false);
@@ -211,7 +211,7 @@ fn power_cut_at_every_write_of_a_delivery_loses_no_sample_that_was_taken() {
 }
 
 #[test]
-fn a_device_without_its_own_key_or_with_a_damaged_record_is_unprovisioned() {
+fn corrupt_configuration_leaves_device_unprovisioned() {
     let mut world = World::bound(104);
     for address in [40, 4096 + 40] {
         world.flash.borrow_mut().flip(address, 0x10);
@@ -224,7 +224,7 @@ fn a_device_without_its_own_key_or_with_a_damaged_record_is_unprovisioned() {
 }
 
 #[test]
-fn power_cut_at_every_write_of_new_keys_leaves_the_old_or_the_new_ones() {
+fn key_rotation_is_atomic_under_power_cuts() {
     let keys = |world: &World| {
         let [old, other] = [0, 1].map(|n| world.gateways[n].identity.pinned(ClientKind::Wearable));
         [PinnedGateway { gateway: old.gateway, ..other }, old]

@@ -1,4 +1,4 @@
-//! A binding that came by the gateway's call: its test, its note, and orders in a session.
+//! Tests of gateway-initiated provisioning: binding validation, host data and provisioning commands.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::{power::cuts, world::World};
 
 const MOMENT: Duration = Duration::from_secs(35);
 
-/// That gateway takes only the new key from now on.
+/// Provisions the device with a new key, which replaces any previous one at `gateway`.
 pub(crate) fn push(world: &mut World, gateway: usize, note: &[u8]) {
     let login = LoginKey::Ed25519(SigningKey::generate(&mut world.rng));
     let identity = ClientIdentity { id: world.id(), login, receipts: None };
@@ -31,7 +31,7 @@ fn provisioned() -> World {
 }
 
 #[test]
-fn power_cut_at_every_write_leaves_the_old_or_the_new_binding_with_its_own_note_and_all_samples() {
+fn provisioning_is_atomic_under_power_cuts() {
     let start = || {
         let mut world = provisioned();
         world.set_network(false);
@@ -50,7 +50,7 @@ fn power_cut_at_every_write_leaves_the_old_or_the_new_binding_with_its_own_note_
         life(&mut world);
         assert!(!world.has_power(), "{cut:?}");
         world.boot();
-        // As a carrier does: it dials where the note says.
+        // Like a real host, connect to the gateway named in the binding's note.
         let device = world.device();
         let note = device.tested_note().or_else(|| device.note()).unwrap().to_vec();
         world.answers = usize::from(note == b"new");
@@ -64,7 +64,7 @@ fn power_cut_at_every_write_leaves_the_old_or_the_new_binding_with_its_own_note_
 }
 
 #[test]
-fn a_test_is_three_attempts_whether_nobody_is_there_or_somebody_refuses_or_is_silent() {
+fn binding_test_stops_after_three_attempts() {
     for (network, stranger, seconds) in [(false, None, 2), (true, None, 3), (true, Some(Vec::new()), 32)] {
         let mut world = World::new(211);
         (world.network, world.stranger) = (network, stranger);
@@ -80,7 +80,7 @@ fn a_test_is_three_attempts_whether_nobody_is_there_or_somebody_refuses_or_is_si
 }
 
 #[test]
-fn a_failed_test_keeps_the_old_binding_and_a_call_for_help_that_was_made_meanwhile() {
+fn failed_binding_test_keeps_old_binding_and_help_call() {
     let mut world = provisioned();
     push(&mut world, 1, b"new");
     let now = world.now();
@@ -93,7 +93,7 @@ fn a_failed_test_keeps_the_old_binding_and_a_call_for_help_that_was_made_meanwhi
 }
 
 #[test]
-fn a_device_that_fell_back_although_its_gateway_took_the_new_binding_heals_itself() {
+fn device_retries_new_binding_when_old_one_stops_working() {
     let mut world = provisioned();
     world.set_network(false);
     push(&mut world, 0, b"new");
@@ -105,7 +105,7 @@ fn a_device_that_fell_back_although_its_gateway_took_the_new_binding_heals_itsel
 }
 
 #[test]
-fn the_revocation_of_the_old_session_does_not_touch_the_new_binding() {
+fn revoking_old_session_does_not_affect_new_binding() {
     let mut world = provisioned();
     let (id, at) = (world.id(), world.gateway_now());
     world.gateways[0].revoke(&id, at);
@@ -115,7 +115,7 @@ fn the_revocation_of_the_old_session_does_not_touch_the_new_binding() {
 }
 
 #[test]
-fn orders_come_only_to_a_carrier_that_takes_them() {
+fn provisioning_orders_require_host_opt_in() {
     for takes in [false, true] {
         let mut world = World::new(212);
         if takes {
@@ -130,7 +130,7 @@ fn orders_come_only_to_a_carrier_that_takes_them() {
 }
 
 #[test]
-fn after_a_power_cut_a_first_binding_waits_for_a_gateway_that_starts_later() {
+fn first_binding_waits_for_late_gateway_after_power_cut() {
     let mut world = World::new(213);
     world.network = false;
     push(&mut world, 0, b"new");

@@ -1,4 +1,4 @@
-//! Rhythm findings and their ECG strips reach the gateway, whatever the intervals, the link and the power do.
+//! Tests that rhythm findings and ECG strips reach the gateway despite long intervals, outages and reboots.
 
 use std::{ops::Range, time::Duration};
 
@@ -39,7 +39,7 @@ fn with_random_intervals(seed: u64) -> World {
     world
 }
 
-/// How many of these seconds the gateway has within a second.
+/// Feeds `rhythm` for `seconds` and counts the samples that reach the gateway within one second.
 fn sent_at_once(world: &mut World, rhythm: Result<Rhythm, Reason>, seconds: u32) -> usize {
     let quantity = rhythm.map_or_else(|why| KnownQuantity::RHYTHM.reading(Err(why)), Rhythm::quantity);
     (0..seconds).filter(|_| arrives_at_once(world, quantity.clone())).count()
@@ -60,7 +60,7 @@ fn every_finding_arrives_within_a_second_at_any_interval() {
 }
 
 #[test]
-fn a_lasting_unusable_ecg_is_sent_live_and_a_brief_artefact_is_soon_forgotten() {
+fn only_prolonged_unusable_ecg_is_sent_live() {
     for (seed, why) in (0..).zip([Reason::LOW_QUALITY, Reason::LEAD_OFF, Reason::NO_SIGNAL]) {
         let mut world = with_random_intervals(seed);
         sent_at_once(&mut world, Err(why), 5);
@@ -79,7 +79,7 @@ fn a_lasting_unusable_ecg_is_sent_live_and_a_brief_artefact_is_soon_forgotten() 
 }
 
 #[test]
-fn an_unconfirmed_heartbeat_is_sent_at_once_even_after_a_long_unusable_ecg() {
+fn unconfirmed_heartbeat_is_urgent_after_long_unusable_ecg() {
     for (seed, seconds) in [(0, 0), (1, 720)] {
         let mut world = with_random_intervals(seed);
         sent_at_once(&mut world, Err(Reason::LOW_QUALITY), seconds);
@@ -99,7 +99,7 @@ fn monitored(seed: u64) -> World {
     world
 }
 
-/// Returns the time of the first sample.
+/// Feeds `seconds` of ECG and samples with `rhythm`, and returns the time of the first sample.
 fn play(world: &mut World, rhythm: Rhythm, seconds: u32) -> u64 {
     let first = world.time + 1_000;
     for _ in 0..seconds {
@@ -148,7 +148,7 @@ fn reported(world: &World, rhythm: Rhythm, at: u64) -> bool {
 }
 
 #[test]
-fn strips_surround_a_finding_and_are_kept_until_the_gateway_confirms_them() {
+fn strips_surround_finding_and_remain_until_confirmed() {
     let mut world = monitored(1);
     let detection = play(&mut world, VF, 60);
     assert_eq!(world.gateways[0].waveforms, [], "a released gateway does not ask, and gets none");
@@ -161,11 +161,11 @@ fn strips_surround_a_finding_and_are_kept_until_the_gateway_confirms_them() {
     assert_eq!(fetch(&mut world), None);
     play(&mut world, Rhythm::ASYSTOLE, 3);
     let samples: usize = world.gateways[0].waveforms.iter().map(|batch| batch.samples.len()).sum();
-    assert!((1..=100).contains(&samples), "the request stands, and no strip reaches across a gap: {samples}");
+    assert!((1..=100).contains(&samples), "the request stays active, and no strip spans a gap: {samples}");
 }
 
 #[test]
-fn lethal_findings_and_their_strips_outlive_lesser_ones_a_full_queue_and_a_reset() {
+fn lethal_findings_and_strips_survive_overflow_and_reboot() {
     for seed in 0..4 {
         let mut world = monitored(seed);
         world.set_network(false);
@@ -196,7 +196,7 @@ fn lethal_findings_and_their_strips_outlive_lesser_ones_a_full_queue_and_a_reset
 }
 
 #[test]
-fn alternating_findings_save_six_episodes_an_hour_each_unless_lethal() {
+fn non_lethal_findings_save_at_most_six_episodes_per_hour() {
     let saves = |world: &mut World, rhythm| {
         play(world, rhythm, 17);
         let saved = fetch(world).is_some();
@@ -231,7 +231,7 @@ fn thinning_keeps_a_finding_of_a_single_second() {
 }
 
 #[test]
-fn a_damaged_strip_is_not_sent_and_holds_up_no_other() {
+fn corrupt_strip_is_skipped() {
     for offset in [12, 28, 1_000] {
         let mut world = monitored(3);
         let detection = play(&mut world, VF, 1);
@@ -262,7 +262,7 @@ fn a_factory_reset_erases_the_strips() {
 }
 
 #[test]
-fn a_setup_that_does_not_fit_is_refused() {
+fn invalid_strip_setup_is_rejected() {
     let regions =
         [15 * PAGE..17 * PAGE, 31 * PAGE..33 * PAGE, 16 * PAGE + 4..18 * PAGE, 16 * PAGE..16 * PAGE];
     let others = [StripSetup { ecg_hz: 99, ..STRIPS }, StripSetup { seconds: 33, ..STRIPS }];

@@ -1,4 +1,4 @@
-//! Whom a device believes: only the gateway that it is bound to, only in a session. Everybody else changes nothing.
+//! Tests that a device trusts only its paired gateway, and only within an authenticated session.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn was_told(world: &World, text: &str) -> bool {
 }
 
 #[test]
-fn a_second_gateway_gets_nothing_and_the_first_gets_everything() {
+fn samples_go_only_to_the_paired_gateway() {
     let mut world = World::bound(21);
     world.set_network(false);
     world.answers = 1;
@@ -39,7 +39,7 @@ fn a_second_gateway_gets_nothing_and_the_first_gets_everything() {
     assert!(world.device().refusal().is_some());
     let dials = world.dials;
     world.sample_for(30);
-    assert_eq!((world.dials, world.gateways[1].batches.len()), (dials, 0), "it holds back");
+    assert_eq!((world.dials, world.gateways[1].batches.len()), (dials, 0), "the device backs off");
     world.answers = 0;
     assert!(world.run_until(REFUSED_WAIT, World::is_online));
     assert_eq!(world.device().refusal(), None);
@@ -48,7 +48,7 @@ fn a_second_gateway_gets_nothing_and_the_first_gets_everything() {
 }
 
 #[test]
-fn an_old_copy_of_the_gateway_gets_nothing_and_learns_what_it_missed() {
+fn superseded_gateway_is_notified_and_gets_no_samples() {
     let mut world = World::bound(27);
     let began =
         [7, 8].map(|began| Life::sign(UnixMillis(WALL_START + began), &world.gateways[0].identity.alerts));
@@ -58,7 +58,7 @@ fn an_old_copy_of_the_gateway_gets_nothing_and_learns_what_it_missed() {
         world.boot();
         world.set_network(true);
     };
-    // The clinic is restored; then the old machine is switched on again.
+    // The gateway is restored on a new machine, and then the old machine is switched on again.
     restart(&mut world, &began[1]);
     assert!(world.run_until(MOMENT, World::is_online));
     world.run(MOMENT);
@@ -68,17 +68,17 @@ fn an_old_copy_of_the_gateway_gets_nothing_and_learns_what_it_missed() {
         world.sample_for(3);
         assert!(!world.is_online() && was_told(&world, "is an old copy"));
         assert!(world.device().refusal().unwrap().contains("since 20"));
-        assert_eq!(world.device().uplink().waiting(), waiting + 3, "whatever it acknowledges");
+        assert_eq!(world.device().uplink().waiting(), waiting + 3, "samples stay queued");
         assert_eq!(world.gateways[0].later_lives.pop().as_ref(), Some(&began[1]));
         let dials = world.dials;
         world.run(MOMENT);
-        assert_eq!(world.dials, dials, "it holds back");
+        assert_eq!(world.dials, dials, "the device backs off");
     }
     world.gateways[0].life = began[1].clone();
     assert!(world.run_until(REFUSED_WAIT, World::is_online));
     world.run(MOMENT);
     assert_eq!((world.device().uplink().waiting(), world.device().refusal()), (0, None));
-    // A person who pairs it again knows which one is the clinic's.
+    // Pairing again makes the device accept the incarnation that the user chose.
     world.gateways[0].life = Life::default();
     world.slide(Switch::Configuration);
     world.pair();
@@ -87,9 +87,9 @@ fn an_old_copy_of_the_gateway_gets_nothing_and_learns_what_it_missed() {
 }
 
 #[test]
-fn a_second_device_with_the_same_identity_is_refused_by_the_gateway() {
+fn device_with_right_id_but_wrong_key_is_refused() {
     let mut world = World::bound(22);
-    // Another device that says it has this identity: it has not this key.
+    // Enrol a different key for this identity, so that the device looks like an impostor.
     let other = LoginKey::Ed25519(crypto::identity::SigningKey::generate(
         &mut rand_chacha::ChaCha20Rng::seed_from_u64(5),
     ));
@@ -102,11 +102,11 @@ fn a_second_device_with_the_same_identity_is_refused_by_the_gateway() {
     assert!(!world.is_online() && was_told(&world, "not paired (any more)"));
     assert!(world.gateways[0].refusals.contains(&Fault::DeniedKey));
     assert_eq!((world.gateways[0].batches.len(), world.device().uplink().waiting()), (0, 5));
-    assert!(world.device().gateway().is_some(), "nobody vouches for the refusal: the binding stays");
+    assert!(world.device().gateway().is_some(), "an unauthenticated refusal must not remove the binding");
 }
 
 #[test]
-fn two_devices_with_the_same_keys_take_turns_of_a_minute_and_say_so() {
+fn repeated_displacement_reports_clone_and_backs_off() {
     let mut world = World::bound(24);
     let comes_back = |world: &mut World| {
         let left = world.time;
@@ -116,14 +116,15 @@ fn two_devices_with_the_same_keys_take_turns_of_a_minute_and_say_so() {
         assert!(world.run_until(Duration::from_secs(3_600), World::is_online));
         (is_told, (world.time - left + 30_000) / 60_000)
     };
-    // Minutes until it is back, and no sooner for being displaced while a session of its own ends late.
+    // Each pair is (clone reported, minutes until reconnect). The first displacement causes no delay, because it may
+    // be the device's own late session.
     assert_eq!([0; 4].map(|_| comes_back(&mut world)), [(false, 0), (true, 1), (true, 1), (true, 1)]);
     world.run(Duration::from_secs(3_600));
-    assert_eq!(comes_back(&mut world), (false, 0), "that was something else");
+    assert_eq!(comes_back(&mut world), (false, 0), "a displacement an hour later is unrelated");
 }
 
 #[test]
-fn a_device_whose_copy_stays_in_session_says_why_it_waits() {
+fn busy_refusal_after_displacement_reports_clone() {
     let mut world = World::bound(26);
     world.displace();
     assert_eq!(world.device().refusal(), None);
@@ -135,7 +136,7 @@ fn a_device_whose_copy_stays_in_session_says_why_it_waits() {
 }
 
 #[test]
-fn a_bad_link_alone_never_makes_a_device_wait() {
+fn flaky_link_does_not_trigger_long_backoff() {
     let mut world = World::bound(25);
     for _ in 0..20 {
         world.set_network(false);
@@ -146,7 +147,7 @@ fn a_bad_link_alone_never_makes_a_device_wait() {
 }
 
 #[test]
-fn what_a_stranger_says_before_a_login_changes_nothing() {
+fn unauthenticated_refusals_change_no_state() {
     let refusals = [
         Refusal::NotPaired,
         Refusal::OtherGateway,
@@ -177,13 +178,13 @@ fn what_a_stranger_says_before_a_login_changes_nothing() {
     }
 }
 
-/// ERROR is in clear: anybody can make one.
+/// Builds an ERROR frame. These are unauthenticated, so any peer can forge one.
 fn error_frame(refusal: &Refusal) -> Vec<u8> {
     frame::encode(Opcode::Error, &postcard::to_allocvec(refusal).unwrap())
 }
 
 #[test]
-fn garbage_and_half_frames_are_survived() {
+fn device_survives_garbage_and_partial_frames() {
     for (seed, said) in (40..).zip([&[0xff; 300][..], &[0; 3], b"HTTP/1.1 400 Bad Request\r\n\r\n", &[]]) {
         let mut world = World::bound(seed);
         world.set_network(false);
@@ -197,7 +198,7 @@ fn garbage_and_half_frames_are_survived() {
 }
 
 #[test]
-fn only_the_gateways_own_word_in_a_session_ends_a_binding() {
+fn authenticated_revocation_removes_binding() {
     let mut world = World::bound(23);
     world.sample_for(2);
     let (id, now) = (world.id(), now_at(world.time));
@@ -212,11 +213,11 @@ fn only_the_gateways_own_word_in_a_session_ends_a_binding() {
 }
 
 #[test]
-fn samples_that_a_revoked_device_still_has_wait_for_the_next_binding() {
+fn revoked_device_sends_backlog_to_next_gateway() {
     let mut world = World::bound(24);
     let taken = world.sample();
     assert_eq!(taken, Ok(None));
-    // The sample is on the way when the gateway revokes.
+    // The sample is in flight when the gateway revokes the device.
     let (id, now) = (world.id(), now_at(world.time));
     world.gateways[0].batches.clear();
     world.gateways[0].revoke(&id, now);
@@ -234,7 +235,7 @@ fn samples(world: &World) -> Vec<&Sample> {
 }
 
 #[test]
-fn a_boot_that_never_learnt_the_time_dates_nothing() {
+fn samples_have_no_wall_time_until_clock_is_set() {
     let mut world = World::bound(25);
     world.sample_for(1);
     world.set_network(false);
@@ -251,15 +252,15 @@ fn a_boot_that_never_learnt_the_time_dates_nothing() {
     assert_eq!(dated[..4], [true, false, false, false]);
     assert_eq!(dated.last(), Some(&true));
     let boots: std::collections::BTreeSet<_> = samples(&world).iter().map(|sample| sample.boot).collect();
-    assert_eq!(boots.len(), 3, "each start has its number");
+    assert_eq!(boots.len(), 3, "each boot has its own ID");
 }
 
 #[test]
-fn a_gateway_that_lost_its_clock_is_not_believed() {
+fn gateway_time_far_in_the_past_is_rejected() {
     let mut world = World::bound(26);
     let now = world.now();
     assert!(world.device().wall(now).is_some());
-    // The next boot has nothing but the floor on flash; the gateway is a year behind.
+    // After the reboot, the device has only its stored time floor, and the gateway's clock is a year behind.
     world.set_network(false);
     world.gateways[0].lose_all();
     world.boot();
@@ -272,14 +273,14 @@ fn a_gateway_that_lost_its_clock_is_not_believed() {
 }
 
 #[test]
-fn a_gateway_that_ran_ahead_leaves_no_wrong_time_and_a_new_pairing_takes_the_right_one() {
+fn re_pairing_accepts_corrected_gateway_clock() {
     const DAY: i64 = 24 * 3_600_000;
     let mut world = World::new(28);
     world.wall_skew_ms = 40 * DAY;
     world.pair();
     let now = world.now();
     assert_eq!(world.device().wall(now).unwrap().abs_diff(world.gateway_now().wall).as_secs(), 0);
-    // Its clock is set right.
+    // The gateway's clock is corrected.
     world.set_network(false);
     world.wall_skew_ms = 0;
     world.set_network(true);
@@ -292,7 +293,7 @@ fn a_gateway_that_ran_ahead_leaves_no_wrong_time_and_a_new_pairing_takes_the_rig
     world.pair();
     let now = world.now();
     assert!(world.device().wall(now).unwrap().abs_diff(world.gateway_now().wall) < Duration::from_secs(1));
-    // It stays so over a restart.
+    // The corrected time is still accepted after a restart.
     world.boot();
     assert!(world.run_until(MOMENT, World::is_online));
     let now = world.now();
@@ -300,13 +301,13 @@ fn a_gateway_that_ran_ahead_leaves_no_wrong_time_and_a_new_pairing_takes_the_rig
 }
 
 #[test]
-fn a_device_whose_clock_is_refused_learns_the_time_anew() {
+fn device_resynchronises_after_clock_refusal() {
     let mut world = World::bound(27);
     world.set_network(false);
     world.wall_skew_ms = 120_000;
     world.set_network(true);
     world.run(MOMENT);
-    // The ticket or the login states the old time: refused. The next one states none.
+    // The first login is refused for its outdated time. The next one claims no time and succeeds.
     assert!(world.run_until(REFUSED_WAIT * 2, World::is_online));
     let (now, right) = (world.now(), world.gateway_now().wall);
     assert!(world.device().wall(now).unwrap().abs_diff(right) < Duration::from_secs(1));

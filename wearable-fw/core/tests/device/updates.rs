@@ -1,4 +1,4 @@
-//! An update as the device carries it out: offered, fetched between vitals, tried, confirmed by a session.
+//! Tests of firmware updates on a complete device: offer, download, trial and confirmation.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ fn offer(world: &mut World, (header, body): &(Vec<u8>, Vec<u8>)) {
     world.run(Duration::from_millis(200));
 }
 
-/// Answers the requests that came since, at most so many.
+/// Answers up to `most` firmware chunk requests and returns them.
 fn serve(world: &mut World, (_, body): &(Vec<u8>, Vec<u8>), mut most: usize) -> Vec<FirmwareRequest> {
     let mut served = Vec::new();
     while let Some(request) = (most > 0).then(|| world.gateways[0].firmware_requests.pop()).flatten() {
@@ -75,7 +75,7 @@ fn last_status(world: &World) -> (UpdateState, u32, Option<Refusal>) {
     (status.state, status.version, status.refusal)
 }
 
-/// What a board's bootloader does.
+/// Runs the bootloader's slot selection and reboots the device.
 fn restart(world: &mut World) -> Slot {
     let UpdateSetup { layout, trust, .. } = setup();
     let Boot { slot, .. } = update::boot(&mut *world.flash.borrow_mut(), &layout, &trust).unwrap().unwrap();
@@ -85,14 +85,14 @@ fn restart(world: &mut World) -> Slot {
 }
 
 #[test]
-fn an_image_is_fetched_between_vitals_tried_and_confirmed_by_a_session() {
+fn update_downloads_alongside_vitals_and_is_confirmed() {
     let mut world = world(120);
     let new = image(2, 1);
     offer(&mut world, &new);
     assert_eq!(serve(&mut world, &new, 3).len(), 3);
     world.sample_for(2);
     assert_eq!(world.stored_at(0), [1, 2], "vitals go on");
-    // The line breaks; the offer is repeated and the transfer goes on where it stood.
+    // The connection drops. After a repeated offer, the download resumes where it stopped.
     world.set_network(false);
     world.gateways[0].firmware_requests.clear();
     world.set_network(true);
@@ -108,12 +108,12 @@ fn an_image_is_fetched_between_vitals_tried_and_confirmed_by_a_session() {
     assert_eq!(last_status(&world), (UpdateState::CONFIRMED, 2, None));
     assert_eq!(world.gateways[0].statuses.last().unwrap().update.unwrap().state, UpdateState::TRYING);
     for _ in 0..=update::ATTEMPTS {
-        assert_eq!(restart(&mut world), Slot::B, "it stays");
+        assert_eq!(restart(&mut world), Slot::B, "the confirmed image keeps booting");
     }
 }
 
 #[test]
-fn an_offer_that_is_repeated_on_the_way_costs_one_piece_not_a_second_transfer() {
+fn repeated_offer_does_not_duplicate_download() {
     let mut world = world(126);
     let new = image(2, 1);
     offer(&mut world, &new);
@@ -123,7 +123,7 @@ fn an_offer_that_is_repeated_on_the_way_costs_one_piece_not_a_second_transfer() 
         world.gateways[0].firmware_requests.iter().map(|request| request.offset).collect::<Vec<_>>()
     };
     assert_eq!(asked(&world), [0, 1_024]);
-    // The first piece comes once more.
+    // Deliver the first chunk a second time.
     world.gateways[0].firmware_requests.reverse();
     serve(&mut world, &new, 1);
     assert_eq!(asked(&world), [1_024]);
@@ -132,7 +132,7 @@ fn an_offer_that_is_repeated_on_the_way_costs_one_piece_not_a_second_transfer() 
 }
 
 #[test]
-fn an_image_that_reaches_no_gateway_wants_to_start_again_and_is_rolled_back() {
+fn image_that_cannot_reach_gateway_is_rolled_back() {
     let mut world = world(121);
     let new = image(2, 1);
     offer(&mut world, &new);
@@ -175,7 +175,7 @@ fn foreign_older_and_altered_images_are_refused_and_reported() {
 }
 
 #[test]
-fn a_weak_battery_or_a_board_without_slots_takes_none() {
+fn update_is_refused_on_low_battery_or_without_slots() {
     let mut world = world(123);
     let new = image(2, 1);
     let now = world.now();
@@ -192,7 +192,7 @@ fn a_weak_battery_or_a_board_without_slots_takes_none() {
 }
 
 #[test]
-fn images_that_would_be_written_over_samples_stop_the_start() {
+fn boot_fails_if_update_region_overlaps_samples() {
     let mut world = World::new(90);
     let mut update = setup();
     update.layout.record[0] = 15 * PAGE..16 * PAGE;

@@ -1,4 +1,4 @@
-//! A device, its flash, the gateways that may answer it and the wire between, in virtual time.
+//! Test harness that simulates a device, its flash, gateways and the network in virtual time.
 
 use std::{
     cell::RefCell,
@@ -48,18 +48,18 @@ struct Wire {
     gateway: usize,
     to_gateway: VecDeque<(u64, Vec<u8>)>,
     to_device: VecDeque<(u64, Vec<u8>)>,
-    /// The gateway closed it; the device hears of it when all has arrived.
+    /// Whether the gateway closed the connection. The device sees this after all pending data has arrived.
     closed: bool,
 }
 
 pub(crate) struct World {
     pub(crate) gateways: Vec<GatewayEnd>,
-    /// Which of them answers.
+    /// The index of the gateway that accepts connections.
     pub(crate) answers: usize,
     pub(crate) network: bool,
-    /// What somebody else says on every connection, in the gateway's place.
+    /// If set, an impostor answers every connection with these bytes instead of the gateway.
     pub(crate) stranger: Option<Vec<u8>>,
-    /// One in so many deliveries cuts the connection instead; 0: none does.
+    /// On average, one in this many deliveries drops the connection. 0 disables this.
     pub(crate) cut_one_in: u64,
     pub(crate) device: Option<Wearable>,
     pub(crate) flash: Rc<RefCell<Chip>>,
@@ -72,7 +72,7 @@ pub(crate) struct World {
     /// Every byte that the device sent and received.
     pub(crate) heard: Vec<u8>,
     pub(crate) dials: u32,
-    /// How far the gateways' wall clocks are off.
+    /// The offset of the gateways' wall clocks, in milliseconds.
     pub(crate) wall_skew_ms: i64,
     pub(crate) rng: ChaCha20Rng,
     seed: u64,
@@ -94,7 +94,7 @@ pub(crate) const TRACK: Track = Track {
 };
 
 impl World {
-    /// A new device beside a person, and two gateways, of which the first answers.
+    /// Creates an unpaired device with a user nearby, and two gateways. The first gateway accepts connections.
     pub(crate) fn new(seed: u64) -> Self {
         let mut rng = ChaCha20Rng::seed_from_u64(seed);
         let time = 1_000;
@@ -129,7 +129,7 @@ impl World {
         world
     }
 
-    /// The same where updates are taken.
+    /// Creates a paired device that supports firmware updates and runs `image`.
     pub(crate) fn with_updates(seed: u64, update: UpdateSetup, image: &[u8]) -> Self {
         let mut world = Self::new(seed);
         factory(&mut *world.flash.borrow_mut(), &update.layout, &update.trust, image).unwrap();
@@ -139,7 +139,7 @@ impl World {
         world
     }
 
-    /// A device that is bound to the first gateway and in session.
+    /// Creates a device that is paired with the first gateway and online.
     pub(crate) fn bound(seed: u64) -> Self {
         let mut world = Self::new(seed);
         world.pair();
@@ -166,12 +166,12 @@ impl World {
         }
     }
 
-    /// Power comes (back): everything in RAM is new.
+    /// Power-cycles the device, discarding all its RAM state.
     pub(crate) fn boot(&mut self) -> BootReport {
         self.try_boot().unwrap()
     }
 
-    /// The same, where power may fail again.
+    /// Power-cycles the device, and returns `None` if it fails to boot.
     pub(crate) fn try_boot(&mut self) -> Option<BootReport> {
         self.start().ok()
     }
@@ -187,7 +187,7 @@ impl World {
         Ok(report)
     }
 
-    /// Power goes: nobody says goodbye.
+    /// Switches the device off without closing its session.
     pub(crate) fn kill(&mut self) {
         self.cut_wire();
         if let Some(mut device) = self.device.take() {
@@ -231,7 +231,7 @@ impl World {
         self.mode() == Mode::Working(Link::Online)
     }
 
-    // What people do.
+    // User actions.
 
     pub(crate) fn hold(&mut self, time: Duration) {
         let now = self.now();
@@ -259,20 +259,20 @@ impl World {
         self.gateways[gateway].offer_code(id, code);
     }
 
-    /// The doctor opens an offer, and reads its code aloud.
+    /// Opens a pairing offer at the gateway and returns its code.
     pub(crate) fn offer(&mut self, gateway: usize) -> PairingCode {
         let id = self.id();
         self.gateways[gateway].offer(id, &mut self.rng)
     }
 
-    /// Pairs with the gateway that answers, by the device's code.
+    /// Pairs with the active gateway, using the code that the device displays.
     pub(crate) fn pair(&mut self) {
         let code = self.open_window().unwrap();
         self.enter_at_gateway(self.answers, code);
         assert!(self.run_until(Duration::from_secs(30), Self::is_online), "{:?}", self.events);
     }
 
-    /// Takes a sample.
+    /// Records one heart rate sample.
     pub(crate) fn sample(&mut self) -> Result<Option<Gap>, RecordError> {
         let now = self.now();
         let rate = 60 + i32::try_from(self.time / 1_000 % 40).unwrap();
@@ -282,7 +282,7 @@ impl World {
         taken
     }
 
-    /// A sample a second for so long.
+    /// Records one sample per second for `seconds`.
     pub(crate) fn sample_for(&mut self, seconds: u32) {
         for _ in 0..seconds {
             self.sample().unwrap();
@@ -290,21 +290,21 @@ impl World {
         }
     }
 
-    /// The numbers of the samples that a gateway has acknowledged.
+    /// Returns the sorted sequence numbers of the samples that a gateway has stored.
     pub(crate) fn stored_at(&self, gateway: usize) -> Vec<u64> {
         let mut numbers = self.heard_by(gateway);
         numbers.sort_unstable();
         numbers
     }
 
-    /// The numbers of this device's samples in the order in which a gateway heard them first.
+    /// Returns the sample sequence numbers in the order in which a gateway first received them.
     pub(crate) fn heard_by(&self, gateway: usize) -> Vec<u64> {
         let samples = self.gateways[gateway].batches.iter().flat_map(|batch| &batch.samples);
         let mut seen = BTreeSet::new();
         samples.map(|sample| sample.seq.0).filter(|seq| seen.insert(*seq)).collect()
     }
 
-    /// Another device with the same keys logs in: this one's session ends.
+    /// Ends the session as if another device with the same keys had logged in.
     pub(crate) fn displace(&mut self) {
         let (wire, now) = (self.wire.as_ref().unwrap(), self.gateway_now());
         let why = postcard::to_allocvec(&Farewell::Displaced).unwrap();
@@ -312,14 +312,14 @@ impl World {
         assert!(self.run_until(Duration::from_secs(1), |world| !world.is_online()));
     }
 
-    // Time and wires.
+    // Time and network simulation.
 
-    /// Runs for so long.
+    /// Advances the simulation by `time`.
     pub(crate) fn run(&mut self, time: Duration) {
         self.run_until(time, |_| false);
     }
 
-    /// Runs until something holds, at most so long. Whether it holds.
+    /// Runs until `holds` is true or `limit` elapses, and returns whether the condition was met.
     pub(crate) fn run_until(&mut self, limit: Duration, mut holds: impl FnMut(&Self) -> bool) -> bool {
         let end = self.time + u64::try_from(limit.as_millis()).unwrap();
         loop {
@@ -327,7 +327,7 @@ impl World {
             let due = self.device.as_ref().and_then(Device::poll_timeout);
             assert!(
                 due.is_none_or(|due| due > self.now()) || !self.has_power(),
-                "the device does not come to rest"
+                "the device's timer is still due after it was handled"
             );
             if holds(self) {
                 return true;
@@ -362,7 +362,7 @@ impl World {
             .unwrap_or(u64::MAX)
     }
 
-    /// Does all that is due now.
+    /// Processes all timers and deliveries that are due, without advancing time.
     pub(crate) fn settle(&mut self) {
         let at = self.gateway_now();
         for gateway in &mut self.gateways {
@@ -461,7 +461,7 @@ impl World {
             return moved;
         };
         if self.cut_one_in > 0 && self.rng.next_u64().is_multiple_of(self.cut_one_in) {
-            // Perhaps a part of it still arrives.
+            // The device may receive half a frame before the connection drops.
             let part = bytes.len() / 2;
             if down.is_some() {
                 device.handle_bytes(&bytes[..part], now);
@@ -482,14 +482,14 @@ impl World {
         true
     }
 
-    /// The connection is gone for the gateway; the device was not told.
+    /// Drops the connection at the gateway without notifying the device.
     fn cut_wire(&mut self) {
         if let Some(wire) = self.wire.take() {
             self.gateways[wire.gateway].connection_lost(wire.id);
         }
     }
 
-    /// The network goes away or comes back.
+    /// Switches the network on or off.
     pub(crate) fn set_network(&mut self, on: bool) {
         self.network = on;
         if !on && self.wire.is_some() {

@@ -1,4 +1,5 @@
-//! Seeded properties of the signal processing: extreme values stay extreme, and every reading returns after a gap.
+//! Seeded signal processing tests: extreme vital signs must read as extreme, and every reading must recover after a
+//! signal gap.
 #![expect(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "test signals are small")]
 
 mod patient;
@@ -11,7 +12,7 @@ use wearable_core::dsp::{Readings, Reason, motion::Motion};
 
 type Sign = fn(&Readings) -> Result<u16, Reason>;
 
-/// No beat counts as a rate of 0.
+/// Extracts the heart rate, treating asystole as a rate of 0.
 const HEART: Sign = |readings| match readings.heart_rate {
     Err(Reason::NoBeat) => Ok(0),
     reading => Ok(reading?.value.tenths()),
@@ -20,12 +21,12 @@ const PULSE: Sign = |readings| Ok(readings.pulse_rate?.value.tenths());
 const SPO2: Sign = |readings| Ok(readings.spo2?.value.tenths());
 const RESPIRATION: Sign = |readings| Ok(readings.respiration?.value.tenths());
 
-/// Collects every failing case, because the extent of a hole in a range says more than its first value.
+/// Collects all failing cases, to show the full extent of a failing range rather than its first value.
 #[derive(Default)]
 struct Failures(Vec<String>);
 
 impl Failures {
-    /// At least 80 % of the readings have a value, and every value is in the `expected` range.
+    /// Checks that at least 80 % of the readings have a value, and that every value is in the `expected` range.
     fn check(&mut self, case: &str, readings: &[Readings], sign: Sign, expected: &RangeInclusive<f64>) {
         let mut seen: Vec<_> =
             readings.iter().map(|readings| sign(readings).map(|tenths| (tenths + 5) / 10)).collect();
@@ -38,7 +39,7 @@ impl Failures {
         }
     }
 
-    /// No reading has a value in the `wrong` range.
+    /// Checks that no reading has a value in the `wrong` range.
     fn exclude(&mut self, case: &str, readings: &[Readings], sign: Sign, wrong: RangeInclusive<u16>) {
         let values = readings.iter().flat_map(sign).map(|tenths| (tenths + 5) / 10);
         let seen: Vec<_> = values.filter(|value| wrong.contains(value)).collect();
@@ -47,7 +48,8 @@ impl Failures {
         }
     }
 
-    /// Gives the patient each value, from the start and as a sudden change, and checks 30 s after `delay` seconds.
+    /// Simulates each value, both from the start and as a sudden change, and checks 30 s of readings after `delay`
+    /// seconds.
     fn sweep(
         &mut self,
         name: &str,
@@ -79,7 +81,7 @@ fn near(value: f64) -> RangeInclusive<f64> {
 }
 
 #[test]
-fn every_heart_rate_from_asystole_up_gives_its_rate_or_no_beat() {
+fn heart_rate_is_measured_across_full_range() {
     let mut failures = Failures::default();
     for complex in [Complex::Narrow, Complex::TallT, Complex::Wide, Complex::Blocked] {
         // P waves alone, without a QRS ever, cannot be distinguished from a small QRS.
@@ -101,7 +103,7 @@ fn every_heart_rate_from_asystole_up_gives_its_rate_or_no_beat() {
 }
 
 #[test]
-fn a_very_slow_heart_has_its_rate_between_periods_of_no_beat() {
+fn very_slow_rate_is_reported_between_no_beat_periods() {
     for rate in [6, 9, 12, 15, 18] {
         let mut patient = Patient::new(rate.into());
         patient.heart_rate = rate.into();
@@ -113,7 +115,7 @@ fn a_very_slow_heart_has_its_rate_between_periods_of_no_beat() {
 }
 
 #[test]
-fn p_waves_in_ventricular_standstill_are_no_heart_rate() {
+fn p_waves_in_ventricular_standstill_are_not_beats() {
     for seed in 0..8 {
         let mut patient = Patient::new(seed);
         patient.run(30);
@@ -179,12 +181,12 @@ fn every_respiration_rate_is_measured_by_impedance() {
 }
 
 #[test]
-fn respiration_below_and_above_the_pulse_rate_is_measured_from_the_pulse() {
+fn ppg_measures_respiration_below_and_above_pulse_rate() {
     let mut failures = Failures::default();
     let wear = |patient: &mut Patient| patient.heart_rate = 80.0;
     failures.sweep(
         "modulation",
-        // The beats hide breathing near their rate and half of it. The next test covers those too.
+        // Skip rates near the pulse rate and half of it, where the beats mask breathing. The next test covers them.
         (2..10).chain((10..=100).step_by(3)).filter(|rate| !matches!(rate, 37..=43 | 70..=86)),
         RESPIRATION,
         120,
@@ -206,7 +208,7 @@ fn fast_breathing_never_reads_as_normal_from_the_pulse() {
             (patient.complex, patient.heart_rate) = (None, pulse * patient.between(1.0, 1.4));
             patient.run(healthy);
             patient.respiration = rate.into();
-            // The earlier breathing leaves the window of 48 s.
+            // Wait until the earlier breathing has left the 48 s window.
             patient.run(healthy);
             let case = format!("{rate} at a pulse of {:.1}", patient.heart_rate);
             failures.exclude(&case, &patient.run(60), RESPIRATION, 10..=25);
@@ -249,7 +251,7 @@ fn uneven_beats_alone_give_no_respiration_rate() {
 }
 
 #[test]
-fn respiration_is_measured_from_the_pulse_in_atrial_fibrillation() {
+fn ppg_measures_respiration_in_atrial_fibrillation() {
     let mut failures = Failures::default();
     let wear = |patient: &mut Patient| {
         (patient.complex, patient.heart_rate) = (None, 110.0);
@@ -347,7 +349,7 @@ fn low_spo2_is_measured_after_four_minutes_of_cardiac_arrest() {
 }
 
 #[test]
-fn a_qrs_that_shrinks_to_the_size_of_a_p_wave_is_found_again_by_the_pulse() {
+fn pulse_triggers_redetection_of_very_small_qrs() {
     let mut failures = Failures::default();
     for seed in 0..8 {
         let mut patient = Patient::new(seed);

@@ -17,13 +17,13 @@ pub(crate) enum Complex {
     Blocked,
 }
 
-/// What keeps the sensors from seeing the patient.
+/// A condition that interrupts the measurements.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Gap {
     Arrest,
     SensorsOff,
     Shaking,
-    /// Large and regular, so that thresholds adapt to it.
+    /// Large, regular movement, to which detection thresholds can adapt.
     Rocking,
 }
 
@@ -32,20 +32,20 @@ pub(crate) struct Patient {
     pub(crate) heart_rate: f64,
     pub(crate) spo2: f64,
     pub(crate) respiration: f64,
-    /// `None` without an ECG.
+    /// The ECG's shape, or `None` if no ECG is connected.
     pub(crate) complex: Option<Complex>,
     pub(crate) has_impedance: bool,
     pub(crate) gap: Option<Gap>,
-    /// Factor on the artefact in the light.
+    /// How strongly movement artefacts affect the PPG.
     pub(crate) coupling: f64,
-    /// Factors on successive beat intervals, repeated.
+    /// A repeating pattern of multipliers for successive beat intervals.
     pub(crate) rhythm: Vec<f64>,
-    /// Factors on the heights of the last two pulse waves, which swap with each beat.
+    /// Height multipliers of the last two pulse waves, swapped at each beat.
     pub(crate) alternans: [f64; 2],
     monitor: Monitor,
     random: u64,
     size: f64,
-    /// Factor on the ECG alone.
+    /// Amplitude multiplier for the ECG only.
     pub(crate) gain: f64,
     time: f64,
     /// Seconds since the last two beats.

@@ -1,4 +1,5 @@
-//! Respiration from the pulse over the whole range of both rates. `--nocapture` prints the figures of `docs/signals.md`.
+//! Tests of the PPG respiratory rate across all pulse and breathing rates. `--nocapture` prints the figures for
+//! `docs/signals.md`.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ fn patient(seed: u64) -> Patient {
     patient
 }
 
-/// The same patient in atrial fibrillation.
+/// Creates an oximeter-only patient in atrial fibrillation.
 fn fibrillating(seed: u64) -> Patient {
     let mut patient = patient(seed);
     let spread = patient.between(0.15, 0.4);
@@ -23,12 +24,13 @@ fn fibrillating(seed: u64) -> Patient {
     patient
 }
 
-/// The rate per minute in each of the next `seconds`.
+/// Returns the respiratory rate per minute for each of the next `seconds`.
 fn rates(patient: &mut Patient, seconds: usize) -> Vec<Option<f64>> {
     patient.run(seconds).iter().map(|readings| Some(f64::from(RESPIRATION(readings).ok()?) / 10.0)).collect()
 }
 
-/// The gateway's rule: bad seconds add up to `delay`, and good ones count back at half speed.
+/// Applies the gateway's alarm delay: abnormal seconds must add up to `delay`, and each normal second subtracts half a
+/// second.
 fn lasts(mut seconds: impl Iterator<Item = bool>, delay: u32) -> bool {
     let mut halves = 0_u32;
     seconds.any(|is_bad| {
@@ -37,7 +39,7 @@ fn lasts(mut seconds: impl Iterator<Item = bool>, delay: u32) -> bool {
     })
 }
 
-/// Below 8 /min for every fifth patient, otherwise 35 to 100 /min.
+/// Picks a dangerous respiratory rate: below 8 /min for every fifth patient, otherwise 35 to 100 /min.
 fn dangerous_rate(patient: &mut Patient, seed: u64) -> f64 {
     if seed.is_multiple_of(5) { patient.between(0.0, 8.0) } else { patient.between(35.0, 100.0) }
 }
@@ -62,7 +64,7 @@ fn case(patient: &Patient, seed: u64) -> String {
     format!("seed {seed}: {:.1} at a pulse of {:.1}", patient.respiration, patient.heart_rate)
 }
 
-/// The documented limit that allows this patient's rate to be withheld.
+/// Returns the documented limitation, if any, under which this patient's respiratory rate may be unavailable.
 fn limit(patient: &Patient, seed: u64) -> Option<&'static str> {
     let distance = |multiple: f64| (patient.respiration - multiple * patient.heart_rate).abs();
     if distance(1.0).min(distance(2.0)) <= 6.0 {
@@ -75,7 +77,7 @@ fn limit(patient: &Patient, seed: u64) -> Option<&'static str> {
 }
 
 #[test]
-fn dangerous_breathing_raises_the_right_alarm_unless_the_pulse_hides_it() {
+fn dangerous_breathing_alarms_unless_masked_by_pulse() {
     let mut failures = Failures::default();
     let (mut right, mut withheld) = (0, BTreeMap::new());
     // Seed 50 200 breathes so slowly that the beats change shape.
@@ -83,7 +85,7 @@ fn dangerous_breathing_raises_the_right_alarm_unless_the_pulse_hides_it() {
         let mut patient = patient(seed);
         let truth = dangerous_rate(&mut patient, seed);
         let seen = endanger(&mut patient, seed, truth, &mut failures);
-        // At a limit, an error of up to 1 /min decides the side.
+        // Near an alarm limit, allow a measurement error of 1 /min.
         let is_far = |rate: &f64| {
             if truth < 10.0 {
                 *rate < (truth + 1.0).clamp(8.0, 9.0)
@@ -119,9 +121,9 @@ fn breathing_in_step_with_the_pulse_never_reads_as_slow() {
 }
 
 #[test]
-fn dangerous_breathing_never_reads_as_normal_in_atrial_fibrillation() {
+fn dangerous_breathing_never_reads_as_normal_in_af() {
     let mut failures = Failures::default();
-    // By chance, seed 1570 has a weak line at a normal rate, and seed 50 121 is briefly regular.
+    // Regression cases: seed 1570 has a weak spectral line at a normal rate, and seed 50 121 is briefly regular.
     for seed in (0..PATIENTS / 2).chain([1570, 50_121]) {
         let mut patient = fibrillating(seed);
         let truth = dangerous_rate(&mut patient, seed);
@@ -131,7 +133,7 @@ fn dangerous_breathing_never_reads_as_normal_in_atrial_fibrillation() {
 }
 
 #[test]
-fn normal_breathing_mostly_has_a_rate_within_30_s_in_atrial_fibrillation() {
+fn normal_breathing_in_af_is_mostly_measured_within_30_s() {
     let mut measured = 0;
     for seed in 0..150 {
         let mut patient = fibrillating(seed);
@@ -144,7 +146,7 @@ fn normal_breathing_mostly_has_a_rate_within_30_s_in_atrial_fibrillation() {
 }
 
 #[test]
-fn apnoea_reads_as_the_slowest_rate_while_the_pulse_rate_changes() {
+fn apnoea_is_detected_while_pulse_rate_changes() {
     let mut failures = Failures::default();
     for seed in 0..40 {
         let mut patient = patient(seed);
@@ -185,7 +187,7 @@ fn any_measurable_rate_returns_within_30_s_after_a_gap() {
         patient.respiration = patient.between(5.0, if seed % 3 == 0 { 100.0 } else { 40.0 });
         let expected = near(patient.respiration);
         let is_right = |rate: &Option<f64>| rate.is_some_and(|rate| expected.contains(&rate));
-        // Only a rate that was measured steadily can return.
+        // Skip patients whose rate was not measured steadily before the gap.
         if !rates(&mut patient, 80).iter().skip(50).all(is_right) {
             assert!(seed < PATIENTS, "regression seed {seed} has no steady rate");
             continue;

@@ -64,7 +64,7 @@ fn is_near(rate: Rate, expected: f64) -> bool {
     (f64::from(rate.tenths()) / 10.0 / expected - 1.0).abs() < 0.05
 }
 
-/// An episode, followed by the resting rhythm.
+/// Simulates an episode followed by resting rhythm, and asserts that any finding clears.
 fn episode(patient: &Patient, seconds: usize, heart: Heart, finger: Finger) -> Vec<Readings> {
     let mut patient = patient.clone();
     let readings = [patient.run(seconds, heart, finger), patient.run(25, Sinus(RESTING), Follows)].concat();
@@ -73,7 +73,7 @@ fn episode(patient: &Patient, seconds: usize, heart: Heart, finger: Finger) -> V
 }
 
 #[test]
-fn fibrillation_and_flutter_are_found_within_10_s_unless_a_pulse_continues() {
+fn vf_and_flutter_without_pulse_are_found_within_10_s() {
     for patient in resting().chain(switched_on()) {
         for heart in [Fibrillation(0.8), Fibrillation(0.1), Heart::Flutter] {
             for finger in [Pulseless, Off, Shaken, Noisy] {
@@ -84,7 +84,7 @@ fn fibrillation_and_flutter_are_found_within_10_s_unless_a_pulse_continues() {
 }
 
 #[test]
-fn fibrillation_outlasts_noise_and_a_pulse_from_compressions_and_ends_with_normal_beats() {
+fn vf_persists_through_noise_and_cpr_until_normal_beats() {
     for mut patient in resting() {
         patient.run(12, Fibrillation(0.5), Pulseless);
         assert_from(1, &patient.run(4, Heart::Noise, Pulseless), |rhythm| rhythm == VF);
@@ -93,7 +93,7 @@ fn fibrillation_outlasts_noise_and_a_pulse_from_compressions_and_ends_with_norma
 }
 
 #[test]
-fn asystole_is_found_within_10_s_and_p_waves_are_no_beats() {
+fn asystole_is_found_within_10_s_despite_p_waves() {
     for patient in resting().chain(switched_on()) {
         for heart in [Flat, PWaves(0.12), Heart::Drifting] {
             for finger in [Pulseless, Off, Shaken, Noisy] {
@@ -118,7 +118,7 @@ fn recovery_from_a_long_arrest_raises_no_other_finding() {
 }
 
 #[test]
-fn a_small_ecg_with_a_pulse_is_no_asystole() {
+fn small_ecg_with_pulse_is_not_asystole() {
     for mut patient in resting().chain(switched_on()) {
         patient.gain = 0.15;
         assert_quiet(&patient.run(60, Sinus(RESTING), Follows));
@@ -126,7 +126,7 @@ fn a_small_ecg_with_a_pulse_is_no_asystole() {
 }
 
 #[test]
-fn a_pause_is_reported_when_it_is_over_unless_it_became_an_asystole() {
+fn pause_is_reported_at_its_end_unless_asystole() {
     for mut patient in resting() {
         assert_quiet(&episode(&patient, 2, Flat, Follows));
         let pause = episode(&patient, 5, Flat, Follows);
@@ -139,7 +139,7 @@ fn a_pause_is_reported_when_it_is_over_unless_it_became_an_asystole() {
 }
 
 #[test]
-fn an_amplifier_overload_is_no_pause_unless_the_pulse_stops_and_hides_no_arrest() {
+fn amplifier_overload_neither_mimics_pause_nor_hides_arrest() {
     for mut patient in resting() {
         patient.offset = 3.0_f64.copysign(patient.gain);
         assert_quiet(&episode(&patient, 4, Flat, Off));
@@ -152,7 +152,7 @@ fn an_amplifier_overload_is_no_pause_unless_the_pulse_stops_and_hides_no_arrest(
 }
 
 #[test]
-fn ventricular_tachycardia_is_sustained_after_10_s_and_sets_the_heart_rate() {
+fn vt_is_sustained_after_10_s_and_sets_heart_rate() {
     for patient in resting() {
         for (rate, finger) in [(115.0, Follows), (150.0, Off), (180.0, Follows), (180.0, Off)] {
             let readings = &episode(&patient, 60, Ventricular(rate), finger)[..60];
@@ -196,7 +196,7 @@ fn a_ventricular_run_needs_five_beats_above_100() {
 }
 
 #[test]
-fn a_change_of_posture_in_sinus_tachycardia_is_no_finding() {
+fn posture_change_in_sinus_tachycardia_raises_no_finding() {
     for mut patient in switched_on() {
         patient.run(20, Sinus(115.0), Off);
         patient.gain *= -0.6;
@@ -231,7 +231,7 @@ fn extreme_rates_are_reported_with_their_rate() {
 }
 
 #[test]
-fn an_unchanged_pulse_vetoes_what_it_contradicts_until_it_stops() {
+fn steady_pulse_vetoes_contradicting_ecg_findings() {
     for patient in resting() {
         for heart in [Fibrillation(0.8), Flat, Ventricular(125.0), Sinus(24.0)] {
             let mut patient = patient.clone();
@@ -243,7 +243,7 @@ fn an_unchanged_pulse_vetoes_what_it_contradicts_until_it_stops() {
 }
 
 #[test]
-fn a_lost_pulse_is_reported_within_30_s_and_becomes_pulseless_after_60_s() {
+fn lost_pulse_is_reported_in_30_s_and_pulseless_at_60_s() {
     for patient in resting() {
         let readings = episode(&patient, 70, Sinus(RESTING), Pulseless);
         assert_quiet(&readings[..20]);
@@ -268,7 +268,7 @@ fn a_gap_in_the_samples_does_not_hide_a_lost_pulse() {
 }
 
 #[test]
-fn a_pulse_that_cannot_be_measured_is_not_lost() {
+fn unmeasurable_pulse_is_not_reported_as_lost() {
     for (mut patient, finger) in resting().zip([Off, Shaken].repeat(4)).chain(switched_on().zip([Pulseless]))
     {
         assert_quiet(&patient.run(70, Sinus(RESTING), finger));
@@ -305,7 +305,7 @@ fn is_sustained(rhythm: Rhythm) -> bool {
 }
 
 #[test]
-fn the_normal_complex_is_remembered_until_the_electrodes_are_off_for_a_minute() {
+fn normal_complex_is_reset_after_a_minute_of_lead_off() {
     for mut patient in resting() {
         patient.run(15, Ventricular(115.0), Follows);
         patient.run(1, Heart::LeadOff, Off);
@@ -318,7 +318,7 @@ fn the_normal_complex_is_remembered_until_the_electrodes_are_off_for_a_minute() 
 }
 
 #[test]
-fn a_slow_ventricular_rhythm_that_accelerates_is_ventricular_tachycardia() {
+fn accelerating_ventricular_rhythm_becomes_vt() {
     for mut patient in resting() {
         assert_quiet(&patient.run(180, Ventricular(90.0), Follows));
         assert_from(15, &patient.run(30, Ventricular(130.0), Follows), is_sustained);
@@ -357,7 +357,7 @@ fn repeated_clipping_neither_hides_nor_imitates_a_lost_pulse() {
 }
 
 #[test]
-fn a_pulse_that_fades_slowly_is_lost_only_if_normal_beats_stop_too() {
+fn fading_pulse_is_lost_only_without_normal_beats() {
     for mut patient in resting().take(2) {
         for _ in 0..330 {
             patient.perfusion *= 0.985;
@@ -371,7 +371,7 @@ fn a_pulse_that_fades_slowly_is_lost_only_if_normal_beats_stop_too() {
 }
 
 #[test]
-fn a_steady_pulse_vetoes_fibrillation_after_ventricular_tachycardia_too() {
+fn steady_pulse_vetoes_vf_even_after_vt() {
     for mut patient in resting() {
         patient.run(15, Ventricular(190.0), Off);
         patient.run(6, Ventricular(190.0), Unchanged);
@@ -394,7 +394,7 @@ fn an_irregular_pulse_vetoes_asystole_until_it_stops() {
 }
 
 #[test]
-fn noise_does_not_restart_the_duration_of_ventricular_tachycardia_but_normal_beats_do() {
+fn vt_duration_continues_through_noise_but_not_normal_beats() {
     for mut patient in resting() {
         patient.run(5, Ventricular(140.0), Off);
         for (between, expected) in [(Heart::Noise, true), (Sinus(RESTING), false)] {
@@ -417,7 +417,7 @@ fn ventricular_tachycardia_may_alternate_between_two_shapes() {
 }
 
 #[test]
-fn pacing_spikes_are_no_beats_and_hide_no_arrest() {
+fn pacing_spikes_are_not_counted_as_beats() {
     for mut patient in resting().chain(switched_on()) {
         patient.is_paced = true;
         for finger in [Pulseless, Off] {
@@ -440,7 +440,7 @@ fn large_slow_waves_neither_hide_nor_imitate_fibrillation() {
 }
 
 #[test]
-fn the_recharge_tail_of_a_pacing_spike_hides_no_fibrillation() {
+fn pacing_recharge_tail_does_not_hide_vf() {
     for mut patient in resting() {
         (patient.is_paced, patient.tail) = (true, 1.2);
         assert_arrest(VF, &patient.run(20, Fibrillation(0.1), Off));
@@ -448,7 +448,7 @@ fn the_recharge_tail_of_a_pacing_spike_hides_no_fibrillation() {
 }
 
 #[test]
-fn large_slow_waves_without_beats_or_a_pulse_are_an_arrest_within_30_s() {
+fn arrest_under_large_slow_waves_is_found_within_30_s() {
     for mut patient in resting() {
         patient.sway = 3.0;
         for heart in [Flat, Fibrillation(0.05)] {
@@ -473,7 +473,7 @@ fn smooth_wide_beats_before_noise_do_not_count_towards_an_arrest() {
 }
 
 #[test]
-fn beats_that_are_missed_after_noise_are_no_asystole() {
+fn beats_missed_after_noise_are_not_asystole() {
     for patient in resting() {
         for heart in [Ventricular(30.0), Ventricular(60.0), Ventricular(90.0), Sinus(75.0)] {
             let mut patient = patient.clone();
@@ -506,7 +506,7 @@ fn is_unconfirmed(second: &Readings) -> bool {
 }
 
 #[test]
-fn noise_without_a_pulse_leaves_the_heartbeat_unconfirmed_until_it_is_steady() {
+fn noise_without_pulse_reports_unconfirmed_heartbeat() {
     for mut patient in resting() {
         assert!(patient.clone().run(30, Heart::Noise, Shaken).iter().any(is_unconfirmed));
         let onset = patient.run(30, Heart::Noise, Off);
@@ -527,7 +527,7 @@ fn noise_without_a_pulse_leaves_the_heartbeat_unconfirmed_until_it_is_steady() {
 }
 
 #[test]
-fn heartbeat_is_not_unconfirmed_with_a_pulse_a_finding_or_a_lead_off() {
+fn pulse_finding_or_lead_off_suppresses_unconfirmed_heartbeat() {
     for patient in resting() {
         for (heart, finger) in [
             (Heart::Noise, Unchanged),

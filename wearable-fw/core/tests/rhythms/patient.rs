@@ -4,7 +4,7 @@ use std::f64::consts::TAU;
 
 use wearable_core::dsp::{Monitor, Readings, SampleRates, ecg::Electrodes, spo2::Calibration};
 
-/// Rates are per minute, sizes in millivolts.
+/// The simulated ECG rhythm. Rates are per minute and amplitudes are in millivolts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Heart {
     Sinus(f64),
@@ -18,7 +18,7 @@ pub(crate) enum Heart {
     Flat,
     /// A flat line on a baseline that swings by millivolts.
     Drifting,
-    /// Muscle noise hides everything.
+    /// Muscle noise that masks the entire ECG.
     Noise,
     LeadOff,
 }
@@ -30,7 +30,7 @@ pub(crate) enum Finger {
     /// The resting pulse, whatever the ECG shows.
     Unchanged,
     Pulseless,
-    /// No pulse, and noise of a tenth of its size.
+    /// No pulse, only noise at a tenth of the normal pulse amplitude.
     Noisy,
     /// No pulse, and regular movement at 110 /min.
     Shaken,
@@ -111,7 +111,7 @@ impl Patient {
         (0..seconds).map(second).collect()
     }
 
-    /// Uniform in -1..1.
+    /// Returns uniform random noise in -1..1.
     fn noise(&mut self) -> f64 {
         self.random =
             self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -9,19 +9,20 @@ use super::slot::WORD;
 
 pub(super) const HZ: u16 = 100;
 pub(super) const PERIOD_MS: u64 = 10;
-/// The amplifier's rail, microvolt.
+/// The ECG amplifier's input limit in microvolts.
 const RAIL: i32 = 1_000_000;
-/// Samples that are this late follow a gap. Joining them to the earlier ones would misdate those.
+/// ECG samples that arrive this late indicate a gap. The history is then cleared, because its timestamps would be
+/// wrong.
 const GAP_MS: u64 = 2_000;
 
 #[derive(Debug, Default)]
 pub(super) struct History {
     input_hz: u16,
-    /// Never grows beyond its first capacity.
+    /// The delta-encoded ECG samples. The buffer never grows beyond its initial capacity.
     codes: Vec<u8>,
     /// The newest sample, decoded.
     level: i32,
-    /// When it was taken, in milliseconds since boot.
+    /// The time of the newest sample, in milliseconds since boot.
     pub(super) end_ms: u64,
     /// The weighted sum of the input for the next sample, which is complete at a weight of `input_hz`.
     sum: i32,
@@ -70,7 +71,8 @@ impl History {
         self.codes.push(code);
     }
 
-    /// Up to `most` of the newest codes, in whole words, and the level before the first of them.
+    /// Returns up to `most` of the newest encoded samples, rounded down to whole flash words, and the signal level
+    /// preceding them.
     pub(super) fn newest(&self, most: usize) -> (&[u8], i32) {
         let count = self.codes.len().min(most) / WORD * WORD;
         let codes = self.codes.get(self.codes.len() - count..).unwrap_or_default();
@@ -78,7 +80,7 @@ impl History {
     }
 }
 
-/// The step that a code stands for, microvolt.
+/// Decodes one byte into a change of signal level, in microvolts.
 pub(super) fn step(code: u8) -> i32 {
     let root = i32::from(code.cast_signed());
     root * root.abs()

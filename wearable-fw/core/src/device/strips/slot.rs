@@ -22,11 +22,11 @@ const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
 #[derive(Debug)]
 pub(super) struct Header {
-    /// A strip displaces only one of a lower rank.
+    /// The strip's priority. A new strip can overwrite only one of lower rank.
     pub(super) rank: u32,
-    /// The number of codes.
+    /// The number of encoded ECG samples.
     pub(super) count: u32,
-    /// The level before the first code, microvolt.
+    /// The signal level before the first encoded sample, in microvolts.
     pub(super) level: i32,
     /// How long before `sample` the strip begins.
     pub(super) age_ms: u32,
@@ -47,7 +47,7 @@ impl Slot {
         u32::try_from(4_096_usize.next_multiple_of(F::ERASE_SIZE)).unwrap_or(u32::MAX)
     }
 
-    /// `None` if the slot is empty, released or unreadable.
+    /// Reads the strip's header, or returns `None` if the slot is empty, released or unreadable.
     pub(super) fn header<F: Flash>(self, flash: &mut F) -> Option<Header> {
         let mut bytes = [0; HEADER as usize];
         flash.read(self.0, &mut bytes).ok()?;
@@ -91,7 +91,7 @@ impl Slot {
         flash.read(self.0 + HEADER + from, codes)
     }
 
-    /// Whether the codes are as they were written.
+    /// Returns whether the strip's ECG data matches its checksum.
     pub(super) fn is_intact<F: Flash>(self, flash: &mut F, header: &Header) -> Result<bool, F::Error> {
         let (mut digest, mut word) = (CRC.digest(), [0; WORD]);
         for from in (0..header.count).step_by(WORD) {

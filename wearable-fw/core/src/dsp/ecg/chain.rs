@@ -1,83 +1,90 @@
-//! Which peaks are beats: the most likely sequence of them, decided 1.5 s late.
+//! Selects the most likely sequence of beats among the ECG peaks, with a delay of 1.5 s.
 //!
-//! Owns evidence, rhythm and the decision. Knows no samples. The evidence of a peak is a logarithm of odds (1/256
-//! octave), summed over height, flanks and likeness: the distance from the middle between beats and other peaks, times
-//! how far apart those two are (two normal distributions of logarithms), so that rhythm counts only where the signal
-//! itself is ambiguous. An interval costs what it deviates from the usual one, or from the one before it in the chain
-//! where the rate has changed. The chain of the largest total is found by dynamic programming (Viterbi 1967; for beats, Ellis 2007, J New Music Res 36:51, who tracks musical
-//! ones), and a peak is a beat when the best chain with it is better than the best one without. One rule thus does
-//! what Pan and Tompkins 1985 and Hamilton 2002 (Computers in Cardiology 29:101) do by many: blanking, T waves
-//! (Hamilton's 360 ms) and P waves, search-back, noise rejection.
+//! Each peak has a log-odds score (in 1/256 octave) summed over its height, slope and template correlation. Beats and
+//! other peaks are modelled as two log-normal distributions: the score is the distance from their midpoint times their
+//! separation, so rhythm matters only when the signal is ambiguous. An interval is penalised for deviating from the
+//! usual interval or, after a rate change, from the previous one.
 //!
-//! Moving electrodes are known by the baseline: it swings as far as a QRS is high. Then neither rhythm nor shapes
-//! are learnt, because movement comes in step with itself and would teach its own.
+//! Dynamic programming finds the best chain of peaks (Viterbi 1967; Ellis 2007, J New Music Res 36:51, for musical
+//! beats). A peak is a beat if the best chain with it outscores the best chain without it. This replaces the separate
+//! rules for blanking, T waves (360 ms), P waves, search-back and noise in Pan and Tompkins 1985 and Hamilton 2002
+//! (Computers in Cardiology 29:101).
+//!
+//! A baseline swing comparable to the QRS height indicates electrode movement. Learning is then suspended, because
+//! periodic movement would be learnt as the rhythm and beat shape.
 #![expect(clippy::indexing_slicing, reason = "positions are below the number of pending peaks")]
 
 use super::shapes::{ALIKE, Shapes};
 use super::signal::{HZ, LEAST_HEIGHT, Peak, Signal};
 use crate::dsp::filter::{Ring, eighths, sort};
 
-/// One octave, and 1 in what else is a fraction.
+/// Fixed-point 1.0, which is one octave in logarithmic values.
 pub(super) const ONE: i32 = 256;
-/// A peak is decided when this old: two intervals at 80 bpm lie after it.
+/// Age in ticks at which a peak is classified. This gives two intervals of lookahead at 80 bpm.
 const DECIDED: u32 = 150;
-/// Peaks of the first 3 s set the first thresholds, and are decided then.
+/// The learning period. Peaks in the first 3 s set the initial thresholds and are classified afterwards.
 const LEARNT: u32 = 3 * HZ;
-/// Peaks are at least 100 ms apart: those of the learning time, and two.
+/// Capacity for undecided peaks: one per 100 ms of the learning period, plus two.
 const PENDING: usize = 32;
 /// Beats closer than 220 ms are only plausible in a run; a single such pair is one wide complex.
 const REFRACTORY: u32 = 22;
-/// Shortest interval of such a run (375 bpm), and the cost of starting one.
+/// The shortest beat interval in ticks (375 bpm). `FAST_RUN` is the penalty for starting a very fast run.
 const FASTEST: u32 = 16;
 const FAST_RUN: i32 = 6 * ONE;
 /// Height of a tall P wave (0.25 mV), or of a narrow QRS of about 0.3 mV.
 const P_WAVE: i32 = 96;
-/// After the start, peaks of that size wait this long for a QRS: more than one interval at 6 bpm.
+/// After start-up, wait this long for a QRS before accepting peaks as small as P waves. It exceeds one interval at 6
+/// bpm.
 const FIRST_QRS: u32 = 11 * HZ;
-/// From this interval on (29 bpm), small peaks between beats are P waves rather than missed beats.
+/// At beat intervals of this many ticks or more (29 bpm), small peaks between beats are P waves rather than missed
+/// beats.
 const BLOCKED: i32 = 205;
 /// A beat's T wave ends within this time.
 const T_WAVE: u32 = 60;
-/// Within 360 ms of a beat lies its T wave (Pan and Tompkins), and after a P wave its QRS.
+/// A T wave follows its beat within 360 ms (Pan and Tompkins), as does a QRS its P wave.
 const NEIGHBOUR: u32 = 36;
-/// Interval before any is known, 75 bpm.
+/// The beat interval assumed until one is measured (75 bpm).
 const FIRST_INTERVAL: i32 = 80;
-/// Disturbance up to which rhythm and shapes are learnt.
+/// Maximum electrode movement at which the rhythm and beat templates are learnt.
 const CALM: i32 = ONE / 5;
-/// Swing without beats, microvolt per 100 ms: what is calm beside a QRS of 0.5 mV (IEC 60601-2-27).
+/// Maximum calm baseline movement before any beat is seen, in microvolts per 100 ms. Assumes a QRS of 0.5 mV (IEC
+/// 60601-2-27).
 const STILL: i32 = 500 * (ONE / 8 + CALM / 2) / ONE;
-/// Evidence of height reaches 6 octaves, that of flanks and likeness a third of one: they tell apart what height cannot.
+/// The score for peak height is capped at 6 octaves. Slope and correlation only break ties, so each is capped at 1/3
+/// octave.
 const HEIGHT_REACH: i32 = 6 * ONE;
 const REACH: i32 = ONE / 3;
-/// The middle between beats and others is 5/8 of their distance below the beats, but at least a factor of 0.8 and at
-/// most one of 0.29 (Hamilton's threshold is 0.3).
+/// Bounds on the detection threshold: 0.8 to 0.29 times the beat height (Hamilton uses 0.3). Within them, it lies 5/8
+/// of the way down from beats to other peaks.
 const SHALLOWEST: i32 = 80;
 const DEEPEST: i32 = 460;
-/// Square of the spread of either class: a ventricular beat is 0.8 octaves higher or lower than a normal one.
+/// Variance term for both beats and other peaks. A ventricular beat differs in height from a normal one by about 0.8
+/// octaves.
 const SPREAD: i32 = 350;
-/// While fewer others than this are known, they are taken to be 2.5 octaves below the beats, above any T wave.
+/// Until this many non-beat peaks are known, they are assumed to be 2.5 octaves below the beats, which is above any T
+/// wave.
 const FEW: usize = 4;
 const OTHERS_BELOW: i32 = 5 * ONE / 2;
-/// The same as a part.
+/// The assumed ratio of beat height to non-beat peak height (about 2.5 octaves).
 const OTHERS_PART: i32 = 6;
-/// The most that an interval costs, in evidence, so that a pause or an early beat remains possible. Within [`NEIGHBOUR`]
-/// it is more: there only rhythm tells some P and T waves from beats.
+/// Maximum penalty for an irregular interval, so that pauses and early beats remain possible. The cap is higher within
+/// [`NEIGHBOUR`], where only timing distinguishes some P and T waves from beats.
 const UNEVEN: i32 = 2 * ONE;
 const UNEVEN_NEAR: i32 = 3 * ONE;
-/// What an interval costs that is like the one before it, but not like the usual one: the rate may have changed at once.
+/// Penalty for an interval that matches the previous one but not the usual one, as after a sudden rate change.
 const NEW_RATE: i32 = ONE;
-/// In disturbance, one interval of this many is learnt: the rate may have changed meanwhile.
+/// During electrode movement, one interval is still learnt after this many are skipped, in case the rate has changed.
 const INTERVALS_SKIPPED: u8 = 4;
 
-/// Peaks not yet decided, and what is known of beats.
+/// The undecided peaks and the statistics of recent beats.
 #[derive(Clone, Debug)]
 #[repr(C)] // Small fields first: short offsets save flash.
 pub(super) struct Chain {
     skipped: u8,
-    /// Whether a peak that could be a smaller QRS was refused since the last beat.
+    /// Whether a peak that could be a smaller QRS was rejected since the last beat.
     missed: bool,
     count: usize,
-    /// Least height of a beat. It survives relearning, so that P waves without a QRS never become a heart rate.
+    /// Minimum beat height. It survives relearning, so that P waves without a QRS never produce a heart rate.
     floor: i32,
     last: Option<Peak>,
     heights: Ring<8>,
@@ -86,22 +93,22 @@ pub(super) struct Chain {
     other_heights: Ring<8>,
     other_flanks: Ring<8>,
     intervals: Ring<16>,
-    /// How much better than the other the last decisions were.
+    /// The score margins of recent beat decisions.
     margins: Ring<16>,
-    /// Likeness of the last beats to those before them, 127 at most; 0 for a refused peak that may have been one. So no
-    /// rate is trusted that leaves out every second beat.
+    /// Template correlation of recent beats (at most 127). A rejected possible beat adds 0, so that a rate that skips
+    /// every second beat is not trusted.
     likeness: Ring<8>,
     pending: [Peak; PENDING],
     shapes: Shapes,
 }
 
-/// What one decision is based on.
+/// The statistics used to classify one peak.
 struct Basis {
-    /// Usual height of beats and of other peaks, octaves.
+    /// Typical height of beats and of other peaks, on a log scale.
     height: [i32; 2],
-    /// The same of their flanks.
+    /// Typical slope of beats and of other peaks, on a log scale.
     flank: [i32; 2],
-    /// Usual interval, ticks.
+    /// Typical beat interval in ticks.
     interval: i32,
     disturbance: i32,
     floor: i32,
@@ -128,7 +135,7 @@ impl Chain {
         }
     }
 
-    /// Forgets what beats look like, but not how large they were: what is movement is measured by that.
+    /// Resets the thresholds and templates. Beat amplitudes are retained as the reference for electrode movement.
     pub(super) fn relearn(&mut self) {
         *self = Self {
             amplitudes: self.amplitudes.clone(),
@@ -138,12 +145,12 @@ impl Chain {
         };
     }
 
-    /// Whether relearning could find beats that the present thresholds refuse.
+    /// Whether relearning could find beats that the current thresholds reject.
     pub(super) const fn may_miss_beats(&self) -> bool {
         self.missed
     }
 
-    /// Takes the last beats as the measure of this patient's QRS.
+    /// Sets the minimum beat height from this patient's recent beats.
     pub(super) fn trust_heights(&mut self) {
         self.floor = (eighths(&self.heights, 4) / 3).clamp(LEAST_HEIGHT, P_WAVE);
     }
@@ -169,12 +176,12 @@ impl Chain {
         now <= FIRST_QRS + LEARNT && self.last.is_none() && (self.missed || self.has_learnt())
     }
 
-    /// Whether the first thresholds are known.
+    /// Whether the initial detection thresholds have been learnt.
     pub(super) fn has_learnt(&self) -> bool {
         eighths(&self.heights, 4) > 0
     }
 
-    /// Tick up to which everything is decided.
+    /// Returns the tick up to which all peaks have been classified.
     pub(super) const fn decided_until(&self, now: u32) -> u32 {
         if self.count == 0 { now } else { self.pending[0].middle }
     }
@@ -189,7 +196,7 @@ impl Chain {
         self.count += 1;
     }
 
-    /// The next beat, if one is settled.
+    /// Classifies the peaks that are old enough and returns the next beat, if any.
     pub(super) fn decide(&mut self, signal: &Signal, started: u32) -> Option<Peak> {
         let now = signal.now();
         if !self.has_learnt() {
@@ -217,11 +224,11 @@ impl Chain {
             if basis.disturbance <= CALM && self.may_be_beat(&peak) {
                 self.likeness.push(0);
             }
-            // A peak like a beat in shape and height says nothing of what other peaks are like. If it did, a half of
-            // the beats could be the other peaks of the other half. It makes what is known of others doubtful.
+            // If a rejected peak resembles a beat, record default values in the noise statistics instead of its own.
+            // Otherwise every second beat could be learnt as noise.
             let usual = [&self.heights, &self.flanks].map(|beats| eighths(beats, 4));
             let high = 2 * i32::from(peak.height) > usual[0];
-            // A new shape is not learnt at once, so a twin of the last beat counts as alike.
+            // Templates adapt slowly, so a peak nearly identical to the last beat also counts as beat-like.
             let [height, flank] = if self.is_twin(&peak) || (high && i32::from(peak.likeness) >= ALIKE) {
                 usual.map(|usual| usual / OTHERS_PART)
             } else {
@@ -233,7 +240,7 @@ impl Chain {
         None
     }
 
-    /// Whether the electrodes do not move. Before any beat, no swing is known to be the patient's own.
+    /// Whether the electrodes are still. Before the first beat, all baseline swing counts as movement.
     pub(super) fn is_calm(&self, signal: &Signal) -> bool {
         if eighths(&self.amplitudes, 4) > 0 {
             self.disturbance(signal) <= CALM
@@ -242,13 +249,13 @@ impl Chain {
         }
     }
 
-    /// How much the electrodes move, 0 to [`ONE`]: from a swing of an eighth of a QRS on, whole at five eighths.
+    /// Returns electrode movement from 0, at a baseline swing of 1/8 of the QRS amplitude, to [`ONE`] at 5/8.
     pub(super) fn disturbance(&self, signal: &Signal) -> i32 {
         let amplitude = eighths(&self.amplitudes, 4);
         if amplitude == 0 { 0 } else { (2 * (signal.swing() * ONE / amplitude - ONE / 8)).clamp(0, ONE) }
     }
 
-    /// Whether a peak has nearly the same measures as the last beat.
+    /// Whether a peak has nearly the same height, slope and amplitude as the last beat.
     fn is_twin(&self, peak: &Peak) -> bool {
         let near = |last: u16, new: u16| last.abs_diff(new) <= last / 12;
         self.last.is_some_and(|last| {
@@ -258,7 +265,7 @@ impl Chain {
         })
     }
 
-    /// Whether a refused peak has the shape of a beat, and no higher one near it as P and T waves have.
+    /// Whether a rejected peak is shaped like a beat and, unlike a P or T wave, has no higher peak nearby.
     fn may_be_beat(&self, peak: &Peak) -> bool {
         let hides =
             |other: &Peak| other.height > peak.height && other.middle.abs_diff(peak.middle) < NEIGHBOUR;
@@ -271,8 +278,8 @@ impl Chain {
             && !self.pending[..self.count].iter().chain(&self.last).any(hides)
     }
 
-    /// The highest peak of each second is the first guess of a beat, if it is half as high as the highest of all: a slow
-    /// heart leaves seconds without one. Nothing is learnt until a peak reaches `floor`.
+    /// Estimates the initial beat height from each second's highest peak. Peaks below half the overall maximum are
+    /// skipped, because a slow heart leaves seconds without a beat. Does nothing until a peak reaches `floor`.
     fn learn_heights(&mut self, started: u32, floor: i32) {
         let pending = &self.pending[..self.count];
         let highest = pending.iter().map(|peak| peak.height).max();
@@ -324,7 +331,8 @@ impl Chain {
 
     fn basis(&self, signal: &Signal) -> Basis {
         let usual = |beats: &Ring<8>, others: &Ring<8>| {
-            // Above the middle, resp. the highest but one: P or T waves taken for beats must not become the measure.
+            // Use high quantiles (5/8 for beats, 7/8 for other peaks), so that misclassified P or T waves do not set
+            // the reference.
             let beat = octaves(eighths(beats, 5));
             let known = others.iter().count() >= FEW;
             [beat, if known { octaves(eighths(others, 7)) } else { beat - OTHERS_BELOW }]
@@ -335,16 +343,17 @@ impl Chain {
             flank: usual(&self.flanks, &self.other_flanks),
             interval: if interval == 0 { FIRST_INTERVAL } else { interval },
             disturbance: self.disturbance(signal),
-            // A single small beat may pass where a new threshold may not.
+            // A single beat may be somewhat smaller than the minimum height for learning a new threshold.
             floor: (self.floor * 3 / 4).max(LEAST_HEIGHT),
         }
     }
 
-    /// By how much the best chain with the oldest pending peak is better than the best one without.
+    /// Returns the score of the best beat sequence that includes the oldest pending peak, minus the best without it.
     fn odds_of_first(&self, basis: &Basis, now: u32) -> i32 {
         const NEVER: i32 = i32::MIN / 4;
         let pending = &self.pending[..self.count];
-        // Of the best chains that end with each peak, with and without the oldest: the total, and the last interval.
+        // For each peak, the score and last interval of the best sequence ending there, with and without the oldest
+        // peak.
         let mut chains = [[(NEVER, 0); 2]; PENDING];
         let mut best = [NEVER, self.last.map_or(0, |last| -basis.ending(&last, now))];
         let latest = self.intervals.iter().next_back().unwrap_or(0);
@@ -361,7 +370,8 @@ impl Chain {
                     *end = after(earlier, *chain).max(*end);
                 }
             }
-            // A twin outweighs the cost of a new rate, or a rate that doubles would stay halved.
+            // A peak that matches the last beat offsets the rate-change penalty; otherwise a doubled rate would be
+            // reported as half.
             let is_twin = i32::from(peak.likeness) > ALIKE && self.is_twin(peak);
             let evidence = basis.evidence(peak) + if is_twin { NEW_RATE } else { 0 };
             let ending = basis.ending(peak, now);
@@ -373,12 +383,12 @@ impl Chain {
         best[0] - best[1]
     }
 
-    /// How alike the last beats were, 127 at most.
+    /// Returns the median template correlation of recent beats (at most 127).
     pub(super) fn likeness(&self) -> i32 {
         eighths(&self.likeness, 4)
     }
 
-    /// How sure the least sure of the last decisions were: the fourth of sixteen.
+    /// Returns detection certainty: the fourth-smallest margin among the last 16 beat decisions.
     pub(super) fn certainty(&self) -> i32 {
         let mut margins = [i32::MAX; 16];
         for (slot, margin) in margins.iter_mut().zip(self.margins.iter()) {
@@ -406,7 +416,8 @@ impl Basis {
             + likeness.clamp(-REACH, REACH)
     }
 
-    /// Cost of two beats in succession, `before` ticks after the one before them (0: not known); `None` if they cannot be.
+    /// Returns the penalty for treating `from` and `to` as consecutive beats, or `None` if they are too close. `before`
+    /// is the preceding interval in ticks, or 0 if unknown.
     fn step(&self, from: &Peak, to: &Peak, before: i32) -> Option<i32> {
         let gap = to.middle.wrapping_sub(from.middle);
         if gap < FASTEST {
@@ -422,20 +433,21 @@ impl Basis {
         Some(uneven + unlike.max(0) + if starts_run { FAST_RUN } else { 0 })
     }
 
-    /// Cost of no beat from `last` until the newest peak there can be.
+    /// Returns the penalty for having no beat between `last` and the latest time at which a peak could have been
+    /// detected.
     fn ending(&self, last: &Peak, now: u32) -> i32 {
         let gap = now.wrapping_sub(last.middle).saturating_sub(18);
         if gap.cast_signed() > self.interval.max(30) { uneven(gap, self.interval) } else { 0 }
     }
 }
 
-/// Cost of an interval: grows with the square of how many octaves it is from the expected one.
+/// Returns the penalty for a beat interval, which grows with the squared log ratio to the expected interval.
 fn uneven(gap: u32, expected: i32) -> i32 {
     let deviation = octaves(gap.cast_signed()) - octaves(expected);
     (deviation * deviation / ONE * 5 / 4).min(if gap < NEIGHBOUR { UNEVEN_NEAR } else { UNEVEN })
 }
 
-/// Binary logarithm in 1/256, error below 1/100 octave; of 0 as of 1.
+/// Base-2 logarithm in units of 1/256, with an error below 0.01. An input of 0 is treated as 1.
 fn octaves(value: i32) -> i32 {
     let value = value.max(1).unsigned_abs();
     let fraction = (((value << value.leading_zeros()) >> 23) & 0xff).cast_signed();

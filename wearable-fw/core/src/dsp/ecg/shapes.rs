@@ -1,8 +1,7 @@
-//! What beats of this patient look like: up to three shapes, learnt from accepted beats.
+//! Up to three QRS templates, learnt from the patient's accepted beats.
 //!
-//! Owns the running templates. Knows no rhythm. A shape is 210 ms of the QRS band; likeness is the largest normalised
-//! correlation within +-30 ms of the middle (the matched filter; Krasteva and Jekova 2007, Ann Biomed Eng 35:2065, for
-//! templates of QRS under noise).
+//! A template is 210 ms of the band-passed ECG. Likeness is the highest normalised correlation within +-30 ms of a
+//! peak: a matched filter (Krasteva and Jekova 2007, Ann Biomed Eng 35:2065, on QRS templates in noise).
 #![expect(clippy::indexing_slicing, reason = "a slot is one of the three")]
 
 use super::signal::Signal;
@@ -10,28 +9,28 @@ use crate::dsp::filter::sqrt;
 
 const LENGTH: u32 = 21;
 const SLOTS: usize = 3;
-/// Ticks by which a shape may be shifted.
+/// The alignment offsets, in ticks, tried when matching a template.
 const SHIFTS: core::ops::RangeInclusive<i32> = -3..=3;
-/// Likeness from which a beat is another one of a known shape (0.8).
+/// Minimum correlation (0.8 of 127) for a beat to match a template.
 pub(super) const ALIKE: i32 = 102;
 
 #[derive(Clone, Debug)]
 struct Shape {
     values: [i16; LENGTH as usize],
-    /// Tick of the newest beat in it.
+    /// Tick of the latest beat merged into this template.
     newest: u32,
 }
 
-/// The best match of a place in the signal.
+/// The template and alignment that best match a peak.
 #[derive(Clone, Copy)]
 struct Match {
     slot: usize,
     shift: i32,
-    /// 127 at most.
+    /// Correlation with the template, at most 127.
     likeness: i32,
 }
 
-/// The shapes.
+/// The patient's QRS templates.
 #[derive(Clone, Debug)]
 pub(super) struct Shapes([Option<Shape>; SLOTS]);
 
@@ -40,7 +39,7 @@ impl Shapes {
         Self([const { None }; SLOTS])
     }
 
-    /// Likeness of the signal around `middle` to the shape it fits best; `None` while there are none.
+    /// Returns the best template correlation of the signal around `middle`, or `None` if there are no templates.
     pub(super) fn likeness(&self, signal: &Signal, middle: u32) -> Option<i32> {
         self.best(signal, middle).map(|best| best.likeness)
     }
@@ -59,7 +58,7 @@ impl Shapes {
             .max_by_key(|candidate| candidate.likeness)
     }
 
-    /// Learns the beat around `middle`: into the shape it is like, else in place of the one unused for longest.
+    /// Merges the beat at `middle` into a matching template, or else replaces the least recently used template.
     pub(super) fn learn(&mut self, signal: &Signal, middle: u32) {
         match self.best(signal, middle) {
             Some(Match { slot, shift, likeness }) if likeness >= ALIKE => {
@@ -79,7 +78,7 @@ impl Shapes {
     }
 }
 
-/// The band around `middle`, shifted.
+/// Returns one template length of the band-passed signal, centred on `middle + shift`.
 fn window(signal: &Signal, middle: u32, shift: i32) -> impl Iterator<Item = i32> {
     let start = middle.wrapping_sub(LENGTH / 2).wrapping_add_signed(shift);
     (0..LENGTH).map(move |offset| signal.band(start.wrapping_add(offset)))
@@ -105,7 +104,7 @@ impl Shape {
         i32::try_from(both * 127 / norm).map_or(0, |likeness| likeness.clamp(-127, 127))
     }
 
-    /// An eighth of the new beat: the mean of about the last eight.
+    /// Merges a beat into the template with weight 1/8, which averages about the last eight beats.
     fn blend(&mut self, signal: &Signal, middle: u32, shift: i32) {
         for (value, band) in self.values.iter_mut().zip(window(signal, middle, shift)) {
             let blended = (i32::from(*value) * 7 + band) / 8;

@@ -1,8 +1,8 @@
-//! One ECG lead at 100 Hz: its QRS band, the energy in it, and the peaks of that energy.
+//! Filters one ECG lead to the QRS band and finds the peaks of its energy.
 //!
-//! Owns filters and a short history. Knows no beats. The chain is Hamilton's (2002) at a fixed 100 Hz, so that every
-//! window is a whole number of samples whatever the sensor's rate: area resampling (a QRS lies within 5..=25 Hz), a
-//! 30 ms low-pass, minus a 130 ms mean, absolute 10 ms difference, 80 ms mean.
+//! The filters follow Hamilton (2002) at a fixed 100 Hz, so that every window is a whole number of samples at any
+//! sensor rate: area resampling (a QRS lies within 5 to 25 Hz), a 30 ms low-pass, subtraction of a 130 ms mean, the
+//! absolute 10 ms difference and an 80 ms mean.
 #![expect(
     clippy::indexing_slicing,
     reason = "positions are reduced modulo the length; none comes from outside"
@@ -13,59 +13,60 @@ use crate::dsp::filter::Boxcar;
 
 /// Ticks per second.
 pub(in crate::dsp) const HZ: u32 = 100;
-/// Fraction bits of a place in time.
+/// Fractional bits in a beat's time, giving a resolution of 1/16 tick.
 pub(super) const PLACE: u32 = 4;
-/// Ticks that the band lies behind the newest sample: half of the low-pass and of the mean.
+/// Delay of the band-pass filter in ticks: half the low-pass length plus half the moving average length.
 const BAND_DELAY: u32 = 1 + MEAN_TICKS / 2;
 const MEAN_TICKS: u32 = 13;
-/// Ticks from the middle of the 80 ms energy window, which holds differences, back to its newest.
+/// Delay of the 80 ms energy window in ticks, from its centre to its newest sample.
 const ENERGY_DELAY: u32 = 4;
-/// A peak is the highest within this many ticks on either side: two QRS are never closer than 100 ms.
+/// A peak must be the maximum within this many ticks on either side, because QRS complexes are at least 100 ms apart.
 const ALONE: u32 = 9;
-/// Ticks around the middle of a peak in which its flanks and its main deflection lie: the widest QRS, 160 ms.
+/// Ticks searched on each side of a peak for its slopes and main deflection. Covers the widest QRS (160 ms).
 const HALF_COMPLEX: u32 = 8;
-/// Limit of the band, microvolt: three times the largest QRS. The sum of two such differences fits in 16 bits.
+/// Limit of the band-passed signal in microvolts: three times the largest QRS. Twice the largest difference fits in 16
+/// bits.
 const BAND_LIMIT: i32 = 16_383;
-/// Least height of a beat, twice microvolt per 10 ms over 80 ms: a QRS of 0.1 mV. IEC 60601-2-27 asks to detect 0.5 mV
-/// and to ignore 0.15 mV and less, which the low-pass makes a third smaller. Without it, thresholds that adapt find a
-/// heart in any baseline.
+/// Minimum beat height (twice the mean slope over 80 ms, in microvolts per 10 ms), equal to a filtered QRS of 0.1 mV.
+/// IEC 60601-2-27 requires detecting 0.5 mV and ignoring 0.15 mV, which the low-pass reduces by a third. Without this
+/// minimum, adaptive thresholds would find beats in baseline noise.
 pub(super) const LEAST_HEIGHT: i32 = 30;
-/// Least height of a peak. It is far below any beat's: what is no beat has to be known, too.
+/// Minimum peak height. It is far below any beat, because the detector also needs statistics on non-beat peaks.
 const LEAST_PEAK: u16 = 10;
-/// Ticks of band that are remembered: the time of a decision, and the shape around what is decided.
+/// Ticks of band-passed signal retained: the decision delay plus room for template matching.
 const HISTORY: u32 = 192;
 
-/// A peak of the energy: a beat, or something else.
+/// A peak in the QRS energy, which may or may not be a beat.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Peak {
-    /// Tick of its middle.
+    /// Tick of the peak's centre.
     pub(super) middle: u32,
-    /// From there to the main deflection, in 1/16 tick.
+    /// Offset from the peak's centre to its main deflection, in 1/16 tick.
     pub(super) main: i8,
-    /// Likeness to known beats, 127 at most.
+    /// Correlation with the best beat template, at most 127.
     pub(super) likeness: i8,
-    /// Band at the main deflection, microvolt, without sign.
+    /// Absolute band-passed amplitude at the main deflection, in microvolts.
     pub(super) amplitude: u16,
-    /// Energy.
+    /// The QRS energy at the peak.
     pub(super) height: u16,
-    /// The gentler of its steepest rise and steepest fall, microvolt per 10 ms. A QRS has two flanks; a step of an
-    /// electrode has one.
+    /// The smaller of the peak's steepest rise and steepest fall, in microvolts per 10 ms. A QRS has two steep edges,
+    /// whereas an electrode artefact has one.
     pub(super) flank: u16,
 }
 
 impl Peak {
-    /// Place of the main deflection, in 1/16 tick.
+    /// Returns the time of the main deflection, in 1/16 tick.
     pub(super) const fn place(&self) -> u32 {
         (self.middle << PLACE).wrapping_add_signed(self.main as i32)
     }
 }
 
-/// The filters.
+/// The ECG filter state and recent signal history.
 #[derive(Clone, Debug)]
 pub(super) struct Signal {
     rate_hz: u32,
     spikes: Spikes,
-    /// Hundredths of the sample at hand that are already in `area`.
+    /// Input accumulated in `area` for the next tick, in hundredths of a sample.
     filled: u32,
     area: i32,
     low: Option<[i32; 2]>,
@@ -73,9 +74,9 @@ pub(super) struct Signal {
     smooth: i32,
     mean: Boxcar<13>,
     means: [i32; 10],
-    /// Mean over 1 s of how far the 130 ms mean moves in 100 ms, 1/16 microvolt.
+    /// Baseline swing: the change of the 130 ms mean over 100 ms, averaged over 1 s, in 1/16 microvolt.
     swing: i32,
-    /// The least swing of the last minutes: the patient's own.
+    /// The lowest baseline swing in recent minutes, taken as normal for this patient.
     usual_swing: i32,
     energy: Boxcar<8>,
     energies: [u16; 2 * ALONE as usize + 1],
@@ -104,7 +105,7 @@ impl Signal {
         }
     }
 
-    /// One sample within +-1 V. Whether it completes a tick.
+    /// Processes one sample within +-1 V and returns whether it completed a 100 Hz tick.
     pub(super) fn push(&mut self, microvolt: i32) -> bool {
         let microvolt = self.spikes.push(microvolt);
         let take = HZ.min(self.rate_hz - self.filled);
@@ -138,17 +139,17 @@ impl Signal {
         }
     }
 
-    /// Updates the patient's own swing, once a second. It only follows while the heart is `beating`: the flat line of a
-    /// pause would make the next beats look like movement.
+    /// Updates the patient's normal baseline swing once a second, but only while the heart is `beating`. Learning from
+    /// a flat pause would make the next beats look like movement.
     pub(super) fn follow_swing(&mut self, beating: bool) {
         let usual = self.usual_swing;
         if self.now > 3 * HZ && (beating || usual == i32::MAX) {
-            // Doubles in 3 min.
+            // The estimate can at most double in 3 minutes.
             self.usual_swing = usual.saturating_add(usual / 256 + 1).min(self.swing);
         }
     }
 
-    /// Accepts the present swing as the patient's own.
+    /// Accepts the current baseline swing as normal for this patient.
     pub(super) fn adopt_swing(&mut self) {
         self.usual_swing = self.usual_swing.max(self.swing);
     }
@@ -166,7 +167,8 @@ impl Signal {
         self.now = tick;
     }
 
-    /// Movement of the baseline beyond the patient's own (wide complexes and T waves), microvolt per 100 ms.
+    /// Returns baseline movement beyond that caused by the patient's wide complexes and T waves, in microvolts per 100
+    /// ms.
     pub(super) fn swing(&self) -> i32 {
         (self.swing - self.usual_swing.min(self.swing)) / 16
     }
@@ -176,12 +178,12 @@ impl Signal {
         self.swing / 16
     }
 
-    /// Band at `tick`, one of the last 192.
+    /// Returns the band-passed signal at `tick`, which must be among the last 192.
     pub(super) fn band(&self, tick: u32) -> i32 {
         self.band[(tick % HISTORY) as usize].into()
     }
 
-    /// Whether the band around `tick` is still known.
+    /// Whether the signal around `tick` is still in the history buffer.
     pub(super) const fn remembers(&self, tick: u32) -> bool {
         self.now.wrapping_sub(tick) < HISTORY - 16
     }
@@ -191,13 +193,13 @@ impl Signal {
         ((self.now << PLACE).wrapping_sub(peak.place()) >> PLACE) + MEAN_TICKS / 2
     }
 
-    /// Samples between `place` and the newest sample.
+    /// Returns the number of input samples since `place`, a time in 1/16 tick.
     pub(super) const fn samples_since(&self, place: u32) -> u32 {
         let places = (self.now.wrapping_add(BAND_DELAY) << PLACE).wrapping_sub(place) + (1 << PLACE) / 2;
         (((places * self.rate_hz) >> PLACE) + self.filled) / HZ + self.spikes.delay
     }
 
-    /// The peak whose neighbourhood this tick completes.
+    /// Returns the energy peak that this tick confirms as a local maximum, if any.
     pub(super) fn peak(&self) -> Option<Peak> {
         let top = self.now.wrapping_sub(ALONE);
         let energy = |tick: u32| self.energies[tick as usize % self.energies.len()];
@@ -229,7 +231,7 @@ impl Signal {
         })
     }
 
-    /// From `tick` to the vertex of the parabola through it and its neighbours, in 1/16 tick.
+    /// Returns the offset from `tick` to the true peak by parabolic interpolation, in 1/16 tick.
     fn vertex(&self, tick: u32) -> i32 {
         let [before, at, after] =
             [tick.wrapping_sub(1), tick, tick.wrapping_add(1)].map(|tick| self.band(tick));

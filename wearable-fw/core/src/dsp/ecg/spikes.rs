@@ -5,7 +5,7 @@
 
 /// Holds 20 ms at 500 Hz and a sample on each side. A power of two saves divisions.
 const LENGTH: usize = 16;
-/// Microvolts; a smaller spike is harmless after the low-pass.
+/// The smallest pacing spike removed, in microvolts. The low-pass filter makes smaller ones harmless.
 const SMALLEST: u32 = 200;
 /// Time constant of the noise level, in samples.
 const NOISE_SAMPLES: u32 = 128;
@@ -14,7 +14,8 @@ const NOISE_SAMPLES: u32 = 128;
 pub(super) struct Spikes {
     samples: Option<[i32; LENGTH]>,
     newest: usize,
-    /// The running mean of the flanks, scaled by [`NOISE_SAMPLES`]. In noise they can be flat by chance.
+    /// Noise level: the running mean slope on either side of the window, scaled by [`NOISE_SAMPLES`]. It is averaged
+    /// because noise can be flat by chance.
     noise: u32,
     /// For this many more samples, the window holds a step that is steep enough for a spike.
     steep_for: u32,

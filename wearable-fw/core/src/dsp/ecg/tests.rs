@@ -1,4 +1,4 @@
-//! The detector on hearts of known beats.
+//! Tests of the beat detector on synthetic ECGs with known beat times.
 
 use super::super::synthetic;
 use super::*;
@@ -20,7 +20,7 @@ fn wave(time: f64, middle: f64, width: f64, height: f64) -> f64 {
     if phase.abs() < 0.5 { height * (core::f64::consts::PI * phase).cos() } else { 0.0 }
 }
 
-/// A heart at 75 bpm with R at 0.8 s, 1.6 s...; `complex` gives millivolt by the seconds from R.
+/// Generates a 75 bpm ECG with R peaks at multiples of 0.8 s. `complex` maps seconds from the R peak to millivolts.
 fn heart(rate_hz: u16, complex: impl Fn(f64) -> f64) -> impl Iterator<Item = i32> {
     (0..).map(move |sample: u32| {
         let time = f64::from(sample) / f64::from(rate_hz) + 0.4;
@@ -31,7 +31,8 @@ fn heart(rate_hz: u16, complex: impl Fn(f64) -> f64) -> impl Iterator<Item = i32
     })
 }
 
-/// Milliseconds from each R of [`heart`] between 1 s and 61 s to the beat told for it; all of them, and no other.
+/// Returns the timing error in milliseconds of each beat of [`heart`] from 1 s to 61 s. Asserts that the beat count is
+/// exact.
 fn errors(rate_hz: u16, signal: impl Iterator<Item = i32>) -> Vec<i32> {
     let mut ecg = Ecg::new(rate_hz).unwrap();
     let samples = 63 * u32::from(rate_hz);
@@ -63,7 +64,7 @@ fn known_rates_are_measured_at_every_sample_rate() {
 type Complex<'a> = &'a dyn Fn(f64) -> f64;
 
 #[test]
-fn every_beat_is_told_once_and_on_its_main_deflection() {
+fn each_beat_is_reported_once_at_its_main_deflection() {
     let qrs = |t| wave(t, 0.0, 0.08, 1.0) - wave(t, 0.06, 0.05, 0.2);
     let normal = |t| qrs(t) + wave(t, -0.17, 0.1, 0.1) + wave(t, 0.28, 0.16, 0.25);
     let hearts: [(&str, Complex<'_>); 8] = [
@@ -79,7 +80,7 @@ fn every_beat_is_told_once_and_on_its_main_deflection() {
     for (name, complex) in hearts {
         for rate_hz in RATES {
             let worst = errors(rate_hz, heart(rate_hz, complex)).into_iter().map(i32::abs).max().unwrap();
-            // A paced beat may be told where its spike is.
+            // A paced beat may be reported at its pacing spike.
             let most = if name == "paced" { 50 } else { 12 };
             assert!(worst <= most, "{name} at {rate_hz} Hz: {worst} ms");
         }
@@ -87,9 +88,9 @@ fn every_beat_is_told_once_and_on_its_main_deflection() {
 }
 
 #[test]
-fn early_ventricular_beats_are_told_and_pauses_are_not_filled() {
+fn ventricular_beats_are_detected_without_filling_pauses() {
     let mut ecg = Ecg::new(250).unwrap();
-    // 60 bpm; every fifth beat comes 450 ms early, wide and inverted, and the next one in time.
+    // 60 bpm. Every fifth beat is 450 ms early, wide and inverted; the next is on time.
     let signal = (0..62 * 250).map(|sample: i32| {
         let time = f64::from(sample) / 250.0;
         let normal = |r: f64| wave(time, r, 0.08, 1.0) + wave(time, r + 0.28, 0.16, 0.25);
@@ -107,7 +108,7 @@ fn early_ventricular_beats_are_told_and_pauses_are_not_filled() {
 
 #[test]
 fn beats_of_alternating_height_are_all_counted() {
-    // Every second beat has this part of the height; the same rate throughout, or after a minute of even beats.
+    // Every second beat is scaled by `part`, either from the start or after a minute of equal beats.
     for (part, even) in [(0.9, 0), (0.7, 0), (0.5, 0), (0.7, 60), (0.5, 60)] {
         for period in [0.45, 0.6, 0.85] {
             let mut ecg = Ecg::new(250).unwrap();
@@ -129,8 +130,8 @@ fn beats_of_alternating_height_are_all_counted() {
 }
 
 #[test]
-fn half_of_a_rate_that_doubles_at_once_does_not_lock_in() {
-    // A block of every second beat that ends: high second waves and slow beats, then low ones and all beats.
+fn sudden_rate_doubling_is_not_reported_as_half() {
+    // A 2:1 heart block that resolves: slow beats with tall secondary waves, then twice the rate with small ones.
     for (high, slow, width) in [(0.5, 1.2, 0.08), (0.7, 1.2, 0.12), (0.7, 1.4, 0.12), (0.8, 1.4, 0.16)] {
         let mut ecg = Ecg::new(250).unwrap();
         let mut signal = (0..).map(|sample: i32| {
@@ -150,7 +151,8 @@ fn half_of_a_rate_that_doubles_at_once_does_not_lock_in() {
     }
 }
 
-/// An ECG at 250 Hz: beats `intervals` seconds apart, each as high as `height` tells of its number. And when they are.
+/// Returns the beat times and samples of a 250 Hz ECG with the given `intervals` in seconds. `height` maps a beat's
+/// index to its amplitude.
 fn rhythm(intervals: &[f64], height: impl Fn(usize) -> f64) -> (Vec<f64>, Vec<i32>) {
     let mut end = 1.0;
     let mut beats = Vec::new();
@@ -171,7 +173,7 @@ fn rhythm(intervals: &[f64], height: impl Fn(usize) -> f64) -> (Vec<f64>, Vec<i3
     (beats, signal)
 }
 
-/// All beats of a [`rhythm`] are told, and nothing else.
+/// Asserts that the detector reports every beat of a [`rhythm`] and no others.
 fn assert_all_told(name: &str, intervals: &[f64], height: impl Fn(usize) -> f64) {
     let (beats, signal) = rhythm(intervals, height);
     let mut ecg = Ecg::new(250).unwrap();
@@ -181,7 +183,7 @@ fn assert_all_told(name: &str, intervals: &[f64], height: impl Fn(usize) -> f64)
         .collect();
     let same = told.len() == beats.len() && told.iter().zip(&beats).all(|(a, b)| (a - b).abs() < 0.03);
     let missed = beats.iter().filter(|beat| !told.iter().any(|told| (told - *beat).abs() < 0.03));
-    assert!(same, "{name}: {} of {} told, missed {:?}", told.len(), beats.len(), missed.collect::<Vec<_>>());
+    assert!(same, "{name}: {} of {} detected, missed {:?}", told.len(), beats.len(), missed.collect::<Vec<_>>());
 }
 
 fn in_turn(parts: &[(f64, usize)]) -> Vec<f64> {
@@ -189,7 +191,7 @@ fn in_turn(parts: &[(f64, usize)]) -> Vec<f64> {
 }
 
 #[test]
-fn no_beat_is_lost_when_the_rate_changes_at_once() {
+fn sudden_rate_change_loses_no_beats() {
     for slow in [1.2, 1.6, 2.0, 2.2, 2.6] {
         for fast in [0.45, 0.6, 0.714, 0.9] {
             for times in [4, 9, 30] {
@@ -203,7 +205,7 @@ fn no_beat_is_lost_when_the_rate_changes_at_once() {
 }
 
 #[test]
-fn p_and_t_waves_of_a_slow_heart_are_not_its_first_beats() {
+fn p_and_t_waves_are_not_beats_at_slow_start() {
     for interval in [0.8, 1.0, 1.2, 1.6, 2.0, 2.2, 2.6] {
         let mut ecg = Ecg::new(250).unwrap();
         // The first second has a P wave and no beat.
@@ -222,7 +224,7 @@ fn p_and_t_waves_of_a_slow_heart_are_not_its_first_beats() {
 }
 
 #[test]
-fn beats_after_a_pause_are_told_whatever_their_height() {
+fn beats_of_any_height_are_detected_after_pause() {
     for usual in [0.45, 0.6, 0.8, 1.0] {
         for pause in [1.5, 2.0, 2.9] {
             for height in [0.5, 0.7, 1.0, 1.5, 2.0] {
@@ -235,7 +237,7 @@ fn beats_after_a_pause_are_told_whatever_their_height() {
 }
 
 #[test]
-fn beats_in_pairs_are_all_told() {
+fn all_bigeminal_beats_are_detected() {
     for mean in [0.7, 0.9, 1.2] {
         for early in [0.55, 0.7, 0.85] {
             for even in [0, 30] {
@@ -249,7 +251,7 @@ fn beats_in_pairs_are_all_told() {
 }
 
 #[test]
-fn a_rate_that_leaves_out_every_second_beat_is_withheld() {
+fn rate_missing_every_second_beat_is_withheld() {
     for interval in [0.6, 0.8, 1.0] {
         for low in [0.2, 0.25, 0.3, 0.4] {
             let (_, signal) =
@@ -268,7 +270,7 @@ fn a_rate_that_leaves_out_every_second_beat_is_withheld() {
 }
 
 #[test]
-fn a_change_of_rate_is_followed() {
+fn heart_rate_follows_rate_change() {
     let mut ecg = Ecg::new(250).unwrap();
     assert!(after(&mut ecg, 20, synthetic::ecg(60.0, 250)).is_ok());
     let rate = after(&mut ecg, 14, synthetic::ecg(120.0, 250)).unwrap().value;
@@ -276,14 +278,14 @@ fn a_change_of_rate_is_followed() {
 }
 
 #[test]
-fn a_tenth_of_the_amplitude_is_learnt_anew() {
+fn detector_relearns_after_tenfold_amplitude_drop() {
     let mut ecg = Ecg::new(250).unwrap();
     assert!(after(&mut ecg, 20, synthetic::ecg(60.0, 250).map(|sample| 5 * sample)).is_ok());
     assert!(after(&mut ecg, 30, synthetic::ecg(60.0, 250).map(|sample| sample / 2)).is_ok());
 }
 
 #[test]
-fn a_flat_ecg_has_no_rate_and_never_the_last_one() {
+fn flat_ecg_reports_lead_off_not_stale_rate() {
     for level in [0, -300, i32::MAX, i32::MIN] {
         let mut ecg = Ecg::new(360).unwrap();
         assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
@@ -298,7 +300,7 @@ fn a_flat_ecg_has_no_rate_and_never_the_last_one() {
 }
 
 #[test]
-fn a_flat_ecg_with_good_electrodes_is_a_heart_that_does_not_beat() {
+fn flat_ecg_with_electrodes_on_reports_asystole() {
     let mut ecg = Ecg::new(360).unwrap();
     ecg.set_electrodes(Electrodes::On);
     assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
@@ -310,7 +312,7 @@ fn a_flat_ecg_with_good_electrodes_is_a_heart_that_does_not_beat() {
 }
 
 #[test]
-fn a_lost_electrode_is_said_at_once() {
+fn detached_electrode_reports_lead_off() {
     let mut ecg = Ecg::new(360).unwrap();
     assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
     ecg.set_electrodes(Electrodes::Off);
@@ -321,7 +323,7 @@ fn a_lost_electrode_is_said_at_once() {
 }
 
 #[test]
-fn variability_of_before_a_pause_is_not_told_after_it() {
+fn long_pause_resets_variability() {
     let mut ecg = Ecg::new(250).unwrap();
     ecg.set_electrodes(Electrodes::On);
     assert!(after(&mut ecg, 120, synthetic::ecg(75.0, 250)).is_ok() && ecg.variability().is_ok());
@@ -331,7 +333,7 @@ fn variability_of_before_a_pause_is_not_told_after_it() {
 }
 
 #[test]
-fn beats_that_cease_under_wandering_baseline_are_no_beat() {
+fn asystole_is_detected_under_baseline_wander() {
     let mut ecg = Ecg::new(360).unwrap();
     assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
     let mut wander = (0..).map(|sample: i32| (sample % 720 - 360).abs());
@@ -342,14 +344,14 @@ fn beats_that_cease_under_wandering_baseline_are_no_beat() {
 }
 
 #[test]
-fn no_beat_is_said_only_with_still_electrodes() {
+fn asystole_is_reported_only_with_still_electrodes() {
     for heart_first in [true, false] {
         let mut ecg = Ecg::new(360).unwrap();
         ecg.set_electrodes(Electrodes::On);
         if heart_first {
             assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
         }
-        // Electrodes that move by 5 mV, too slowly for a heart.
+        // Electrode movement of 5 mV, too slow to be heartbeats.
         let mut moving =
             (0..).map(|sample: i32| synthetic::integer(5000.0 * (f64::from(sample) / 72.0).sin()));
         for second in 0..20 {
@@ -362,18 +364,18 @@ fn no_beat_is_said_only_with_still_electrodes() {
 }
 
 #[test]
-fn an_amplifier_that_recovers_is_no_pause_of_the_heart_before_four_still_seconds() {
+fn amplifier_recovery_delays_asystole_report() {
     let mut ecg = Ecg::new(360).unwrap();
     assert!(after(&mut ecg, 20, heart(360, |time| wave(time, 0.0, 0.08, 1.0))).is_ok());
     let mut recovery =
         (0..).map(|sample: i32| synthetic::integer(30_000.0 * (-f64::from(sample) / 540.0).exp()));
     let said = (1..20).find(|_| after(&mut ecg, 1, recovery.by_ref()) == Err(Reason::NoBeat));
-    // The trace is still after some 4 s of recovery; without that condition it is said after 6 s.
+    // The trace settles after about 4 s. Without waiting for a calm signal, asystole would be reported after 6 s.
     assert!(said.is_some_and(|second| (8..=10).contains(&second)), "{said:?}");
 }
 
 #[test]
-fn an_amplifier_at_its_rail_is_saturated() {
+fn clipped_signal_reports_saturation() {
     let mut ecg = Ecg::new(360).unwrap();
     let mut clipped = synthetic::ecg(75.0, 360).map(|sample| (sample - 5000) * 10_000);
     assert!(after(&mut ecg, 5, clipped.by_ref()).is_err());
@@ -383,7 +385,7 @@ fn an_amplifier_at_its_rail_is_saturated() {
 }
 
 #[test]
-fn noise_alone_is_not_a_heart() {
+fn noise_alone_yields_no_heart_rate() {
     for seed in 0..20 {
         let mut ecg = Ecg::new(360).unwrap();
         let mut noise = synthetic::noise(seed, 500);
@@ -393,7 +395,7 @@ fn noise_alone_is_not_a_heart() {
 }
 
 #[test]
-fn what_is_far_below_a_heartbeat_has_no_rate() {
+fn very_faint_signal_yields_no_heart_rate() {
     let mut ecg = Ecg::new(360).unwrap();
     let mut faint = heart(360, |t| wave(t, 0.0, 0.08, 0.05));
     for _ in 0..30 {
@@ -418,7 +420,7 @@ fn beats_in_noise_are_not_trusted() {
 }
 
 #[test]
-fn the_state_is_small() {
+fn detector_state_fits_in_2_kib() {
     let bytes = size_of::<Ecg>();
     assert!(bytes <= 2048, "{bytes}");
 }

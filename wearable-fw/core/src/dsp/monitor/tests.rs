@@ -1,4 +1,4 @@
-//! What the monitor keeps whatever is pushed, in which order, and for how long. Wrong signals: [`faults`].
+//! Tests of the monitor's invariants for any input, order and duration. [`faults`] covers degraded signals.
 
 mod faults;
 
@@ -13,12 +13,12 @@ use super::*;
 
 const NO_SIGNAL: Reading<Rate> = Err(Reason::NoSignal);
 const ALL: [Stream; 4] = [Stream::Ecg, Stream::Ppg, Stream::Acceleration, Stream::Impedance];
-/// Unlike each other and unlike the rates that methods work at.
+/// Sample rates that differ from each other and from the internal processing rates.
 const RATES: SampleRates = SampleRates { ecg_hz: 250, ppg_hz: 64, acceleration_hz: 50, impedance_hz: 125 };
 
 type Signal<T> = Box<dyn Iterator<Item = T>>;
 
-/// Samples of somebody who wears everything.
+/// Synthetic signals for a patient wearing every sensor.
 struct Body {
     ecg: Signal<i32>,
     light: Signal<[i32; 2]>,
@@ -27,8 +27,8 @@ struct Body {
 }
 
 impl Body {
-    /// At rest but for the seconds 20 to 35, which they walk; with noise, so that every bit of state has a part in
-    /// the readings.
+    /// Creates a patient who walks from 20 s to 35 s and otherwise rests. Noise is added so that all internal state
+    /// affects the readings.
     fn new(bpm: f64, breaths: f64, rates: SampleRates) -> Self {
         let noise = || synthetic::noise(breaths.to_bits(), 40);
         let light = synthetic::ppg(bpm, rates.ppg_hz, 20.0, 0.5).zip(noise().zip(noise().skip(1)));
@@ -51,7 +51,7 @@ struct Trace {
     pulse: Vec<(Reading<Rate>, Option<Quality>)>,
     oximetry: Vec<(Reading<Saturation>, Reading<PerfusionIndex>)>,
     motion: Vec<Motion>,
-    /// With the impedance where that is measured, else with the light.
+    /// Respiratory rates, recorded with the impedance stream if it is in use, otherwise with the PPG.
     respiration: Vec<Reading<Rate>>,
 }
 
@@ -79,7 +79,7 @@ impl Session {
         [ecg_hz, ppg_hz, acceleration_hz, impedance_hz][stream as usize].into()
     }
 
-    /// Microseconds of the stream so far.
+    /// Returns the elapsed time of `stream` in microseconds.
     fn time(&self, stream: Stream) -> usize {
         self.pushed[stream as usize] * 1_000_000 / self.rate(stream)
     }
@@ -128,7 +128,7 @@ impl Session {
         self.worn.iter().copied().min_by_key(|stream| self.time(*stream)).unwrap()
     }
 
-    /// The samples of everything worn for `seconds`, in the order of time.
+    /// Feeds `seconds` of samples from all worn sensors in time order.
     fn run(&mut self, seconds: usize) {
         let end = self.time(self.slowest()) + seconds * 1_000_000;
         while self.time(self.slowest()) < end {
@@ -141,7 +141,7 @@ fn monitor() -> Monitor {
     Monitor::new(SampleRates::default(), Calibration::V1).unwrap()
 }
 
-/// `seconds` of ECG and PPG as far as present.
+/// Feeds `seconds` of ECG and PPG, as enabled, and returns the readings.
 fn run(monitor: &mut Monitor, seconds: usize, ecg: bool, ppg: bool) -> Readings {
     let mut microvolts = synthetic::ecg(72.0, 360);
     let mut counts = synthetic::ppg(72.0, 100, 20.0, 0.5);
@@ -159,7 +159,7 @@ fn run(monitor: &mut Monitor, seconds: usize, ecg: bool, ppg: bool) -> Readings 
 }
 
 #[test]
-fn all_three_are_measured_together() {
+fn heart_rate_pulse_and_spo2_are_measured_together() {
     let readings = run(&mut monitor(), 20, true, true);
     let heart = readings.heart_rate.unwrap().value.tenths();
     let pulse = readings.pulse_rate.unwrap().value.tenths();
@@ -169,7 +169,7 @@ fn all_three_are_measured_together() {
 }
 
 #[test]
-fn a_stream_that_stops_loses_its_value_and_starts_anew() {
+fn stalled_stream_loses_its_reading_and_restarts() {
     let mut monitor = monitor();
     assert_eq!(monitor.readings().heart_rate, NO_SIGNAL);
     run(&mut monitor, 20, true, true);
@@ -185,19 +185,19 @@ fn a_stream_that_stops_loses_its_value_and_starts_anew() {
 
 #[test]
 fn state_is_small_enough_for_the_board() {
-    // The board has 64 KiB for everything.
+    // The board has 64 KiB of RAM in total.
     let bytes = size_of::<Monitor>();
     assert!(bytes < 9216, "{bytes}");
 }
 
-/// Silence is the boundary between two records: after it, nothing of the first is left.
+/// No state from before a stream stalls may affect later readings.
 #[test]
-fn a_stream_after_silence_gives_what_a_new_monitor_gives() {
+fn stream_after_stall_matches_fresh_monitor() {
     for stream in ALL {
         let clock = if stream == Stream::Ecg { Stream::Impedance } else { Stream::Ecg };
         let mut first = Session::new(Body::new(95.0, 22.0, RATES), RATES, &[stream, clock]);
         first.run(40);
-        // Neither a whole second nor a whole sample of 25 Hz.
+        // Stop part-way through both a second and a 25 Hz sample.
         (0..19).for_each(|_| first.push(stream));
         first.worn = [clock].into();
         first.run(usize::from(SILENT_SECONDS) + 2);
@@ -208,7 +208,7 @@ fn a_stream_after_silence_gives_what_a_new_monitor_gives() {
             session.run(60);
             match (stream, session.trace) {
                 (Stream::Ecg, trace) => Trace { beats: trace.beats, ecg: trace.ecg, ..Trace::default() },
-                // The clock goes on.
+                // Ignore the ECG, which kept running as the time reference.
                 (_, trace) => Trace { beats: Vec::new(), ecg: Vec::new(), ..trace },
             }
         });
@@ -216,9 +216,9 @@ fn a_stream_after_silence_gives_what_a_new_monitor_gives() {
     }
 }
 
-/// So is a sensor taken off and put on again, to the bit if all that was a whole number of seconds.
+/// Removing and reattaching a sensor resets its state exactly, provided that it happens on whole seconds.
 #[test]
-fn a_stream_after_its_sensor_was_off_gives_what_a_new_monitor_gives() {
+fn reattached_sensor_matches_fresh_monitor() {
     const WORN: [Stream; 2] = [Stream::Ecg, Stream::Ppg];
     let off = |monitor: &mut Monitor| {
         monitor.set_electrodes(Electrodes::Off);
@@ -242,9 +242,9 @@ fn a_stream_after_its_sensor_was_off_gives_what_a_new_monitor_gives() {
     assert_eq!(second, alone);
 }
 
-/// Every quantity in hour 24 as in hour 1, to the bit, for a body whose signals repeat every 20 s.
+/// With signals that repeat every 20 s, the readings must be identical after each of 24 hours.
 #[test]
-fn a_day_changes_nothing() {
+fn readings_do_not_drift_over_24_hours() {
     const RATES: SampleRates = SampleRates { ecg_hz: 100, ppg_hz: 25, acceleration_hz: 25, impedance_hz: 25 };
     let repeated = Body::new(60.0, 15.0, RATES);
     let microvolts: Vec<i32> = repeated.ecg.take(20 * 100).collect();
@@ -275,10 +275,10 @@ fn a_day_changes_nothing() {
     }
 }
 
-/// The ECG counts ticks of 100 Hz: their sixteenths wrap after 31 days, they themselves after 497. Nothing else counts
-/// for longer than a window.
+/// The ECG's 100 Hz tick counter wraps after 497 days, and its 1/16-tick times after 31 days. No other counter outlasts
+/// an analysis window.
 #[test]
-fn counters_that_wrap_change_nothing() {
+fn tick_counter_wraparound_does_not_affect_readings() {
     let waking_at = |tick: u32| {
         let mut session = Session::new(Body::new(72.0, 15.0, RATES), RATES, &[Stream::Ecg]);
         session.monitor.ecg.wake_at(tick);
@@ -291,22 +291,22 @@ fn counters_that_wrap_change_nothing() {
     };
     let usual = waking_at(0);
     assert!(usual.0.len() > 30 && usual.1.iter().all(Result::is_ok));
-    // At second 30 of 90.
+    // The counter wraps 30 s into the 90 s run.
     for wrap in [1 << 28, 2 << 28, 15 << 28, 0_u32] {
         assert_eq!(waking_at(wrap.wrapping_sub(3000)), usual, "{wrap}");
     }
 }
 
-/// The longest that one stream may be pushed ahead of another: two streams that take turns so are each silent for
-/// twice as long, and [`SILENT_SECONDS`] is more.
+/// Maximum lead of one stream over another, in microseconds. Alternating streams pause for twice this, which must stay
+/// below [`SILENT_SECONDS`].
 const AHEAD: usize = 1_000_000;
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
-    /// The light is judged with the movement at that time, so these two go together.
+    /// PPG and accelerometer samples stay interleaved, because PPG analysis uses the concurrent movement.
     #[test]
-    fn blocks_of_any_size_in_any_order_give_the_same_readings(
+    fn readings_are_independent_of_block_size_and_order(
         blocks in vec((0..3_usize, 1..700_usize), 8..64),
         impedance: bool,
     ) {
@@ -325,7 +325,7 @@ proptest! {
                 let group = groups[group % groups.len()].iter().copied();
                 let next = group.min_by_key(|stream| session.time(*stream)).unwrap();
                 let time = session.time(next);
-                // Where a block would come too far ahead, the slowest stream goes on instead.
+                // If the block would run too far ahead, advance the slowest stream instead.
                 let next = if time < END && time <= session.time(session.slowest()) + AHEAD {
                     next
                 } else {
@@ -344,7 +344,7 @@ proptest! {
 
 proptest! {
     #[test]
-    fn no_samples_make_it_panic_or_leave_the_range_of_a_reading(
+    fn arbitrary_samples_yield_readings_within_range(
         rates in (100_u16..=500, 25_u16..=400, 25_u16..=200, 25_u16..=250),
         pieces in vec(piece(), 1..40),
     ) {
@@ -358,13 +358,13 @@ proptest! {
     }
 }
 
-/// Some samples of some streams, good or bad.
+/// A segment of test input for selected streams, optionally corrupted.
 #[derive(Clone, Debug)]
 struct Piece {
     streams: [bool; 4],
     electrodes: Electrodes,
     milliseconds: usize,
-    /// Instead of the body's, or on top of it.
+    /// The value that the fault substitutes, adds or multiplies by.
     value: i32,
     fault: Fault,
 }
@@ -455,7 +455,7 @@ impl Piece {
     }
 }
 
-/// What the types and the documentation of [`Readings`] promise.
+/// Checks that the values in [`Readings`] are within their valid ranges.
 fn possible(readings: &Readings) -> Result<(), TestCaseError> {
     let within = |rate: Reading<Rate>, tenths: core::ops::RangeInclusive<u16>| {
         rate.is_err()

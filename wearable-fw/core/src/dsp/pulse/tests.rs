@@ -1,4 +1,4 @@
-//! Known rates, at rest and in motion, and what must not be taken for a pulse.
+//! Tests of the pulse rate at rest and in motion, and of artefact rejection.
 
 use super::super::motion::Motion;
 use super::super::spo2::Calibration;
@@ -32,7 +32,7 @@ fn known_rates_are_measured_at_every_sample_rate() {
 }
 
 #[test]
-fn no_finger_no_pulse_at_once_and_again_after_ten_seconds() {
+fn pulse_stops_on_finger_off_and_returns_after_ten_seconds() {
     let mut ppg = monitor(100);
     assert_eq!(ppg.readings().pulse_rate, Err(Reason::NoSignal));
     let pulse = || synthetic::ppg(80.0, 100, 20.0, 0.5);
@@ -62,7 +62,7 @@ fn noise_alone_is_not_a_pulse() {
     }
 }
 
-/// Readings of each second of a wrist, with its time.
+/// Feeds wrist signals to the monitor and passes each second's time and pulse reading to `judge`.
 fn worn(
     monitor: &mut Monitor,
     seconds: u32,
@@ -84,7 +84,7 @@ fn bpm(measurement: Measurement<Rate>) -> f64 {
 
 #[test]
 fn arrhythmic_beats_are_counted() {
-    // Intervals of 0.77 s and 1.07 s take turns: no period, 65.2 beats in a minute.
+    // Intervals alternate between 0.77 s and 1.07 s, averaging 65.2 bpm.
     let pulse = |time: f64| 60.0 / if time % 1.84 < 0.77 { 0.77 } else { 1.07 };
     let mut known = 0;
     worn(&mut monitor(100), 60, &mut synthetic::wrist(100, pulse, 0.0, 0.0), |_, reading| {
@@ -97,7 +97,7 @@ fn arrhythmic_beats_are_counted() {
 }
 
 #[test]
-fn a_step_of_the_rate_is_followed_in_the_length_of_the_window() {
+fn rate_step_is_followed_within_one_window() {
     let pulse = |time: f64| if time < 40.0 { 60.0 } else { 90.0 };
     worn(&mut monitor(100), 70, &mut synthetic::wrist(100, pulse, 0.0, 0.0), |time, reading| {
         let rate = reading.map(bpm);
@@ -107,7 +107,7 @@ fn a_step_of_the_rate_is_followed_in_the_length_of_the_window() {
 }
 
 #[test]
-fn a_clock_off_by_200_ppm_moves_the_rate_by_as_much() {
+fn clock_error_of_200_ppm_barely_affects_rate() {
     let mut reading = Err(Reason::NoSignal);
     worn(&mut monitor(100), 30, &mut synthetic::wrist(100, |_| 120.0 * 1.0002, 0.0, 0.0), |_, now| {
         reading = now;
@@ -116,7 +116,7 @@ fn a_clock_off_by_200_ppm_moves_the_rate_by_as_much() {
 }
 
 #[test]
-fn a_running_heart_is_found_beside_the_arm() {
+fn pulse_is_found_despite_arm_swing() {
     for (rate, swing) in [(100.0, 75.0), (120.0, 80.0), (135.0, 82.0), (180.0, 80.0), (125.0, 50.0)] {
         let mut known = 0;
         worn(&mut monitor(100), 60, &mut synthetic::wrist(100, |_| rate, swing, 8.0), |time, reading| {
@@ -131,7 +131,7 @@ fn a_running_heart_is_found_beside_the_arm() {
 }
 
 #[test]
-fn a_rising_rate_is_as_old_as_stated() {
+fn rising_rate_lags_by_the_reported_delay() {
     let pulse = |time: f64| (90.0 + 0.5 * time).min(150.0);
     let (mut sum, mut count) = (0.0, 0.0);
     worn(&mut monitor(100), 115, &mut synthetic::wrist(100, pulse, 78.0, 5.0), |time, reading| {
@@ -163,7 +163,7 @@ fn motion_alone_is_not_a_pulse() {
 }
 
 #[test]
-fn an_arm_in_time_with_the_heart_never_makes_a_wrong_rate() {
+fn arm_swing_in_step_with_pulse_causes_no_wrong_rate() {
     for (rate, swing) in [(80.0, 80.0), (140.0, 70.0), (80.0, 160.0), (60.0, 60.0), (90.0, 45.0)] {
         worn(&mut monitor(100), 90, &mut synthetic::wrist(100, |_| rate, swing, 8.0), |time, reading| {
             let rate_or_none = reading.is_err() || reading.is_ok_and(|found| (bpm(found) - rate).abs() < 3.0);
@@ -173,8 +173,8 @@ fn an_arm_in_time_with_the_heart_never_makes_a_wrong_rate() {
 }
 
 #[test]
-fn a_lost_track_is_found_again() {
-    // The pulse vanishes for half a minute and comes back elsewhere.
+fn tracker_reacquires_lost_pulse() {
+    // The pulse disappears for 30 s and returns at a different rate.
     let pulse = |time: f64| {
         if time < 40.0 {
             110.0
@@ -187,7 +187,7 @@ fn a_lost_track_is_found_again() {
     let mut again = None;
     worn(&mut monitor(100), 110, &mut synthetic::wrist(100, pulse, 82.0, 5.0), |time, reading| {
         if let Ok(measurement) = reading {
-            // The window and the evidence of some seconds outlast the pulse.
+            // The old rate persists for a while, because of the window length and the accumulated evidence.
             let before = time < 58.0 && (bpm(measurement) - 110.0).abs() < 3.0;
             let after = time > 70.0 && (bpm(measurement) - 145.0).abs() < 4.0;
             assert!(before || after, "{time}: {measurement:?}");
@@ -198,7 +198,7 @@ fn a_lost_track_is_found_again() {
 }
 
 #[test]
-fn only_an_accelerometer_makes_the_spectrum_trustworthy() {
+fn spectral_method_requires_accelerometer() {
     let mut monitor = monitor(100);
     let mut wrist = synthetic::wrist(100, |_| 120.0, 80.0, 8.0);
     worn(&mut monitor, 30, &mut wrist, |_, _| {});
@@ -212,14 +212,14 @@ fn only_an_accelerometer_makes_the_spectrum_trustworthy() {
 
 #[test]
 fn state_is_small() {
-    // The budget of pulse and motion together.
+    // The combined RAM budget for pulse and motion analysis.
     let bytes = size_of::<Pulse>() + size_of::<Accelerometer>();
     assert!(bytes <= 3072, "{bytes}");
 }
 
 #[test]
-fn a_strong_second_wave_is_not_a_second_beat() {
-    // What a sensor that differentiates makes of 80 beats a minute.
+fn strong_secondary_wave_is_not_counted_as_beat() {
+    // An 80 bpm pulse as seen by a sensor that differentiates its signal.
     let mut monitor = monitor(100);
     for sample in 0..4000 {
         let turn = std::f64::consts::TAU * 80.0 / 60.0 * f64::from(sample) / 100.0;

@@ -10,11 +10,11 @@ use super::rhythm::{RATE_HZ, SHORTEST, Trace, ratio, vertex};
 const LENGTH: usize = 24 * RATE_HZ;
 /// In an irregular rhythm, changes are averaged over 1.5 s to suppress the scatter of the beats.
 pub(super) const SPAN: usize = 6;
-/// The seen rate and five that alias to it.
+/// The number of candidate respiratory rates: the observed rate and five that alias to it.
 const CANDIDATES: usize = 6;
 /// Half the sample rate, in tenths per minute.
 const FASTEST: i32 = 1200;
-/// Half the width of a line, in tenths per minute.
+/// Half the width of a spectral line, in tenths per minute.
 const RESOLUTION: i32 = 50;
 /// The search for a peak covers 6 to 108 /min in steps of 3.
 const LINE_SPACING: i32 = 30;
@@ -25,11 +25,11 @@ const SIDEBAND_PART: i32 = 64;
 /// The strongest of the candidate rates.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Line {
-    /// Tenths per minute.
+    /// The respiratory rate in tenths per minute.
     pub(super) rate: i32,
-    /// Its power over that of the next candidate or of an ordinary sideband, in tenths.
+    /// The ratio, in tenths, of this spectral line's power to that of the next candidate or an ordinary sideband.
     pub(super) lead: i32,
-    /// The same, with the seen rate as the only other candidate.
+    /// The ratio, in tenths, of this spectral line's power to that of the observed rate or an ordinary sideband.
     pub(super) over_seen: i32,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Baseline {
     values: [i16; LENGTH],
     /// Running means of the power of each candidate, then of the pulse.
     powers: [i32; CANDIDATES + 1],
-    /// The rate that they belong to.
+    /// The observed rate for which `powers` was accumulated.
     seen: i32,
 }
 
@@ -111,7 +111,8 @@ impl Baseline {
         Some((best_rate, ratio(best * 10, rival + 1)))
     }
 
-    /// The likeliest origin of `seen`, over at most the newest `len` values. Rates are in tenths per minute.
+    /// Returns the most likely true respiratory rate behind the possibly aliased rate `seen`, using at most the newest
+    /// `len` values. Rates are in tenths per minute.
     pub(super) fn strongest(&mut self, seen: i32, pulse: i32, len: usize) -> Option<Line> {
         let trace = self.trace(len)?;
         if (core::mem::replace(&mut self.seen, seen) - seen).abs() > RESOLUTION {

@@ -6,30 +6,31 @@ use super::rhythm::ratio;
 
 /// A beat's rise is the steepest within 0.28 s either side, or 0.2 s at a rapid pulse.
 pub(super) const REACH: usize = 7;
-/// Without a beat for 3 s there is no pulse and no rate.
+/// After this many samples (3 s) without a beat, the pulse counts as absent.
 pub(super) const NO_BEAT: i32 = 75;
 
 /// Baseline, amplitude (absorbance, Q20) and interval (25 Hz samples, Q8) of a beat.
 pub(super) type Modulations = [i32; 3];
 
-/// Finds beats and what they carry.
+/// Detects PPG beats and measures their respiratory modulation.
 #[derive(Clone, Debug)]
 pub(super) struct Beats {
     absorbances: [i32; 3],
-    /// Sums of three absorbances, newest last; the second is examined.
+    /// The smoothed signal (sums of three absorbances), newest last. Index 1 is the sample under examination.
     smooth: [i32; REACH + 2],
-    /// Rises of these over three samples, newest last; the centre is examined.
+    /// Rises of the smoothed signal over three samples, newest last. The centre is the sample under examination.
     rises: [i32; 2 * REACH + 1],
     heights: Ring<8>,
-    /// Whether there was a beat within [`NO_BEAT`], and samples since it.
+    /// Whether a beat occurred in the last [`NO_BEAT`] samples.
     pub(super) beating: bool,
     since: i32,
-    /// Place of the last beat between samples, Q8.
+    /// The last beat's fractional sample offset, in Q8.
     fraction: i32,
     lowest: i32,
     highest: i32,
     sum: i64,
-    /// Foot and peak of the newest rise, from the last beat's mean in 1/1024 of that rise, and the interval.
+    /// The latest beat's shape: its foot and peak relative to the previous beat's mean (in 1/1024 of the rise), and its
+    /// interval.
     pub(super) shape: [i32; 3],
 }
 
@@ -55,7 +56,7 @@ impl Beats {
         (self.smooth[REACH + 1] + self.smooth[REACH - 2] + self.smooth[REACH - 5]) / 9
     }
 
-    /// Examines the sample [`REACH`] ago: if a beat begins there, what the beat before it carried.
+    /// Processes one sample. If a beat began [`REACH`] samples ago, returns the measurements of the preceding beat.
     #[expect(clippy::cast_possible_truncation, reason = "a mean of i32 is an i32")]
     pub(super) fn push(&mut self, absorbance: i32, is_rapid: bool) -> Option<Modulations> {
         self.absorbances = [self.absorbances[1], self.absorbances[2], absorbance];
@@ -75,7 +76,8 @@ impl Beats {
         }
 
         let [before, rise, after] = [self.rises[REACH - 1], self.rises[REACH], self.rises[REACH + 1]];
-        // A rapid pulse has no separate second wave to reject, but taller neighbours within reach.
+        // Narrow the search at a rapid pulse: it has no secondary wave to reject, and taller neighbouring beats would
+        // hide this one.
         let eased = usize::from(is_rapid);
         let steepest =
             (2 * eased..2 * (REACH - eased) + 1).all(|at| self.rises[at] < rise + i32::from(at >= REACH));
@@ -84,7 +86,7 @@ impl Beats {
         }
         self.heights.push(rise);
         let fraction = (128 * i64::from(after - before) / i64::from(2 * rise - before - after)) as i32;
-        // What `smooth` adds to the sum's integral up to `fraction` after it.
+        // Correct the sum for the fractional position of the beat boundary.
         let edge = i64::from(smooth) * i64::from(fraction - 128);
         let beat = self.beating.then(|| {
             let interval = self.since * 256 + fraction - self.fraction;

@@ -1,63 +1,64 @@
-//! Respiration from the chest's impedance.
+//! Respiratory rate from chest impedance. Only relative amplitudes matter, so any unit works.
 //!
-//! Owns the window and the decision. Knows no unit: only relative amplitudes count.
-//!
-//! Chain: means over 0.25 s (4 Hz), 32 s; steps cut, a moving mean of 12 s removed; breaths counted, autocorrelation
-//! and spectrum (`rhythm`). The median of the three is published when the count agrees with a clear period or a clear
-//! line, no breath is overdue and the trace is not much fainter than usual (which leaves the heart's oscillation).
-//! Apnoea and slower breathing read as the slowest rate.
+//! A 32 s window at 4 Hz is cleared of steps and of its 12 s moving mean. Breath counting, autocorrelation and the
+//! spectrum then give three rates. Their median is reported if the count agrees with a clear period or spectral line,
+//! no breath is overdue, and the signal is not so faint that it may be cardiac. Apnoea and very slow breathing read as
+//! the lowest rate.
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by the window's length")]
 
 use super::super::filter::sort;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
 use super::rhythm::{self, Trace, UNCONFIRMED};
 
-/// Breaths per minute.
+/// The highest rate that all estimators measure, in breaths per minute.
 const FASTEST: usize = *rhythm::BREATHS.end();
-/// 32 s (Charlton 2021, doi 10.1016/j.bspc.2020.102339): three breaths at the slowest rate.
+/// The analysis window of 32 s (Charlton 2021, doi 10.1016/j.bspc.2020.102339), about three breaths at the slowest
+/// rate.
 const WINDOW: usize = 32 * rhythm::RATE_HZ;
 /// A faint rhythm below this (tenths per minute) is too slow for the heart: it is shallow breathing.
 const SLOWEST_HEART: i32 = 400;
-/// Samples of a faint trace that make an apnoea: 15 s.
+/// A signal that stays faint for this many samples (15 s) indicates apnoea.
 const APNOEA: usize = 15 * rhythm::RATE_HZ;
-/// Least autocorrelation, or share of the power, per mille, for a rate outside the ordinary range.
+/// Minimum autocorrelation or share of spectral power, per mille, for reporting a rate outside the ordinary range.
 const DOMINANT: i32 = 700;
-/// A new rate every 2 s.
+/// Samples between rate updates (2 s).
 const RENEWAL: usize = 2 * rhythm::RATE_HZ;
 /// Breathing this many times fainter than usual may be the heart alone (cardiogenic oscillation).
 const FAINTER: i64 = 5;
-/// The usual strength is the greatest, forgotten by 1/128 every 2 s (half of it in 3 min).
+/// The reference breathing amplitude tracks the maximum and decays by 1/128 every 2 s (a half-life of 3 minutes).
 const FORGETTING: i64 = 128;
-/// In samples: no breath for 10 s (apnoea), or for two breaths where that is longer.
+/// A breath is overdue after this many samples (10 s), or after two breath periods if that is longer.
 const OVERDUE: i32 = 10 * 4;
-/// In samples times tenths of a breath per minute.
+/// Two breath periods, expressed as samples times the rate in tenths per minute.
 const OVERDUE_BREATHS: i32 = 2 * 600 * 4;
-/// A change of this many mean changes is a step of the electrodes, not breathing (a sine reaches 1.6, fast inspiration 2).
+/// A change above this multiple of the mean change is an electrode artefact. A sine reaches 1.6, and a fast
+/// inspiration 2.
 const STEP: i64 = 2;
-/// Samples of the slowest breath.
+/// The length of the slowest breath, in samples.
 const SLOWEST: usize = 60 * rhythm::RATE_HZ / *rhythm::BREATHS.start();
-/// Least autocorrelation, or share of the power, per mille: noise in 128 samples stays below 0.3.
+/// Minimum autocorrelation or share of spectral power, per mille, that confirms a rate. Noise over 128 samples stays
+/// below 300.
 const PERIODIC: i32 = 450;
 
 /// Streaming respiration from impedance.
 #[derive(Clone, Debug)]
 pub struct ImpedanceRespiration {
     rate_hz: u16,
-    /// Part of a quarter of a second that is in `sum`, in 1/`rate_hz`.
+    /// The fraction of the next 4 Hz sample accumulated in `sum`, in units of 1/`rate_hz`.
     filled: i64,
     sum: i64,
-    /// Newest last.
+    /// The impedance at 4 Hz, newest last.
     values: [i32; WINDOW],
     len: usize,
     fresh: usize,
     usual: i64,
     reading: Reading<Rate>,
-    /// Samples since `reading`.
+    /// Input samples since `reading` was computed.
     age: u32,
 }
 
 impl ImpedanceRespiration {
-    /// For samples at `rate_hz`, 25..=250 Hz.
+    /// Creates a respiratory rate estimator for a sample rate of 25 to 250 Hz.
     ///
     /// # Errors
     /// [`UnsupportedRate`] outside that range.
@@ -78,7 +79,7 @@ impl ImpedanceRespiration {
         })
     }
 
-    /// One sample, any unit.
+    /// Processes one impedance sample, in any unit.
     #[expect(clippy::cast_possible_truncation, reason = "a mean of i32 is an i32")]
     pub(in super::super) fn push(&mut self, impedance: i32) {
         if self.len == 0 {
@@ -122,7 +123,8 @@ impl ImpedanceRespiration {
         let found = trace.as_ref().and_then(breathing);
         let (tenths, quality) = match found {
             Some(found) if !stopped || (is_faint(deviation) && (60..SLOWEST_HEART).contains(&found.0)) => {
-                // It rises slowly, or breathing would look like apnoea after an artefact.
+                // Raise the reference amplitude slowly; otherwise normal breathing after an artefact would look like
+                // apnoea.
                 let most = self.usual + 2 * self.usual / FORGETTING + 1;
                 self.usual =
                     if stopped || self.usual == 0 { deviation } else { deviation.min(most).max(self.usual) };
@@ -146,7 +148,7 @@ impl ImpedanceRespiration {
         pairs.map(|pair| u64::from(pair[0].abs_diff(pair[1]))).sum::<u64>() / len as u64
     }
 
-    /// The window, oldest first, with steps cut and without what is slower than the slowest breathing.
+    /// Returns the window, oldest first, with steps clipped and baseline drift removed.
     #[expect(clippy::cast_possible_truncation, reason = "clamped")]
     fn levelled(&self) -> [i32; WINDOW] {
         let mut course = [0_i64; WINDOW];
@@ -169,14 +171,14 @@ impl ImpedanceRespiration {
         })
     }
 
-    /// Forgets everything, as after a gap in the samples.
+    /// Resets all state after a gap in the samples.
     pub(in super::super) const fn restart(&mut self) {
         (self.filled, self.sum, self.len, self.fresh, self.usual) = (0, 0, 0, 0, 0);
         self.age = 0;
         self.reading = Err(Reason::NoSignal);
     }
 
-    /// 5..=120 breaths per minute; first after 22 s, new every 2 s.
+    /// Returns the respiratory rate (5 to 120 /min), first available after 22 s and updated every 2 s.
     pub(in super::super) fn rate(&self) -> Reading<Rate> {
         let age_ms = self.age * 1000 / u32::from(self.rate_hz);
         self.reading.map(|measurement| Measurement { delay_ms: measurement.delay_ms + age_ms, ..measurement })

@@ -1,18 +1,16 @@
-//! Respiration from the optical pulse: breathing shifts its baseline, its amplitude and its interval.
+//! Respiratory rate from one PPG wavelength, whose baseline, amplitude and beat interval all vary with breathing.
 //!
-//! Samples these at each of the `beats` and decides on a rate. Uses one wavelength and no accelerometer.
-//!
-//! Chain: absorbance at 25 Hz; beats at the steepest rise; baseline, amplitude and interval of each (Karlen 2013,
-//! doi 10.1109/TBME.2013.2246160; Charlton 2018, doi 10.1109/RBME.2017.2763681), interpolated to 4 Hz and
-//! differentiated, which levels the 1/f spectrum of vasomotion; over 48 s three rates of each (`rhythm`); the median
-//! of the nine. Published when four of the nine agree (so at least two modulations do) and the spectra of the last
-//! 80 s have more power there than chance would put.
+//! `beats` measures these three modulations at each steepest rise of the 25 Hz absorbance (Karlen 2013, doi
+//! 10.1109/TBME.2013.2246160; Charlton 2018, doi 10.1109/RBME.2017.2763681). They are interpolated to 4 Hz and
+//! differentiated, which flattens the 1/f spectrum of vasomotion. Three estimators per modulation give nine rates over
+//! 48 s. The median is reported if four agree, which takes at least two modulations, and the spectra of the last 80 s
+//! have above-chance power there.
 //!
 //! The continuous `baseline` measures fast breathing and resolves its aliases. In an irregular rhythm it also replaces
 //! the interval, and must confirm the rate.
 //!
 //! Breathing close to a harmonic of the pulse looks like slow breathing or apnoea in the beats, but it changes their
-//! height or shape without moving their baseline. No slow rate is published then.
+//! height or shape without moving their baseline. No slow rate is reported then.
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
 use super::super::filter::{Ring, eighths, sort};
@@ -22,96 +20,99 @@ use super::baseline::{Baseline, Line, SPAN};
 use super::beats::{Beats, Modulations, NO_BEAT, REACH};
 use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, agree, ratio};
 
-/// The interval of a pulse of 160 /min, 25 Hz samples in Q8.
+/// The beat interval at 160 /min, in 25 Hz samples (Q8).
 const RAPID: i32 = 2400;
-/// A gap of a quarter of the window is bridged; after a longer one the window starts anew.
+/// The longest gap between beats that is interpolated: a quarter of the window. A longer gap restarts the analysis.
 const BRIDGED: i32 = 300;
-/// [`Line::lead`] from which a line is present, confirms the seen rate, and replaces it.
+/// Power ratios ([`Line::lead`]) at which a spectral line is present, confirms the observed rate, or overrides it.
 const PRESENT: i32 = 5;
 const CLEAR: i32 = 10;
 const DOMINANT: i32 = 60;
-/// The lead from which the strongest line of the whole baseline counts for or against a rate.
+/// The power ratio at which the baseline's strongest spectral line counts as evidence for or against a rate.
 const PROMINENT: i32 = 30;
-/// [`Line::over_seen`] that always rules out the seen rate.
+/// The power ratio ([`Line::over_seen`]) at which the observed rate is always rejected as an alias.
 const STRONG: i32 = 75;
 /// The baseline alone measures breathing above this rate (tenths per minute), or above 3/8 of the pulse rate.
 const FAST: i32 = 350;
-/// A line this close to a harmonic of the pulse, in tenths per minute, is that harmonic.
+/// A spectral line this close to a pulse harmonic, in tenths per minute, is attributed to the pulse.
 const PULSE_WIDTH: i32 = 35;
-/// Renewals for which a line must be dominant if only its aliases are compared with it.
+/// Updates for which a spectral line must dominate before it is reported, when compared only with its aliases.
 const LASTING: u8 = 6;
 /// Share of the power at the slowest rate, 1/10 000, that shows breathing too slow to count.
 const TOO_SLOW: i32 = 3500;
-/// Uneven timing alone moves baseline and amplitude. [`Window::excess`] up to which it explains them (more if
-/// the intervals scatter widely), and from which it cannot.
+/// Irregular beat timing also varies the baseline and amplitude. Timing explains a [`Window::excess`] up to this value
+/// (more if intervals vary widely), but not one of `BEYOND_TIMING` or more.
 const TIMING_ONLY: i32 = 18;
 const BEYOND_TIMING: i32 = 30;
-/// Mean change between successive intervals, percent, above which a rhythm is irregular whatever the excess.
+/// Mean change between successive beat intervals, in percent, above which the rhythm always counts as irregular.
 const ARRHYTHMIC: i32 = 30;
-/// The same change from which beats can agree on a rate by chance.
+/// Mean change between successive beat intervals, in percent, at which rate estimates can agree by chance.
 const UNEVEN: i32 = 8;
-/// [`Window::support`] of an established rate: five renewals, or two that the baseline confirms.
+/// The [`Window::support`] at which a rate is established: five updates, or two that the baseline confirms.
 const ESTABLISHED: i32 = 6;
 const MOST_SUPPORT: i32 = 16;
-/// Share of the power near a rate, 1/10 000, from which a [`PROMINENT`] lead over its aliases gives that support.
+/// Share of the power near a rate (in 1/10 000) at which a [`PROMINENT`] lead over its aliases counts as confirmation.
 const CONCENTRATED: i32 = 3000;
-/// Below this quality, a window with a gap is worth less than the signal after the gap.
+/// Below this quality, a window containing a gap is shortened to the signal after the gap.
 const DOUBTFUL: Quality = Quality(40);
 /// Breathing at rest, tenths per minute. Vasomotion and ectopic patterns imitate the rates on either side.
 const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
-/// Percent of the pulse rate from which a rate may be trigeminy.
+/// A respiratory rate above this percentage of the pulse rate may be an artefact of trigeminy.
 const TRIGEMINY: i32 = 28;
 /// A window that holds three of the slowest breaths.
 const SETTLED: usize = 32 * rhythm::RATE_HZ;
-/// A new rate every 2 s.
+/// Samples between rate updates (2 s).
 const RENEWAL: usize = 2 * rhythm::RATE_HZ;
-/// 25 Hz samples in Q8 between two values of a trace.
+/// The spacing of the 4 Hz trace values, in 25 Hz samples (Q8).
 const SPACING: i32 = 25 * 256 / 4;
-/// A change of 3 % of the light in 0.25 s is no breathing.
+/// Limit on the change per 0.25 s. Breathing never changes the light by this much (3 %).
 const CUT: i32 = i16::MAX as i32;
 /// Median amplitude below which noise hides breathing: 0.1 % of the light, Q20.
 const FAINT: i32 = (1 << 20) / 1000;
-/// Least mean change in 0.25 s: of baseline and amplitude 1/200 of the amplitude (a breath that moves them by 2 %),
-/// of the interval what 25 Hz resolve, 2 ms in Q8.
+/// Minimum measurable modulation, as a mean change per 0.25 s. For baseline and amplitude it is 1/200 of the amplitude
+/// (a 2 % breath); for the interval it is 2 ms in Q8, the resolution at 25 Hz.
 const LEAST_PART: i32 = 200;
 const LEAST_INTERVAL: i32 = 13;
-/// Greatest, as a part of amplitude and interval: more is artefact or arrhythmia.
+/// Maximum plausible modulation: 1/5 of the amplitude or 1/20 of the interval. More indicates an artefact or
+/// arrhythmia.
 const MOST_PART: i32 = 5;
 const MOST_INTERVAL_PART: i32 = 20;
-/// Share of intervals (per mille, over 16 beats) off their median by 30 %: noise has half of them there.
+/// The signal is noise if more than this share of intervals (per mille, over 16 beats) is 30 % off the median. Pure
+/// noise reaches half.
 const NOISE: i32 = 330;
-/// Rates that agree: one modulation has three.
+/// The number of rate estimates that must agree. Each modulation gives three, so at least two modulations are needed.
 const VOTES: usize = 4;
-/// Spectra that the evidence is a mean of: three every 2 s, 32 s of windows of 48 s.
+/// The number of spectra in the running average: three every 2 s for 32 s, each covering 48 s.
 const MEMORY: i32 = 48;
-/// Share of the power near the rate beyond what an even spectrum has there, 1/10 000. A resting rate that is
-/// [`ESTABLISHED`] or has a majority of the votes needs no margin.
+/// Required margin of the power near a rate over a flat spectrum, in 1/10 000. A resting rate that is [`ESTABLISHED`]
+/// or has a majority of the votes needs none.
 const ABOVE_CHANCE: i32 = 500;
-/// The same in an irregular rhythm, for each percent by which successive intervals differ.
+/// Required spectral power margin in an irregular rhythm, per percent of variation between successive intervals.
 const ABOVE_CHANCE_IRREGULAR: i32 = 130;
-/// The same for fewer than five breaths in a window that is not [`SETTLED`].
+/// Required spectral power margin while the window is shorter than [`SETTLED`] and holds fewer than five breaths.
 const ABOVE_CHANCE_EARLY: i32 = 4000;
-/// Rate in tenths per minute up to which [`LEAST_PART`] is enough. Faster breaths of the same depth change more.
+/// Above this rate (tenths per minute), the minimum modulation grows with the rate, because faster breaths change the
+/// signal more per sample.
 const LEAST_RATE: i32 = 120;
 /// Half the pulse rate, per minute, up to which the noise of sampling stays below [`LEAST_PART`].
 const QUIET: i32 = 25;
-/// Lines up to this rate, in tenths per minute, are often vasomotion.
+/// Spectral lines up to this rate, in tenths per minute, are often vasomotion rather than breathing.
 const VASOMOTION: i32 = 70;
 /// A gap of 2 s between beats is a pause. The beat detector needs [`LEARNING`] beats to recover from one.
 const PAUSE: i32 = 50 * 256;
 const LEARNING: i32 = 4;
-/// The baseline has moved if it differs from the last beat's by this part of the amplitude.
+/// The baseline has moved if it differs from the last beat's by more than the amplitude divided by this.
 const MOVED_PART: i32 = 42;
 /// Beats over which shape and distortion are averaged.
 const SHAPES: i32 = 32;
 /// [`Window::distortion`] beyond the noise that shows breathing in step with the pulse: 1.7 % of the rise per beat.
 const DISTORTED: i32 = 550;
-/// A relative change of the interval, times this and squared, is the distortion that it explains.
+/// Weight for the shape distortion expected from a pulse rate change: (relative interval change times this) squared.
 const PACE_WEIGHT: i32 = 170;
-/// A faster pulse, in tenths per minute, is clear of all breathing in the measuring range.
+/// Above this pulse rate (tenths per minute), pulse harmonics cannot mask breathing in the measuring range.
 const HIDING_PULSE: i32 = 1100;
 
-/// The three modulations on a common clock of 4 Hz.
+/// Analysis window with the beats' baseline, amplitude and interval, resampled to 4 Hz.
 #[derive(Clone, Debug)]
 #[repr(C)] // Small fields first: short offsets save flash.
 struct Window {
@@ -119,40 +120,42 @@ struct Window {
     breathed: bool,
     /// Whether the shorter of the recent intervals are [`RAPID`]. Missed beats lengthen the others.
     is_rapid: bool,
-    /// Recent renewals in which the baseline showed fast breathing.
+    /// Count of recent updates in which the baseline showed fast breathing.
     fast: u8,
-    /// Whether the intervals were [`UNEVEN`] at the last renewal. Their scatter can dip by chance.
+    /// Whether the beat intervals were [`UNEVEN`] at the previous update. Retained because their variation can dip by
+    /// chance.
     was_uneven: bool,
-    /// The rate of the last renewal in tenths per minute, or 0.
+    /// The last reported respiratory rate in tenths per minute, or 0.
     published: i32,
-    /// Recent renewals that found a rate, less those that did not.
+    /// A confidence score that rises when an update finds a rate and falls otherwise.
     support: i32,
     /// Beats since the start or a pause, up to [`LEARNING`].
     learnt: i32,
     outliers: i32,
-    /// 25 Hz samples in Q8 since the middle of the last beat, and from there to the next value.
+    /// Time since the middle of the last beat, in 25 Hz samples (Q8). `next_in` is the time from that beat to the next
+    /// trace value.
     since: i32,
     next_in: i32,
     len: usize,
     fresh: usize,
     /// Values since the last gap in the beats.
     unbroken: usize,
-    /// Spectra in `evidence`.
+    /// The number of spectra averaged in `evidence`.
     spectra: i32,
-    /// Mean shape of the beats in which the baseline moved, and how many it holds.
+    /// Mean shape of the beats in which the baseline moved. `shapes` counts them.
     usual_shape: [i32; 3],
     shapes: i32,
-    /// Decaying sum of the departures from that shape which neither the baseline nor the pulse rate explains.
+    /// Decaying sum of deviations from the usual beat shape that neither the baseline nor the pulse rate explains.
     distortion: i32,
-    /// The last beat with its outliers, and the mean change between such beats in Q2.
+    /// The last beat's measurements before outlier removal. `steps` is their mean beat-to-beat change, in Q2.
     raw: Modulations,
     steps: Modulations,
-    /// The last beat without its outliers; zeros before the first.
+    /// The last beat's measurements after outlier removal; zeros before the first beat.
     modulations: Modulations,
     values: Modulations,
     amplitudes: Ring<8>,
     intervals: Ring<8>,
-    /// From one value to the next, cut to 16 bits; newest last.
+    /// Differences between successive trace values, clamped to 16 bits, newest last.
     changes: [[i16; 3]; LONGEST],
     /// Mean of the last spectra.
     evidence: Spectrum,
@@ -171,7 +174,7 @@ struct Candidates {
 }
 
 impl Candidates {
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     fn votes(&self, rate: i32) -> usize {
         self.rates.iter().filter(|other| **other > 0 && agree(**other, rate)).count()
     }
@@ -217,8 +220,8 @@ impl Window {
         self.breathed = breathed;
     }
 
-    /// A new reading when there is one.
-    #[inline(never)] // Saves flash.
+    /// Processes one absorbance sample and returns a reading if it has been updated.
+    #[inline(never)] // Not inlining saves flash.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
         let beat = self.beats.push(absorbance, self.is_rapid).filter(|beat| beat[1] >= FAINT / 2);
         self.baseline.push(self.beats.mean());
@@ -294,7 +297,7 @@ impl Window {
     }
 
     /// Updates the mean changes between beats, their usual shape and the distortion.
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     fn learn(&mut self, beat: &Modulations) {
         if self.learnt < LEARNING {
             self.learnt += 1;
@@ -456,16 +459,17 @@ impl Window {
         let fast_lead = if peak > (pulse * 3 / 8).min(FAST) { lead } else { 0 };
         if fast_lead >= DOMINANT && !is_sideband {
             self.fast = 2 * LASTING;
-            // Uneven beats have lines of their own, whose power grows with the scatter. So do alternating beats.
+            // Irregular or alternating beats create their own spectral lines, whose power grows with the irregularity.
             let is_breathing =
                 (beyond_timing || (is_apart && 2 * lead > 3 * scatter * scatter)) && !agree(2 * peak, pulse);
             self.breathed |= is_breathing;
             return is_breathing.then_some((peak, UNCONFIRMED));
         }
-        // Unused places hold zeros, which sort first.
+        // Unused entries are zero, so they sort first.
         sort(&mut found.rates);
         let median = found.rates.get(9 - found.count.div_ceil(2)).copied().unwrap_or(0);
-        // A line decides between a rate and its subharmonics. Only a very strong one halves the rate.
+        // Use the baseline's spectral peak to choose between a rate and its subharmonics. Only a very strong peak may
+        // halve the rate.
         let prefers_peak = lead >= (if 5 * peak > 3 * median { PROMINENT } else { 4 * DOMINANT })
             && peak > VASOMOTION
             && found.votes(peak) > found.votes(median);
@@ -502,9 +506,10 @@ impl Window {
         }
         self.breathed |=
             (beyond_timing || (confirmed && !irregular && line.lead >= DOMINANT)) && votes >= VOTES + 2;
-        // Close to half the beats is what alternates (bigeminy, beats counted twice): tenths, four fifths of `fastest`.
+        // A rate near half the pulse rate (above 80 % of `fastest`) may come from bigeminy or double-counted beats.
         if median > fastest as i32 * 8 || self.may_be_alias(median, line, beyond_timing) {
-            // The lead fluctuates near a harmonic, so a published line needs less than a new one.
+            // The power ratio fluctuates near a pulse harmonic, so a rate that is already reported has a lower
+            // threshold than a new one.
             let least =
                 if is_alias && self.fast >= LASTING { DOMINANT / 3 } else { DOMINANT >> u8::from(is_alias) };
             let dominant = beyond_timing && line.lead >= least && !agree(2 * line.rate, pulse);
@@ -516,9 +521,10 @@ impl Window {
         self.fast /= 2;
         let stands_out = line.rate == median && line.lead >= PROMINENT && power >= CONCENTRATED;
         self.support = (self.support + if confirmed || stands_out { 4 } else { 2 }).min(MOST_SUPPORT);
-        // One renewal does not turn fast breathing into a normal rate, nor does a narrow vote against a fast line.
+        // Do not switch from fast breathing to a normal rate after a single update, or on a narrow vote against a fast
+        // spectral line.
         let may_be_fast = (self.fast > 0 && is_resting) || (fast_lead >= PROMINENT && votes < VOTES + 2);
-        // Uneven beats agree on a rate by chance, but not for long.
+        // With irregular beats, the estimates can agree by chance, but only briefly.
         let may_be_chance = uneven && (is_hidden || (self.support < ESTABLISHED && own_lead < DOMINANT));
         if is_alias || may_be_fast || may_be_chance || (line.lead == 0 && median > *RESTING.end()) {
             return None;
@@ -563,7 +569,7 @@ fn is_too_slow(spectrum: &Spectrum) -> bool {
 #[repr(C)] // Small fields first: short offsets save flash.
 pub struct PulseRespiration {
     reading: Reading<Rate>,
-    /// 25 Hz samples since `reading`.
+    /// 25 Hz samples since `reading` was computed.
     age: u32,
     window: Option<Window>,
 }
@@ -585,12 +591,12 @@ impl PulseRespiration {
         }
     }
 
-    /// Forgets everything: the light is of no use.
+    /// Resets the respiration analysis because the PPG signal is unusable for `reason`.
     pub(in super::super) const fn lose(&mut self, reason: Reason) {
         (self.window, self.reading) = (None, Err(reason));
     }
 
-    /// 5..=120 breaths per minute; first after 25 s of pulse, new every 2 s.
+    /// Returns the respiratory rate (5 to 120 /min), first available after 25 s of pulse and updated every 2 s.
     pub(in super::super) fn rate(&self) -> Reading<Rate> {
         self.reading
             .map(|measurement| Measurement { delay_ms: measurement.delay_ms + 40 * self.age, ..measurement })

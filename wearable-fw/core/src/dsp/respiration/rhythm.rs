@@ -1,10 +1,8 @@
-//! The rhythm of a trace sampled four times a second: three independent ways to read it.
+//! Three independent respiratory rate estimators for a 4 Hz trace. `modulation` and `impedance` combine their results.
 //!
-//! Owns no sensor and no decision. `modulation` and `impedance` hand over their traces and weigh the answers.
-//!
-//! - autocorrelation: first maximum close to the greatest (Schrumpf 2016, doi 10.1515/cdbme-2016-0054)
-//! - spectrum: greatest power (Karlen 2013, doi 10.1109/TBME.2013.2246160)
-//! - breaths counted: "count-orig" (Schaefer & Kratky 2008, doi 10.1007/s10439-007-9428-1)
+//! - autocorrelation: the first maximum close to the highest (Schrumpf 2016, doi 10.1515/cdbme-2016-0054)
+//! - spectrum: the highest power (Karlen 2013, doi 10.1109/TBME.2013.2246160)
+//! - breath counting: "count-orig" (Schaefer & Kratky 2008, doi 10.1007/s10439-007-9428-1)
 #![expect(
     clippy::indexing_slicing,
     reason = "lags and positions are bounded by the length of the trace, turns by the modulus of the table"
@@ -19,25 +17,25 @@ use core::ops::RangeInclusive;
 use super::super::filter::{sort, sqrt};
 use super::super::{Quality, Rate};
 
-/// Samples per second of every trace: twice the fastest breathing (1 Hz) and room for the count.
+/// Sample rate of a respiration trace: the Nyquist rate for 1 Hz breathing, doubled to allow breath counting.
 pub(super) const RATE_HZ: usize = 4;
-/// Longest trace.
+/// Maximum trace length in samples (48 s).
 pub(super) const LONGEST: usize = 48 * RATE_HZ;
-/// Breaths per minute that all three ways measure.
+/// The range that all three estimators measure, in breaths per minute.
 pub(super) const BREATHS: RangeInclusive<usize> = 5..=60;
 
 /// Shortest trace that gives a rate, 22 s.
 pub(super) const SHORTEST: usize = 22 * RATE_HZ;
 
-/// Quality of a rate outside the range in which several ways confirm it.
+/// The quality assigned to a rate outside the range in which several estimators can confirm it.
 pub(super) const UNCONFIRMED: Quality = Quality(30);
 
-/// Saturates at the slowest of [`BREATHS`] and at half the rate of the trace.
+/// Clamps a respiratory rate between the lowest of [`BREATHS`] and half the trace's sample rate.
 pub(super) fn rate(tenths: i32) -> Rate {
     Rate::clamped(u64::try_from(tenths).unwrap_or(0), 50..=1200)
 }
 
-/// Rates agree within the resolution of a window of 48 s, tenths per minute.
+/// Tolerance for comparing rates, in tenths per minute: the resolution of a 48 s window.
 const AGREEMENT: i32 = 25;
 
 /// Whether two rates in tenths per minute are the same within [`AGREEMENT`].
@@ -50,13 +48,14 @@ pub(super) const fn ratio(dividend: i32, divisor: i32) -> i32 {
     if divisor > 0 { dividend / divisor } else { dividend }
 }
 
-/// A maximum of this share of the greatest is the period; a later, greater one is its multiple.
+/// The period is the first autocorrelation peak that reaches this percentage of the highest. Later peaks are its
+/// multiples.
 const FIRST_MAXIMUM_PERCENT: i32 = 80;
-/// Deviations beyond this many mean deviations are artefacts (a sine reaches 1.6) and are cut.
+/// Values beyond this many mean deviations are clipped as artefacts. A sine reaches 1.6.
 const CUT: i64 = 3;
 const SCALE: i32 = 2047;
 
-/// A trace without its mean, in multiples of its mean deviation: `SCALE` is the cut.
+/// A zero-mean respiration trace, normalised so that the clipping limit equals `SCALE`.
 #[derive(Clone, Debug)]
 pub(super) struct Trace {
     values: [i32; LONGEST],
@@ -65,7 +64,7 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    /// The first `len` values of `sample`, at most [`LONGEST`]. `None` without any change.
+    /// Builds a trace from the first `len` values of `sample` (8 to [`LONGEST`]). Returns `None` if the signal is flat.
     // Not generic: a copy for each caller costs flash.
     pub(super) fn new(len: usize, sample: &dyn Fn(usize) -> i32) -> Option<Self> {
         let mut values = [0; LONGEST];
@@ -76,7 +75,7 @@ impl Trace {
         let count = i64::try_from(len).ok().filter(|count| *count >= 8)?;
         let mean = samples.clone().sum::<i64>() / count;
         let deviation = samples.map(|value| (value - mean).abs()).sum::<i64>() / count;
-        // 20 bits are left of the cut, so that the quotient needs only 32.
+        // Reduce the clipping limit to 20 bits, so that the division fits in 32 bits.
         let cut = CUT * deviation;
         let shift = (44 - cut.leading_zeros() as i32).max(0);
         let unit = (cut >> shift) as i32;
@@ -98,7 +97,8 @@ impl Trace {
         &self.values[..self.len]
     }
 
-    /// Rate in tenths per minute and correlation in per mille of the period below `fastest` breaths per minute.
+    /// Estimates the rate by autocorrelation, up to `fastest` breaths per minute. Returns it in tenths per minute, with
+    /// the correlation per mille.
     pub(super) fn period(&self, fastest: usize) -> Option<(i32, i32)> {
         const LAGS: usize = 60 * RATE_HZ / *BREATHS.start() + 2;
         let shortest = (60 * RATE_HZ).div_ceil(fastest.max(1)).max(2);
@@ -106,7 +106,7 @@ impl Trace {
         let values = self.values();
         let product =
             |left: &[i32], right: &[i32]| -> i32 { left.iter().zip(right).map(|(l, r)| l * r).sum() };
-        // Energy of the trace without its first, and without its last samples.
+        // The energies of the two overlapping parts of the trace at the current lag.
         let mut energies = [product(values, values); 2];
         let mut correlations = [0; LAGS];
         for lag in 1..last {
@@ -117,7 +117,8 @@ impl Trace {
                 correlations[lag] = (i64::from(product(&values[lag..], values)) * 1000 / scale.max(1)) as i32;
             }
         }
-        // From the longest lag down, the greatest so far is enough: a greater one later replaces the choice.
+        // Scanning from the longest lag down needs only a running maximum, because any higher peak replaces the
+        // choice.
         let (mut greatest, mut first) = (1, None);
         for lag in (shortest..last.saturating_sub(1)).rev() {
             let top = correlations[lag];
@@ -193,11 +194,12 @@ impl Trace {
 
     /// Power as a function of the rate per minute.
     pub(super) fn power(&self) -> impl Fn(usize) -> i64 {
-        // Even and odd part around the middle: the one has only cosines, the other only sines.
+        // Split the trace into even and odd parts about its centre; they need only cosine and only sine terms
+        // respectively.
         let half = self.len / 2;
         let mut parts = [(0, 0); LONGEST / 2];
         for (at, part) in parts.iter_mut().enumerate().take(half) {
-            // (1 - u^2)^2 with u from 0 to 1: Hann's window but for 4 %.
+            // (1 - u^2)^2 for u from 0 to 1 approximates a Hann window within 4 %.
             let u = ((2 * at + 1) * 128 / half) as i32;
             let bell = (65_536 - u * u) >> 6;
             let windowed = |value: i32| (((value * bell) >> 10) * bell) >> 10;
@@ -218,12 +220,12 @@ impl Trace {
     }
 }
 
-/// Breaths counted.
+/// The result of counting breaths.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Count {
-    /// Tenths per minute, from the first breath to the last.
+    /// The mean rate between the first and last breath, in tenths per minute.
     pub(super) rate: i32,
-    /// Samples since the last.
+    /// Samples since the last breath.
     pub(super) silence: i32,
 }
 
@@ -240,14 +242,14 @@ impl Spectrum {
         Self { shares: [0; Self::LINES] }
     }
 
-    /// Moves by `part` of the way towards another spectrum.
+    /// Blends `other` into this spectrum with weight 1/`part`.
     pub(super) fn approach(&mut self, other: &Self, part: i32) {
         for (share, other) in self.shares.iter_mut().zip(&other.shares) {
             *share += ratio((other - *share).into(), part) as i16;
         }
     }
 
-    /// Rate of the greatest share, tenths per minute.
+    /// Returns the rate with the highest power, in tenths per minute.
     pub(super) fn peak(&self) -> Option<i32> {
         let (line, share) = (0..).zip(&self.shares).max_by_key(|(_, share)| **share)?;
         let inside = (BREATHS.start() + 1..*BREATHS.end()).contains(&line) && *share > 0;
@@ -255,7 +257,8 @@ impl Spectrum {
         Some(if inside { vertex(line, &lines) } else { line as i32 * 256 } * 10 / 256)
     }
 
-    /// Share within 2.5 per minute (the resolution of a window of 48 s) of `tenths`, in 1/10 000.
+    /// Returns the share of power, in 1/10 000, within 2.5 /min of the rate `tenths`. That is the resolution of a 48 s
+    /// window.
     pub(super) fn near(&self, tenths: i32) -> i32 {
         (0..)
             .zip(&self.shares)
@@ -264,7 +267,7 @@ impl Spectrum {
             .sum()
     }
 
-    /// What [`Spectrum::near`] is when the power is spread evenly up to `fastest`.
+    /// Returns the value that [`Spectrum::near`] would have for a flat spectrum up to `fastest`.
     pub(super) fn chance(tenths: i32, fastest: usize) -> i32 {
         let (first, last) = (*BREATHS.start() as i32, fastest.min(*BREATHS.end()) as i32);
         let near = ((tenths + 25) / 10).min(last) - ((tenths - 25 + 9) / 10).max(first) + 1;
@@ -278,10 +281,10 @@ pub(super) fn vertex(at: usize, values: &[i32]) -> i32 {
     at as i32 * 256 + ratio(128 * (after - before), 2 * top - before - after)
 }
 
-/// Half samples in a minute: a rate of `n` per minute turns by `n` entries of the table in half a sample.
+/// Length of the cosine table, chosen so that a rate of `n` per minute advances `n` entries per half sample.
 const TURN: usize = 2 * 60 * RATE_HZ;
 
-/// Cosine of one turn in Q12.
+/// One full cosine period in Q12.
 const COSINES: [i16; TURN] = {
     // cos(2 pi / 480) in Q30; cos((n + 1) a) = 2 cos(a) cos(n a) - cos((n - 1) a).
     const STEP: i64 = 1_073_649_834;
@@ -301,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_is_a_cosine() {
+    fn cosine_table_matches_floating_point() {
         for (at, entry) in (0..).zip(COSINES) {
             let exact = (f64::from(at) / 240.0 * std::f64::consts::PI).cos() * 4096.0;
             assert!((f64::from(entry) - exact).abs() < 1.0, "{at}: {entry} {exact}");

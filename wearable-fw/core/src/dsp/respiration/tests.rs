@@ -1,4 +1,4 @@
-//! Known breathing in synthetic signals: both methods tell it, or say why not.
+//! Tests of both respiratory rate methods on synthetic signals with known rates.
 
 use core::ops::Range;
 use std::f64::consts::PI;
@@ -11,19 +11,20 @@ use super::{ImpedanceRespiration, PulseRespiration};
 
 const LOW_QUALITY: Reading<Rate> = Err(Reason::LowQuality);
 
-/// A pulse whose baseline, amplitude and interval breathe.
+/// A synthetic pulse whose baseline, amplitude and interval are modulated by breathing.
 #[derive(Clone)]
 struct Pulse {
     bpm: f64,
-    /// Breaths per minute of baseline, amplitude and interval.
+    /// Modulation rates of the baseline, amplitude and interval, per minute.
     breaths: [f64; 3],
-    /// How much each moves: of the amplitude, of the amplitude, of the interval.
+    /// Modulation depths of the baseline and amplitude (relative to the amplitude), and of the interval (relative to
+    /// itself).
     depths: [f64; 3],
-    /// The same three at random from beat to beat.
+    /// Random beat-to-beat variation of the baseline, amplitude and interval.
     scatter: [f64; 3],
-    /// Seconds without breathing.
+    /// The period without breathing, in seconds.
     apnoea: Range<f64>,
-    /// Of the light.
+    /// Pulse amplitude as a fraction of the light level.
     amplitude: f64,
 }
 
@@ -39,7 +40,7 @@ impl Pulse {
         }
     }
 
-    /// At 25 Hz times `clock`.
+    /// Generates PPG samples at 25 Hz times `clock`.
     fn light(self, clock: f64) -> impl Iterator<Item = Light> {
         let mut random = noise(5, 10_000).map(|value| f64::from(value) / 10_000.0);
         let (mut turn, mut offsets, mut baseline) = (0.0, [0.0; 3], 0.0);
@@ -63,7 +64,7 @@ impl Pulse {
         })
     }
 
-    /// Each second's reading of `seconds`.
+    /// Returns one reading per second for `seconds`.
     fn readings(self, seconds: usize) -> Vec<Reading<Rate>> {
         readings(&mut PulseRespiration::new(), seconds, self.light(1.0))
     }
@@ -82,7 +83,7 @@ fn readings(
         .collect()
 }
 
-/// Share of readings that measured, percent, and the greatest error in tenths.
+/// Returns the percentage of readings that have a value, and their largest error in tenths per minute.
 fn told(readings: &[Reading<Rate>], breaths: f64) -> (usize, u16) {
     let measured: Vec<_> = readings.iter().flatten().map(|measurement| measurement.value.tenths()).collect();
     let truth = u16::try_from(integer(breaths * 10.0)).unwrap();
@@ -93,7 +94,7 @@ fn told(readings: &[Reading<Rate>], breaths: f64) -> (usize, u16) {
 }
 
 #[test]
-fn the_pulse_tells_breathing_from_slow_to_fast() {
+fn ppg_measures_slow_to_fast_breathing() {
     for (breaths, bpm) in [(5.0, 60.0), (6.0, 60.0), (12.0, 70.0), (20.0, 80.0), (30.0, 90.0), (45.0, 140.0)]
     {
         let readings = Pulse::breathing(breaths, bpm).readings(200);
@@ -103,7 +104,7 @@ fn the_pulse_tells_breathing_from_slow_to_fast() {
 }
 
 #[test]
-fn any_two_modulations_tell_it_and_one_alone_does_not_mislead() {
+fn two_modulations_suffice_and_one_does_not_mislead() {
     let depths = [0.3, 0.2, 0.08];
     for which in 0..3 {
         let mut pulse = Pulse::breathing(16.0, 72.0);
@@ -119,7 +120,7 @@ fn any_two_modulations_tell_it_and_one_alone_does_not_mislead() {
 }
 
 #[test]
-fn modulations_that_disagree_are_hardly_ever_breathing() {
+fn conflicting_modulations_rarely_yield_a_rate() {
     let mut pulse = Pulse::breathing(0.0, 75.0);
     pulse.breaths = [9.0, 17.0, 27.0];
     let (percent, _) = told(&pulse.readings(300)[60..], 0.0);
@@ -136,7 +137,7 @@ fn a_change_of_rate_is_followed_within_a_minute() {
 }
 
 #[test]
-fn a_pulse_without_breathing_has_no_rate() {
+fn unmodulated_pulse_yields_no_respiratory_rate() {
     for bpm in [50.0, 72.0, 110.0, 140.0] {
         let mut pulse = Pulse::breathing(15.0, bpm);
         (pulse.depths, pulse.scatter) = ([0.0; 3], [0.0; 3]);
@@ -175,7 +176,7 @@ fn a_faint_or_absent_pulse_is_low_perfusion() {
 }
 
 #[test]
-fn a_short_dropout_is_bridged_and_a_long_one_starts_anew() {
+fn short_dropout_is_bridged_and_long_one_restarts() {
     for (gap, back_after) in [(8, 10), (20, 45)] {
         let mut respiration = PulseRespiration::new();
         let mut light = Pulse::breathing(15.0, 72.0).light(1.0);
@@ -190,7 +191,7 @@ fn a_short_dropout_is_bridged_and_a_long_one_starts_anew() {
 }
 
 #[test]
-fn lost_light_has_its_own_reason_and_leaves_nothing_behind() {
+fn ppg_loss_reports_reason_and_resets_state() {
     let mut respiration = PulseRespiration::new();
     assert_eq!(respiration.rate(), Err(Reason::NoSignal));
     let first = readings(&mut respiration, 100, Pulse::breathing(15.0, 72.0).light(1.0));
@@ -202,7 +203,7 @@ fn lost_light_has_its_own_reason_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_clock_200_ppm_off_changes_nothing() {
+fn clock_error_of_200_ppm_is_tolerated() {
     for clock in [0.9998, 1.0002] {
         let light = Pulse::breathing(15.0, 72.0).light(clock);
         let readings = readings(&mut PulseRespiration::new(), 120, light);
@@ -212,7 +213,7 @@ fn a_clock_200_ppm_off_changes_nothing() {
 }
 
 #[test]
-fn a_rate_states_method_and_the_middle_of_its_window() {
+fn reading_reports_method_and_delay() {
     let readings = Pulse::breathing(15.0, 72.0).readings(120);
     for pair in readings[100..].windows(2) {
         let [Ok(before), Ok(after)] = pair else { panic!("{pair:?}") };
@@ -246,7 +247,7 @@ fn of_impedance(rate_hz: u16, seconds: u32, signal: impl Fn(f64) -> f64) -> Vec<
 }
 
 #[test]
-fn the_chest_tells_breathing_at_every_sample_rate_and_scale() {
+fn impedance_measures_breathing_at_any_sample_rate_and_scale() {
     for breaths in [5.0, 12.0, 30.0, 45.0, 58.0] {
         for (rate_hz, scale) in [(25, 0.01), (125, 1.0), (250, 2_000_000.0)] {
             let readings = of_impedance(rate_hz, 80, |time| scale * chest(breaths, time));
@@ -257,7 +258,7 @@ fn the_chest_tells_breathing_at_every_sample_rate_and_scale() {
 }
 
 #[test]
-fn heart_sighs_and_steps_do_not_break_the_chest() {
+fn impedance_tolerates_heartbeat_sighs_and_steps() {
     for breaths in [8.0, 12.0, 20.0, 30.0] {
         let with_heart = of_impedance(125, 200, |time| chest(breaths, time) + 250.0 * wave(75.0, time));
         let with_sighs = of_impedance(125, 200, |time| {
@@ -278,7 +279,7 @@ fn heart_sighs_and_steps_do_not_break_the_chest() {
 }
 
 #[test]
-fn the_heart_in_the_chest_does_not_hide_apnoea() {
+fn cardiogenic_oscillation_does_not_hide_apnoea() {
     for (breaths, heart) in [(12.0, 50.0), (25.0, 50.0), (16.0, 75.0)] {
         let readings = of_impedance(125, 240, |time| {
             100.0 * wave(heart, time)
@@ -292,7 +293,7 @@ fn the_heart_in_the_chest_does_not_hide_apnoea() {
 }
 
 #[test]
-fn a_flat_chest_and_a_noisy_one_have_no_rate() {
+fn flat_or_noisy_impedance_yields_no_rate() {
     assert_eq!(of_impedance(125, 60, |_| 25_000.0)[59], LOW_QUALITY);
     let mut told = 0;
     for seed in 0..20 {
@@ -306,7 +307,7 @@ fn a_flat_chest_and_a_noisy_one_have_no_rate() {
 }
 
 #[test]
-fn impedance_settles_states_its_delay_and_restarts() {
+fn impedance_settles_reports_delay_and_restarts() {
     let mut respiration = ImpedanceRespiration::new(50).unwrap();
     assert_eq!(respiration.rate(), Err(Reason::NoSignal));
     let push = |respiration: &mut ImpedanceRespiration, samples: Range<i32>| {

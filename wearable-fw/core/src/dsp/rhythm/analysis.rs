@@ -23,11 +23,12 @@ use crate::dsp::{
     pulse::Pulse,
 };
 
-/// Ticks after which the beat detector has decided on any complex.
+/// Ticks after which the beat detector has classified every complex.
 const DECIDED: u32 = 176;
-/// The least ticks in which an oscillation is confirmed.
+/// Minimum ticks needed to confirm an ECG oscillation.
 const CONFIRMATION: u32 = 4 * HZ;
-/// Ticks without a beat, and seconds without a pulse, that an amplifier overload does not explain.
+/// A pause can no longer be blamed on amplifier overload after this many ticks without a beat, or `PAUSED` seconds
+/// without a pulse.
 const RECOVERY: u32 = 6 * HZ;
 const PAUSED: u8 = 3;
 
@@ -37,10 +38,12 @@ const CIRCULATING: u32 = 3 * HZ;
 const STOPPED: u8 = 4;
 /// Seconds without a normal beat after which the ECG no longer suggests a circulation.
 const ABNORMAL: u8 = 15;
-/// Seconds without one after which an obscured arrest is reported: as asystole, unless VF or VT was found in it.
+/// Seconds without a normal beat after which an arrest hidden by artefacts is reported: as asystole, unless VF or VT
+/// was found.
 const OBSCURED: u8 = 24;
 
-/// The rate of a ventricular tachycardia rests on few beats: the lowest trusted quality, and their typical age.
+/// The quality and delay reported with a ventricular tachycardia's rate. It rests on few beats, so it gets the lowest
+/// trusted quality.
 const VT_QUALITY: i64 = 50;
 const VT_DELAY_MS: u32 = 2500;
 /// A heart rate below this (0.1 /min) is checked against the pulse.
@@ -53,7 +56,7 @@ const SAME_RATE: u16 = 100;
 pub(in crate::dsp) struct Analysis {
     /// Seconds since the last normal beat.
     since_normal: u8,
-    /// Trusted normal beats less abnormal beats in this second.
+    /// Trusted normal beats minus abnormal beats in the current second.
     normal: i8,
     unconfirmed: Unconfirmed,
     now: u32,
@@ -94,7 +97,7 @@ impl Analysis {
     }
 
     /// Returns whether a second is complete, so that [`Self::step`] is due.
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick, ecg: &Ecg) -> bool {
         if tick.is_first {
             // Without the dominant complex, a VT in progress would be learnt as normal.
@@ -123,7 +126,8 @@ impl Analysis {
         {
             self.ventricular.push(passed, Class::Ventricular { repeats: true }, &self.pulses);
         }
-        // After noise, it refuses or distrusts the patient's beats until it has adapted again.
+        // After noise, the beat detector rejects or distrusts real beats until it has adapted, so match them by shape
+        // here.
         if self.since_normal > 1 && self.complexes.recognises(&self.trace, DECIDED) {
             self.obscured.push_beat();
             self.unconfirmed.has_beat = true;
@@ -134,7 +138,7 @@ impl Analysis {
         self.now.is_multiple_of(HZ)
     }
 
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn push_light(&mut self, infrared: i32, pulse: &Pulse, is_moving: bool) {
         self.pulses.push(infrared, is_moving);
         self.light_samples = (self.light_samples + 1) % RATE_HZ;
@@ -143,7 +147,7 @@ impl Analysis {
             if pulse.rate().is_ok() || self.pulses.has_continued_for(CIRCULATING) {
                 self.unconfirmed.push_pulse();
             }
-            // Movement can hide or imitate a pulse, so it counts neither way.
+            // Movement can hide or imitate a pulse, so skip the loss-of-pulse check while the patient moves.
             if !is_moving {
                 self.circulation.step(&self.pulses, self.since_normal < ABNORMAL);
             }
@@ -155,7 +159,7 @@ impl Analysis {
         self.circulation.interrupt(reason);
     }
 
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     fn push_beat(&mut self, Interval { ms, age, is_trusted, is_doubtful }: Interval) {
         let is_trusted = is_trusted && !self.oscillation.is_artefact();
         self.irregularity.push(ms, is_trusted);
@@ -179,13 +183,13 @@ impl Analysis {
             self.ventricular.push(tick, class, &self.pulses);
         }
         self.unconfirmed.has_beat |= is_trusted || is_recognised;
-        // A sudden rise in rate lowers the beat detector's confidence, but a normal complex is no artefact.
+        // A sudden rise in rate lowers the beat detector's confidence, so also trust complexes with a normal shape.
         self.rates.push(ms, is_trusted || (is_recognised && ms < SLOWEST_MS), is_complete);
         self.rates.is_overloaded = self.overload.is_recent();
     }
 
     /// Evaluates the last second.
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn step(&mut self, ecg: &Ecg) {
         self.standstill.step(ecg, &self.pulses);
         let has_beats = core::mem::take(&mut self.normal) > 0;
@@ -224,7 +228,8 @@ impl Analysis {
             self.ventricular.confirm(self.now, span, period);
         }
         self.unconfirmed.step();
-        // Such a finding calls staff itself, and the recovery from it must not call again.
+        // This finding already raises an alarm. Reset the unconfirmed-heartbeat check so that the recovery does not
+        // raise another.
         if !matches!(self.rhythm(ecg), Err(_) | Ok(Rhythm::NoFinding | Rhythm::AtrialFibrillation)) {
             self.unconfirmed = Unconfirmed::default();
         }
@@ -241,7 +246,7 @@ impl Analysis {
     }
 
     /// The most serious finding, or why the ECG cannot be analysed.
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn rhythm(&self, ecg: &Ecg) -> Result<Rhythm, Reason> {
         let state = ecg.state();
         match state {
@@ -266,7 +271,7 @@ impl Analysis {
     }
 
     /// The heart rate that goes with a finding, given the one that the beat detector `counted`.
-    #[inline(never)] // Saves flash.
+    #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn heart_rate(
         &self,
         rhythm: Result<Rhythm, Reason>,

@@ -3,14 +3,14 @@
 use super::{HZ, Rhythm, pulses::Pulses};
 use crate::dsp::{Reason, optics::RATE_HZ};
 
-/// Ticks from the last pulse to the first second that counts as absent, so the count lags by one.
+/// Ticks without a pulse before a second counts as pulseless. The count of such seconds therefore lags by one.
 const GAP: u32 = 2 * HZ;
 /// The pulse is lost after 25 s, so that a brief occlusion raises no alarm. The patient is pulseless after 60 s.
 const LOST: u8 = 24;
 const PULSELESS: u8 = 59;
-/// Absent seconds that one second with a pulse cancels. A stray pulse thus only delays a finding.
+/// Each second with a pulse cancels this many pulseless seconds, so a stray pulse only delays a finding.
 const RECOVERY: u8 = 6;
-/// Irregular waves below one part in this many of the usual pulse are noise.
+/// Irregular waves below 1/5 of the usual pulse height are noise.
 const NOISE_PART: u32 = 5;
 /// A pulse that was weak for this many seconds may vanish because the finger is cold.
 const FADED: u8 = 30;
@@ -63,13 +63,14 @@ impl Circulation {
         };
     }
 
-    /// The ECG shows an arrest. The pulse gets time to return after it, so that a recovery raises no new alarm.
+    /// Postpones loss-of-pulse findings while the ECG shows an arrest, so that the pulse has time to return without a
+    /// new alarm.
     pub(super) fn defer(&mut self) {
         (self.absent_seconds, self.finding) = (self.absent_seconds.min(LOST * 2 / 3), None);
     }
 
-    /// One unusable sample, or one second without a signal. The count pauses. A pulse is still expected afterwards, unless the
-    /// sensor left the finger before there was a finding.
+    /// Pauses the loss-of-pulse count for one unusable PPG sample or one second without signal. If the sensor left the
+    /// finger before any finding, resets the state instead.
     pub(super) fn interrupt(&mut self, reason: Reason) {
         self.unusable = EXPIRED.min(self.unusable + if reason == Reason::NoSignal { RATE_HZ } else { 1 });
         if reason == Reason::FingerOff && self.finding.is_none() {

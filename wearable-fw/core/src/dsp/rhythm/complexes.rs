@@ -2,43 +2,47 @@
 
 use super::trace::Trace;
 
-/// Values of a shape, 20 ms apart: from 120 ms before the main deflection to 180 ms after it.
+/// Samples in a beat shape, 20 ms apart: from 120 ms before the main deflection to 180 ms after it.
 const VALUES: usize = 16;
 const BEFORE: u32 = 12;
 /// Ticks by which shapes are shifted against each other. The main deflection of a wide complex is not well defined.
 const SHIFT: u32 = 8;
 
-/// Likeness, in percent, of a normal beat to the dominant complex, and of a repeated one to its predecessor.
+/// Minimum similarity, in percent, of a normal beat to the dominant complex, and of a repeated beat to its predecessor.
 const NORMAL: i32 = 80;
 const REPEATED: i32 = 85;
-/// From this likeness on, beats count as equal and no shift is tried.
+/// At this similarity (percent) or more, beats count as identical and no other alignment is tried.
 const ALIGNED: i32 = 95;
-/// Percentages of the dominant width: a ventricular beat has at least the first, a normal one less than the second.
+/// Width limits in percent of the dominant complex: a ventricular beat is at least `WIDER`, and a normal one below
+/// `WIDEST`.
 const WIDER: u32 = 115;
 const WIDEST: u32 = 175;
-/// From this percentage on, a beat that differs from the one before it may be ventricular although it resembles the dominant
-/// complex. It is not learnt, and it is not normal if it alternates with another wide shape (slow bidirectional VT).
+/// At this percentage of the dominant width, a beat unlike its predecessor may be ventricular even if it resembles the
+/// dominant complex. It is not learnt, and is abnormal if it alternates with another wide shape (slow bidirectional
+/// VT).
 const SUSPECT: u32 = 140;
-/// The least width of a ventricular beat. It is higher unless the beat is premature, because a change of posture alters the
-/// shape but not the rate.
+/// Minimum width of a premature ventricular beat. Other beats need `WIDE`, because a change of posture alters the shape
+/// but not the rate.
 const WIDE_PREMATURE: u32 = 38;
 const WIDE: u32 = 70;
-/// Without a dominant complex, it needs this width and an interval below this many milliseconds.
+/// Until a dominant complex is known, a ventricular beat needs this width and an interval below `FAST_MS`.
 const VERY_WIDE: u32 = 85;
 const FAST_MS: u32 = 460;
 /// The shortest interval (120 /min) before a confirmed or suspect complex. Faster beats may be waves of fibrillation.
 const CONFIRMED_MS: u32 = 500;
-/// The number of other beats that replace a well established dominant complex.
+/// The number of differently shaped beats needed to replace a well-established dominant complex.
 const SUPPORT: u8 = 24;
-/// Only one ventricular beat in this many counts against it, because a slow ventricular rhythm may accelerate.
+/// Only one in this many ventricular beats counts towards replacing the dominant complex, because a slow ventricular
+/// rhythm may accelerate.
 const PATIENCE: u8 = 32;
-/// The support from which it counts.
+/// The support score at which the dominant complex is used for classification.
 const ESTABLISHED: u8 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
     Normal,
-    /// `repeats` if it resembles the beat before it, or equals the one before that (bidirectional VT), which artefacts rarely do.
+    /// A ventricular beat. `repeats` is set if it resembles the previous beat or equals the one before that
+    /// (bidirectional VT), which artefacts rarely do.
     Ventricular {
         repeats: bool,
     },
@@ -48,7 +52,7 @@ pub(super) enum Class {
 #[derive(Clone, Copy, Debug, Default)]
 struct Shape {
     values: [i16; VALUES],
-    /// Microvolts per tick.
+    /// The steepest slope, in microvolts per tick.
     steepest: u32,
     /// Area over the steepest slope, in arbitrary units: about 30 for a narrow complex and 100 for a wide one.
     width: u32,
@@ -69,8 +73,8 @@ pub(super) struct Complexes {
 }
 
 impl Complexes {
-    /// Classifies the beat `age` ticks ago. It changes the dominant complex only if it `may_teach`.
-    #[inline(never)] // Saves flash.
+    /// Classifies the beat from `age` ticks ago, and updates the dominant complex if `may_teach` is set.
+    #[inline(never)] // Not inlining saves flash.
     pub(super) fn classify(&mut self, trace: &Trace, age: u32, interval_ms: u32, may_teach: bool) -> Class {
         if !Trace::holds(age + BEFORE + SHIFT) {
             return Class::Other;
@@ -143,7 +147,7 @@ impl Complexes {
     }
 }
 
-/// The ages of a shape's values, oldest first.
+/// Returns the age in ticks of each sample in a beat shape, oldest first.
 fn ages(middle: u32) -> impl Iterator<Item = u32> {
     (0..).map(move |index| (middle + BEFORE).saturating_sub(2 * index))
 }
@@ -159,7 +163,7 @@ impl Shape {
         Self { values, steepest, width: 5 * area / steepest }
     }
 
-    /// The greatest likeness near `middle` and its age.
+    /// Returns the highest similarity to the trace near `middle`, and the age at which it occurs.
     fn best_match(&self, trace: &Trace, middle: u32) -> (i32, u32) {
         let mut best = (self.likeness(trace, middle), middle);
         if best.0 >= ALIGNED {
@@ -171,7 +175,8 @@ impl Shape {
         best
     }
 
-    /// In percent. Unlike a correlation, it also falls with a difference in size.
+    /// Returns the shape's similarity to the trace, in percent. Unlike a correlation, it also falls when amplitudes
+    /// differ.
     fn likeness(&self, trace: &Trace, middle: u32) -> i32 {
         let (mut product, mut energy) = (0, 0);
         for (own, age) in self.values.iter().zip(ages(middle)) {
@@ -182,7 +187,7 @@ impl Shape {
         product / (energy / 200 + 1)
     }
 
-    /// Moves an eighth of the way to `new`.
+    /// Blends `new` into this shape with weight 1/8.
     fn blend(&mut self, new: &Self) {
         for (value, new) in self.values.iter_mut().zip(new.values) {
             *value += (new - *value) / 8;

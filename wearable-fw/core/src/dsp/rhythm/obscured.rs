@@ -1,20 +1,21 @@
-//! An arrest under large slow waves, such as those of chest compressions.
+//! Detects a cardiac arrest hidden under large slow waves, such as those of chest compressions.
 //!
-//! Such waves defeat the beat detector, but hardly add to the second difference of the trace. A QRS complex still stands out
-//! there, so many seconds without a peak in it show that the beats have stopped.
+//! Such waves defeat the beat detector, but hardly add to the second difference of the trace. A QRS complex still
+//! stands out there, so many seconds without a peak in it show that the beats have stopped.
 
 use super::{HZ, trace::Trace};
 
 /// A second is smooth if its largest second difference is below this many times the mean.
 const CREST_FACTOR: u32 = 6;
-/// Area over path of a sine at 5 Hz. A faster trace may be muscle noise, which hides that peak.
+/// The ratio of summed amplitude to summed slope for a 5 Hz sine. A faster trace may be muscle noise, which hides QRS
+/// peaks.
 const SLOW: u32 = 3;
 /// Smooth seconds, of the last 32, that suggest an arrest. Shocks and electrode artefacts may spoil the others.
 const SUSPECT: u32 = 8;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Obscured {
-    /// One bit for each second, with the newest in bit 0.
+    /// One bit per second, set if the ECG had no sharp peak. The newest is bit 0.
     smooth: u32,
     pub(super) suggests_arrest: bool,
 }

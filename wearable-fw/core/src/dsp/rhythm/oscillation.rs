@@ -6,14 +6,14 @@
 
 use super::{HZ, TICK_MS, pulses::Pulses, trace::Trace, ventricular::SLOWEST_MS};
 
-/// The sum of both measures, in percent, below which a second counts towards an oscillation.
+/// Filter leakage plus flat time, in percent, below which a second of ECG counts as oscillating.
 const THRESHOLD: i32 = 110;
-/// The same while normal beats continue, and once the pulse has stopped.
+/// The oscillation thresholds while normal beats continue, and once the pulse has stopped.
 const WITH_BEATS: i32 = 80;
 const WITHOUT_PULSE: i32 = 130;
 /// Cycles that differ by less than this percentage are monomorphic.
 const MISMATCH: u32 = 22;
-/// The most that one second adds to the evidence, or takes from it.
+/// The maximum change in the oscillation evidence score per second.
 const STEP: i32 = 25;
 /// Evidence that confirms an oscillation: four clear seconds.
 const CONFIRMED: i32 = 4 * STEP;
@@ -23,13 +23,14 @@ const LONGEST: u32 = 22;
 const LONGEST_CONFIRMED: u32 = 30;
 /// The half period of typical fibrillation, 5 Hz.
 const TYPICAL: u32 = 10;
-/// Smaller peaks (microvolts) are asystole.
+/// Minimum peak amplitude of fibrillation, in microvolts. Anything smaller is asystole.
 const SMALLEST: u32 = 50;
-/// A slope below one part in this many of the steepest is flat.
+/// A slope below 1/8 of the steepest slope counts as flat.
 const FLAT_PART: u32 = 8;
 /// Once the pulse has stopped, the steepest slope counts as at most this many times the mean: it may be an artefact.
 const SPIKE: u32 = 5;
-/// Muscle noise is never flat either, but faster: each tick by which the half period is below `NOISY` adds `NOISE`.
+/// Penalises muscle noise, which resembles fibrillation but is faster: each tick of half period below `NOISY` adds
+/// `NOISE` to the score.
 const NOISY: u32 = 9;
 const NOISE: u32 = 8;
 /// A trace that repeats with at least this period consists of beats.
@@ -37,13 +38,13 @@ const ORGANISED_MS: u32 = 500;
 /// A monomorphic oscillation with a shorter period (200 /min) and no pulse is flutter.
 pub(super) const FLUTTER_MS: u32 = 300;
 
-/// What else is known about a second.
+/// Other evidence of circulation in the second being analysed.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Context {
     /// Normal beats or a regular pulse.
     Beats,
     Unknown,
-    /// Measured at the finger, or inferred from a long absence of QRS complexes.
+    /// The pulse has stopped, as measured at the finger or inferred from a long absence of QRS complexes.
     PulseStopped,
 }
 
@@ -61,7 +62,7 @@ enum State {
     /// The last second looked like fibrillation, but the pulse continued.
     Artefact,
     Tachycardia,
-    /// A tachycardia that the last second did not show.
+    /// A confirmed tachycardia that was not visible in the last second.
     Fading,
     Fibrillation,
 }
@@ -72,7 +73,7 @@ pub(super) struct Oscillation {
     state: State,
     /// One bit for each of the last seconds: whether its cycles were alike.
     monomorphic: u8,
-    /// The period in the last such second.
+    /// The oscillation period in the latest monomorphic second.
     period_ms: u32,
 }
 
@@ -97,7 +98,7 @@ impl Oscillation {
         let period = period.filter(|period| *period < SLOWEST_MS);
         self.monomorphic = self.monomorphic << 1 | u8::from(period.is_some());
         self.period_ms = period.unwrap_or(self.period_ms);
-        // The surplus of a confirmed oscillation bridges seven doubtful seconds.
+        // Evidence can reach twice the threshold, so that a confirmed oscillation survives seven doubtful seconds.
         self.evidence = (self.evidence + step).clamp(0, 2 * CONFIRMED);
 
         self.state = if is_new && pulses.contradicts(period) {
@@ -173,7 +174,7 @@ fn organisation(trace: &Trace, band: Band, longest: u32, context: Context) -> Op
         let (size, slope) = (values[age].unsigned_abs(), values[age].abs_diff(values[age + 1]));
         (area, path, peak, steepest) = (area + size, path + slope, size.max(peak), slope.max(steepest));
     }
-    // For a sine, area over path is the half period over pi.
+    // For a sine, summed amplitude divided by summed slope equals the half period divided by pi.
     let half_period = (area * 22 / 7 + path / 2).checked_div(path)?;
     if peak < SMALLEST || !(SHORTEST..=longest).contains(&half_period) {
         return None;

@@ -4,7 +4,7 @@ use super::HZ;
 
 /// Time constant of the baseline, in ticks.
 const BASELINE_TICKS: i32 = 512;
-/// Microvolts from the baseline, and ticks: no ECG wave stays so far away for so long.
+/// An overload is an offset of this many microvolts from the baseline for `DURATION` ticks, which no ECG wave reaches.
 const JUMP: u32 = 1500;
 const DURATION: u32 = HZ / 2;
 /// The beat detector's delay, in ticks.
@@ -12,16 +12,16 @@ const RECENT: u32 = 3 * HZ / 2;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Overload {
-    /// Scaled by [`BASELINE_TICKS`].
+    /// The ECG baseline in microvolts, scaled by [`BASELINE_TICKS`].
     baseline: i32,
-    /// Consecutive ticks beyond [`JUMP`].
+    /// Consecutive ticks with the signal more than [`JUMP`] from the baseline.
     displaced: u32,
-    /// Remaining ticks of [`RECENT`].
+    /// Ticks until the last overload no longer counts as recent.
     recent: u32,
 }
 
 impl Overload {
-    /// One sample within +-1 V.
+    /// Processes one ECG sample within +-1 V.
     pub(super) const fn push(&mut self, microvolt: i32, is_first: bool) {
         if is_first {
             self.baseline = microvolt * BASELINE_TICKS;
@@ -32,7 +32,7 @@ impl Overload {
         self.recent = if self.displaced == DURATION { RECENT } else { self.recent.saturating_sub(1) };
     }
 
-    /// Whether the baseline has jumped since the beat that is confirmed now.
+    /// Whether the baseline jumped after the beat that the detector is now confirming.
     pub(super) const fn is_recent(&self) -> bool {
         self.recent > 0
     }

@@ -10,7 +10,7 @@ use crate::dsp::{Rate, optics::RATE_HZ};
 const TICKS: u32 = HZ / RATE_HZ;
 /// The smallest upstroke, Q20: a perfusion index of 0.1 %.
 const FAINTEST: u32 = (1 << 20) / 1000;
-/// A pulse below this is weak.
+/// A pulse with a smaller upstroke than this counts as weak.
 const WEAK: u32 = 3 * FAINTEST;
 /// Time constant, in samples, with which the threshold falls after a pulse.
 const DECAY: u32 = 96;
@@ -18,11 +18,11 @@ const DECAY: u32 = 96;
 const SLOWEST: u32 = 2 * HZ;
 /// Successive similar pulses that make a regular pulse.
 const REGULAR: u8 = 3;
-/// The least ticks that they span; noise has brief regular stretches.
+/// Minimum duration of a regular pulse in ticks, because noise can be regular briefly.
 const SHORTEST: u32 = 150;
 /// Ticks in which an upstroke is completed.
 const UPSTROKE: u32 = 24;
-/// Ticks that reach back to before the onset of a ventricular rhythm.
+/// A pulse that has been regular for this many ticks predates the onset of a suspected ventricular rhythm.
 const UNCHANGED: u32 = 3 * HZ;
 /// Intervals, in ticks, of an irregular pulse that still shows a circulation: 200 to 40 /min.
 const FASTEST_IRREGULAR: u32 = 30;
@@ -42,7 +42,7 @@ pub(super) struct Pulses {
     /// Running means of recent pulses.
     interval: u32,
     height: u32,
-    /// Successive pulses that were near those means, and the ticks that they span.
+    /// The number of consecutive pulses close to the mean interval and height. `steady` is their duration in ticks.
     similar: u8,
     steady: u32,
     /// Ticks spanned by successive pulses of similar height at rest, regular or not.
@@ -50,7 +50,7 @@ pub(super) struct Pulses {
 }
 
 impl Pulses {
-    /// One logarithm of the infrared light.
+    /// Processes one sample of the logarithm of the infrared light.
     pub(super) fn push(&mut self, infrared: i32, is_moving: bool) {
         let [first, second, third] = self.light.unwrap_or([infrared; 3]);
         self.light = Some([infrared, first, second]);
@@ -65,7 +65,8 @@ impl Pulses {
         self.upstroke = (0, 0);
         if height >= FAINTEST.max(self.envelope * 2 / 5) {
             let interval = core::mem::replace(&mut self.silence, age) - age;
-            // Convulsions and chest compressions are regular too, so in movement a regular pulse can only continue.
+            // Convulsions and chest compressions are regular too, so during movement a regular pulse can continue but
+            // not start.
             if is_moving && self.similar < REGULAR {
                 (self.similar, self.unbroken) = (0, 0);
             }

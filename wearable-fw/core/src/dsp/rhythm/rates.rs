@@ -6,17 +6,17 @@ use crate::dsp::filter::Ring;
 /// Mean intervals at 40 and 140 /min.
 const BRADYCARDIA_MS: u32 = 1500;
 const TACHYCARDIA_MS: u32 = 429;
-/// An extreme rate ends once it is back by one part in this many.
+/// Bradycardia or tachycardia ends once the mean interval is 1/16 back inside its threshold.
 const HYSTERESIS: u32 = 16;
-/// Two intervals of this length are a bradycardia too.
+/// Two consecutive beat intervals longer than this also count as bradycardia.
 const LONG_MS: u32 = 3000;
 const PAUSE_MS: u32 = 4000;
-/// Beats of 16 that must be trusted for a tachycardia.
+/// How many of the last 16 beats must be trusted to report tachycardia.
 const TRUSTED: u32 = 12;
-/// Seconds for which a finding is reported, beyond the time to the next beat of a bradycardia.
+/// Seconds for which a finding stays reported. For bradycardia, one beat interval is added.
 const HELD: u32 = 4;
 
-/// What is known about the time since the last beat.
+/// Whether the time since the last beat has been detected or reported as a pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Gap {
     Unnoticed,
@@ -27,12 +27,12 @@ enum Gap {
 #[derive(Clone, Debug)]
 #[repr(C)] // Small fields first: short offsets save flash.
 pub(super) struct Rates {
-    /// One bit for each beat, with the newest in bit 0.
+    /// One bit per beat, set if it was trusted. The newest is bit 0.
     trusted: u16,
     gap: Gap,
-    /// Whether an amplifier overload explains the time since the last beat, which is then no pause.
+    /// Whether amplifier overload explains the missing beats, so that no pause is reported.
     pub(super) is_overloaded: bool,
-    /// A finding and its remaining seconds.
+    /// The current finding and the seconds until it expires.
     held: Option<(Rhythm, u32)>,
     intervals_ms: Ring<16>,
 }
@@ -42,7 +42,7 @@ impl Rates {
         Self { intervals_ms: Ring::new(), trusted: 0, gap: Gap::Unnoticed, is_overloaded: false, held: None }
     }
 
-    /// A beat and the interval before it, which `is_complete` unless it may hide other beats.
+    /// Adds a beat and its preceding interval. `is_complete` is false if the interval may contain missed beats.
     pub(super) fn push(&mut self, interval_ms: u32, is_trusted: bool, is_complete: bool) {
         let is_pause =
             (self.gap == Gap::Open || (interval_ms >= PAUSE_MS && is_complete)) && self.is_pause_new();
@@ -58,7 +58,7 @@ impl Rates {
         }
     }
 
-    /// A second has passed. A pause is reported once it is over, so that an asystole raises only one alarm.
+    /// Advances by one second. A pause is reported only once it ends, so that asystole raises a single alarm.
     pub(super) fn step(&mut self, has_no_beat: bool, is_asystole: bool) {
         match self.gap {
             _ if is_asystole => self.gap = Gap::Reported,

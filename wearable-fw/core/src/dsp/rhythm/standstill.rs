@@ -13,9 +13,10 @@ const P_WAVE: u32 = 36;
 const TALL_P_WAVE: u32 = 80;
 /// A pulse this long after the last QRS complex proves that the lead misses beats.
 const TRANSIT: u32 = 3 * HZ;
-/// Ticks for which that proof holds while the pulse is present but irregular.
+/// Ticks for which evidence that the ECG lead misses beats stays valid while the pulse is irregular.
 const PROOF: u32 = 20 * HZ;
-/// Ticks for which a missed beat explains the beat detector's silence. They end well before an asystole is due.
+/// Ticks for which a beat that the detector missed suppresses its no-beat report. This is well below the asystole
+/// delay.
 const MISSED: u32 = 3 * HZ;
 /// Noise can hide beats if more than one tick in this many is half as steep as a QRS complex.
 const NOISY_PART: u32 = 5;
@@ -24,16 +25,16 @@ const NOISY_PART: u32 = 5;
 pub(super) struct Standstill {
     /// Ticks since the trace was steeper than an ordinary and than a tall P wave.
     quiet: [u32; 2],
-    /// Remaining ticks of the proof.
+    /// Remaining ticks for which the pulse rules out asystole.
     refuted: u32,
-    /// Rises up to two seconds in such noise, and counts down otherwise.
+    /// Noise score: rises, up to two seconds' worth, while noise could hide beats, and falls otherwise.
     noise: u32,
-    /// Remaining ticks of [`MISSED`].
+    /// Remaining ticks of the [`MISSED`] period after a beat that the detector missed.
     missed: u32,
 }
 
 impl Standstill {
-    /// One tick's slope. `usual` is that of the patient's QRS complex, which may be smaller than others' P waves.
+    /// Processes one tick's slope. `usual` is this patient's QRS slope, which may be lower than a typical P wave's.
     pub(super) fn push(&mut self, slope: u32, usual: Option<u32>) {
         let is_steep = usual.is_some_and(|usual| slope > TALL_P_WAVE.max(usual / 2));
         self.noise = (self.noise + NOISY_PART * u32::from(is_steep)).saturating_sub(1).min(2 * HZ);
@@ -45,7 +46,7 @@ impl Standstill {
         }
     }
 
-    /// Notes a QRS complex that the beat detector has refused.
+    /// Records a QRS complex that the beat detector rejected.
     pub(super) const fn push_missed_beat(&mut self) {
         self.missed = MISSED;
     }
@@ -54,7 +55,7 @@ impl Standstill {
         self.missed > 0
     }
 
-    /// Compares the last second with the pulse.
+    /// Checks once a second whether the pulse contradicts an apparent asystole.
     pub(super) fn step(&mut self, ecg: &Ecg, pulses: &Pulses) {
         let silence = self.quiet[0].max(ecg.silence());
         self.refuted = if !pulses.is_present() || silence < TRANSIT {
@@ -62,7 +63,7 @@ impl Standstill {
         } else if pulses.regular().is_some() {
             PROOF
         } else if pulses.has_continued_for(silence) {
-            // Noise is irregular too, so this pulse must date from before the last beat.
+            // Noise is irregular too, so an irregular pulse counts only if it began before the last ECG beat.
             self.refuted.saturating_sub(HZ).max(2 * HZ)
         } else {
             self.refuted.saturating_sub(HZ)

@@ -5,7 +5,7 @@
 const LENGTH: usize = 256;
 /// Time constant of each high-pass stage, in ticks.
 const BASELINE_TICKS: i32 = 16;
-/// Microvolts; above any ECG, and 32 squares still fit in 31 bits.
+/// Amplitude limit in microvolts. It exceeds any ECG, and a sum of 32 squares still fits in 31 bits.
 const LIMIT: i32 = 8_000;
 
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ impl Trace {
         Self { baselines: None, values: [0; LENGTH], newest: 0 }
     }
 
-    /// One low-pass filtered sample within +-1 V.
+    /// Adds one low-pass filtered ECG sample within +-1 V.
     pub(super) fn push(&mut self, mut microvolt: i32) {
         for baseline in self.baselines.get_or_insert([microvolt * BASELINE_TICKS, 0]) {
             *baseline += microvolt - *baseline / BASELINE_TICKS;
@@ -40,7 +40,7 @@ impl Trace {
         self.values[(self.newest + age as usize) % LENGTH].into()
     }
 
-    /// The size of the step that led to that value.
+    /// Returns the absolute slope `age` ticks ago, in microvolts per tick.
     pub(super) fn slope(&self, age: u32) -> u32 {
         self.at(age).abs_diff(self.at(age + 1))
     }

@@ -1,12 +1,15 @@
-//! The fallback for an arrest that artefact hides from every detector: a long time without a heartbeat or a pulse.
+//! Fallback for a cardiac arrest that artefacts hide from every detector: reports a long period without a confirmed
+//! heartbeat or pulse.
 //!
-//! Noise sometimes passes for a beat, so a beat only counts the time back instead of restarting it.
+//! Noise sometimes looks like a beat, so a beat reduces the timer instead of resetting it.
 
-/// Net seconds without a beat until the report. Beats are confirmed late, and two stray ones still leave it within 30 s.
+/// Net seconds without a beat before reporting. Even with the detection delay and two stray beats, the report comes
+/// within 30 s.
 const LIMIT: u8 = 20;
-/// Seconds that one second with a beat cancels.
+/// Seconds subtracted from the no-beat timer for each second with a beat.
 const CREDIT: u8 = 2;
-/// Seconds that a pulse leaves on the count, because the averaged pulse rate outlasts an arrest.
+/// A pulse resets the no-beat timer to this many seconds rather than zero, because the averaged pulse rate outlasts an
+/// arrest.
 const PULSE_LAG: u8 = 4;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -15,7 +18,8 @@ pub(super) struct Unconfirmed {
     seconds: u8,
     /// Whether this second had a beat that was trusted or resembled the patient's own.
     pub(super) has_beat: bool,
-    /// Lasts until the count is back at zero, so that a brief recovery does not end the call.
+    /// Whether the missing heartbeat is being reported. It stays set until the timer reaches zero, so that a brief
+    /// recovery does not end the alarm.
     pub(super) is_reported: bool,
 }
 

@@ -2,29 +2,29 @@
 
 use super::{HZ, Rhythm, TICK_MS, complexes::Class, pulses::Pulses, rate_of};
 
-/// Abnormal beats that make a run.
+/// Consecutive abnormal beats that make a run of VT.
 const BEATS: u32 = 5;
 
-/// How many of them must be ventricular, which allows for fusion beats, and how many must repeat an earlier one.
+/// Minimum ventricular beats in a run, which allows for fusion beats. At least `REPEATS` must resemble an earlier beat.
 const VENTRICULAR: u32 = 3;
 const REPEATS: u32 = 2;
-/// Ticks between two beats of a run. Anything closer is part of the same complex.
+/// Minimum and maximum ticks between the beats of a run. Closer peaks belong to the same complex.
 const CLOSEST: u32 = 16;
 const FARTHEST: u32 = 80;
-/// The least ticks to a beat that only its shape reveals.
+/// Minimum ticks from the previous beat to one detected by its shape alone.
 const RECURRENCE: u32 = 22;
 /// Mean interval at 100 /min.
 pub(super) const SLOWEST_MS: u32 = 600;
-/// Ticks after which an episode is sustained.
+/// Ticks after which a VT episode counts as sustained.
 pub(super) const SUSTAINED: u32 = 10 * HZ;
 /// Ticks from the last evidence to the end of an episode, including the beat detector's delay.
 const OVER: u32 = 5 * HZ;
-/// Without a normal beat, it can still resume until this many: noise may have hidden it.
+/// Unless a normal beat intervenes, a VT episode can resume for this many ticks, because noise may have hidden it.
 const HIDDEN: u32 = 8 * HZ;
 
 #[derive(Clone, Copy, Debug)]
 struct Episode {
-    /// Tick of the last evidence.
+    /// The tick at which VT was last seen.
     latest: u32,
     /// Ticks in VT, without gaps that contain a normal beat.
     duration: u32,
@@ -37,10 +37,10 @@ pub(super) struct Ventricular {
     beats: [u32; 4],
     /// Successive abnormal beats.
     length: u32,
-    /// One bit for each beat, with the newest in bit 0.
+    /// One bit per beat, set if it was ventricular. The newest is bit 0.
     wide: u8,
     repeated: u8,
-    /// Whether a normal beat has followed the last evidence.
+    /// Whether a normal beat has occurred since VT was last seen.
     is_interrupted: bool,
     episode: Option<Episode>,
 }

@@ -1,22 +1,23 @@
-//! From the ratio of ratios to saturation: the table that belongs to one optical design.
-//!
-//! Owns the table's form and its reading in both directions. Knows no signal.
+//! Calibration tables that convert between the ratio of ratios and oxygen saturation for one optical design.
 //!
 //! # Calibrating a new sensor
 //!
-//! The ratio depends on the wavelengths of the two lamps, their distance from the detector, the window above them and
-//! the place on the body; no formula replaces a measurement (Webster, *Design of Pulse Oximeters*, 1997, chapter 10).
-//! ISO 80601-2-61 (clause 201.12.1.101 and its annexes) asks for a controlled desaturation study in a laboratory:
-//! healthy adults of differing skin and sex breathe less and less oxygen, resting on plateaus, while blood from an
-//! artery is analysed by a CO-oximeter. The accuracy is A_rms, the root of the mean square of (device - reference),
-//! over at least 200 pairs from at least 10 people spread evenly over 70..100 %, and it has to be 4 % or better; the
-//! guidance of the FDA asks for 3 % with light through the finger and 3.5 % with light reflected (*Pulse Oximeters -
-//! Premarket Notification Submissions*, 2013). A finger oximeter instead of blood adds its own 2..3 %.
+//! The ratio depends on the LED wavelengths, their distance from the detector, the cover window and the body site, so
+//! it must be measured (Webster, *Design of Pulse Oximeters*, 1997, chapter 10).
 //!
-//! What to do: log the ratio at each plateau beside the reference (what the device reports with any table, taken back
-//! by [`Calibration::ratio`]); fit a line, or a falling curve if leaving out one person at a time says that the curve
-//! predicts that person better; write it as 2 to 8 [`Point`]s with a version of its own; and state A_rms from people
-//! who are not in the fit. The table is given to [`Monitor::new`](crate::dsp::Monitor::new).
+//! ISO 80601-2-61 (clause 201.12.1.101 and its annexes) requires a controlled desaturation study. Healthy adults of
+//! varied skin tone and sex breathe progressively less oxygen, and a CO-oximeter analyses their arterial blood at each
+//! plateau. The accuracy `A_rms` is the rms difference from that reference, over at least 200 pairs from at least 10
+//! people, spread evenly over 70 to 100 %. It must be 4 % or better. FDA guidance asks for 3 % for transmissive and 3.5
+//! % for reflective sensors (*Pulse Oximeters - Premarket Notification Submissions*, 2013). Using a finger oximeter as
+//! the reference adds its own error of 2 to 3 %.
+//!
+//! 1. Log the ratio and the reference at each plateau. [`Calibration::ratio`] recovers the ratio from a reported
+//!    saturation.
+//! 2. Fit a line, or a falling curve if leave-one-subject-out validation shows that it predicts better.
+//! 3. Write the fit as 2 to 8 [`Point`]s with a new version number.
+//! 4. Report `A_rms` for people who were not part of the fit.
+//! 5. Pass the table to [`Monitor::new`](crate::dsp::Monitor::new).
 #![expect(
     clippy::indexing_slicing,
     reason = "const code has no iterators; every index is below `len`, at most 8"
@@ -24,19 +25,19 @@
 
 use core::ops::RangeInclusive;
 
-/// One place of a calibration.
+/// One point of an oximeter calibration table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Point {
     /// R = (AC/DC of red) / (AC/DC of infrared), in 0.001.
     pub ratio: u16,
-    /// Saturation at that ratio, in 0.1 %; above 1000 where a line only reaches 100 % there.
+    /// The saturation at this point's ratio, in 0.1 %. It may exceed 1000 to define a line that crosses 100 %.
     pub saturation: u16,
 }
 
-/// Saturation by ratio: straight lines between points, nothing before the first; the last line is extended.
+/// A piecewise linear map from ratio of ratios to saturation. It is undefined before the first point and extrapolated
+/// after the last.
 ///
-/// A calibration belongs to one optical design; its version travels with every value so that it can be told later
-/// which table produced it.
+/// Each optical design needs its own table. Every reading carries the table's version for traceability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Calibration {
     version: u16,
@@ -46,7 +47,7 @@ pub struct Calibration {
 }
 
 impl Calibration {
-    /// Points in a table at most.
+    /// The maximum number of points in a table.
     pub const MOST_POINTS: usize = 8;
 
     /// 111.3 - 33.5 R: fitted by the project to finger clips of a MAXM86161 (one seated subject, 70..98 %). Not
@@ -63,8 +64,10 @@ impl Calibration {
         None => panic!("the ratio rises and the saturation falls"),
     };
 
-    /// A table with a version (not 0, never reused for other numbers), the saturation (0.1 %) down to which it was
-    /// validated, and 2 to 8 points of rising ratio and falling saturation. `None` for anything else.
+    /// Creates a calibration table, or returns `None` if it is invalid.
+    ///
+    /// `version` must be non-zero and unique to this table. `validated_from` is the lowest validated saturation, in 0.1
+    /// %. `table` must have 2 to 8 points with rising ratio and falling saturation.
     #[must_use]
     pub const fn table(version: u16, validated_from: u16, table: &[Point]) -> Option<Self> {
         if version == 0 || table.len() < 2 || table.len() > Self::MOST_POINTS {
@@ -82,7 +85,7 @@ impl Calibration {
         Some(Self { version, validated_from, len: table.len(), points })
     }
 
-    /// Identifies the table.
+    /// Returns the calibration table's version.
     #[must_use]
     pub const fn version(&self) -> u16 {
         self.version
@@ -93,7 +96,7 @@ impl Calibration {
         self.validated_from..=1000
     }
 
-    /// Saturation in 0.1 % and its fall per unit of ratio, both with 8 fraction bits, at a ratio with 16.
+    /// Returns the saturation in 0.1 % and its decrease per unit of ratio, both in Q8, for a ratio in Q16.
     pub(super) fn at(&self, ratio: i64) -> Option<(i64, i64)> {
         let thousandths = ratio * 1000;
         let (from, to) =
@@ -104,7 +107,7 @@ impl Calibration {
         Some(((i64::from(from.saturation) << 8) - ((beyond / 1000 * fall) >> 16), fall))
     }
 
-    /// The ratio (0.001) at a saturation (0.1 %), for simulators; the nearest end of the table beyond it.
+    /// Returns the ratio (in 0.001) for a saturation (in 0.1 %), clamped to the table's range. Used by simulators.
     #[must_use]
     pub fn ratio(&self, saturation: u16) -> u16 {
         let (from, to) = self

@@ -1,4 +1,4 @@
-//! Saturation and perfusion of signals with a known ratio, and of what must not be believed.
+//! Tests of saturation and perfusion on signals with a known ratio, and of artefact rejection.
 
 use super::super::optics::Optics;
 use super::super::synthetic;
@@ -7,7 +7,7 @@ use std::vec::Vec;
 
 type Counts = [i32; 2];
 
-/// Front end and oximeter.
+/// A PPG front end connected to an oximeter.
 struct Chain {
     optics: Optics,
     oximeter: Oximeter,
@@ -26,13 +26,13 @@ impl Chain {
         }
     }
 
-    /// After these samples.
+    /// Feeds the samples and returns the final saturation reading.
     fn after(&mut self, signal: impl IntoIterator<Item = Counts>) -> Reading<Saturation> {
         signal.into_iter().for_each(|counts| self.push(counts, false));
         self.oximeter.saturation()
     }
 
-    /// Ten times a second while these samples arrive at 100 Hz.
+    /// Feeds samples at 100 Hz and returns ten readings per second.
     fn along(&mut self, signal: impl IntoIterator<Item = Counts>) -> Vec<Reading<Saturation>> {
         let mut signal = signal.into_iter().peekable();
         let mut readings = Vec::new();
@@ -43,12 +43,12 @@ impl Chain {
     }
 }
 
-/// 20 per mille at 100 Hz and 70 bpm.
+/// Generates a 70 bpm PPG at 100 Hz with a perfusion of 2 %.
 fn pulse(ratio: f64) -> impl Iterator<Item = Counts> {
     synthetic::ppg(70.0, 100, 20.0, ratio)
 }
 
-/// Both lights times e^change.
+/// Multiplies both wavelengths by `exp(change(time))`.
 fn dimmed(signal: impl Iterator<Item = Counts>, change: impl Fn(f64) -> f64) -> impl Iterator<Item = Counts> {
     signal.zip(0..).map(move |(counts, sample)| {
         let factor = change(f64::from(sample) / 100.0).exp();
@@ -63,7 +63,7 @@ fn assert_near(reading: Reading<Saturation>, tenths: u16, tolerance: u16) {
 }
 
 #[test]
-fn the_calibration_line_is_followed() {
+fn saturation_follows_calibration_line() {
     for (ratio, tenths) in [(0.4, 979), (0.5, 946), (0.8, 845), (1.2, 711), (1.7, 544)] {
         for perfusion in [4.0, 20.0, 100.0] {
             let reading = Chain::new(100).after(synthetic::ppg(70.0, 100, perfusion, ratio).take(1200));
@@ -78,7 +78,7 @@ fn the_calibration_line_is_followed() {
 }
 
 #[test]
-fn sample_rate_heart_rate_and_a_clock_200_ppm_wrong_change_nothing() {
+fn saturation_is_independent_of_sample_and_heart_rate() {
     for rate_hz in [25, 30, 64, 100, 125, 400] {
         for bpm in [38.0, 70.0, 70.014, 120.0, 180.0] {
             let reading = Chain::new(rate_hz)
@@ -108,7 +108,7 @@ fn a_weak_pulse_in_noise_is_not_biased() {
 }
 
 #[test]
-fn the_first_value_needs_two_seconds_even_when_lamps_and_finger_settle() {
+fn first_reading_takes_two_seconds_while_sensor_settles() {
     let lamps = |sample: usize| [0.6, 0.8, 0.95].get(sample / 2).copied().unwrap_or(1.0);
     let contact = dimmed(pulse(0.5), |time| 0.05 * (-time / 1.0).exp());
     let signal = contact
@@ -122,7 +122,7 @@ fn the_first_value_needs_two_seconds_even_when_lamps_and_finger_settle() {
 }
 
 #[test]
-fn a_step_arrives_within_a_window_and_nothing_beyond_it_is_shown() {
+fn step_is_followed_within_one_window_without_overshoot() {
     let mut chain = Chain::new(100);
     assert_near(chain.after(pulse(0.5).take(2000)), 946, 3);
     let readings = chain.along(pulse(0.8).take(1000));
@@ -133,7 +133,7 @@ fn a_step_arrives_within_a_window_and_nothing_beyond_it_is_shown() {
 }
 
 #[test]
-fn breathing_that_moves_both_lights_alike_does_not_pull_towards_one() {
+fn breathing_does_not_bias_ratio_towards_one() {
     let breathing = |time: f64| 0.03 * (2.0 * std::f64::consts::PI * 0.25 * time).sin();
     for reading in &Chain::new(100).along(dimmed(pulse(0.5), breathing).take(2000))[30..] {
         assert_near(*reading, 946, 10);
@@ -141,7 +141,7 @@ fn breathing_that_moves_both_lights_alike_does_not_pull_towards_one() {
 }
 
 #[test]
-fn a_burst_with_a_ratio_of_one_is_never_shown() {
+fn motion_burst_with_ratio_one_is_rejected() {
     for seconds in 1..=4 {
         let mut chain = Chain::new(100);
         let _ = chain.after(pulse(0.5).take(1500));
@@ -156,7 +156,7 @@ fn a_burst_with_a_ratio_of_one_is_never_shown() {
 }
 
 #[test]
-fn a_lamp_that_changes_its_current_costs_no_wrong_value() {
+fn led_current_change_causes_no_wrong_value() {
     let mut chain = Chain::new(100);
     let _ = chain.after(pulse(0.5).take(1500));
     let brighter = pulse(0.5).skip(1500).map(|[red, infrared]| [red * 3 / 2, infrared]);
@@ -164,7 +164,7 @@ fn a_lamp_that_changes_its_current_costs_no_wrong_value() {
 }
 
 #[test]
-fn lost_samples_cost_no_wrong_value() {
+fn lost_samples_cause_no_wrong_value() {
     let mut chain = Chain::new(100);
     let lossy = pulse(0.5).zip(0..).filter(|(_, sample)| sample % 300 > 30).map(|(counts, _)| counts);
     let readings = chain.along(lossy.take(2000));
@@ -173,7 +173,7 @@ fn lost_samples_cost_no_wrong_value() {
 }
 
 #[test]
-fn a_saturated_converter_is_told_until_a_clean_pulse_is_seen() {
+fn clipping_is_reported_until_clean_pulse_returns() {
     let mut chain = Chain::new(100);
     let _ = chain.after(pulse(0.5).take(1000));
     assert_eq!(chain.after([[60_000, 262_143]; 8]), Err(Reason::Saturated));
@@ -182,7 +182,7 @@ fn a_saturated_converter_is_told_until_a_clean_pulse_is_seen() {
 }
 
 #[test]
-fn no_finger_no_value_at_once() {
+fn finger_off_clears_reading_immediately() {
     let mut chain = Chain::new(100);
     let _ = chain.after(pulse(0.5).take(1000));
     assert_eq!(chain.after([[900, 1000]; 8]), Err(Reason::FingerOff));
@@ -191,7 +191,7 @@ fn no_finger_no_value_at_once() {
 }
 
 #[test]
-fn movement_withholds_at_once_and_its_seconds_have_no_vote() {
+fn motion_suppresses_readings_and_is_excluded_afterwards() {
     let mut chain = Chain::new(100);
     let _ = chain.after(pulse(0.5).take(1000));
     for counts in pulse(1.0).take(300) {
@@ -206,7 +206,7 @@ fn movement_withholds_at_once_and_its_seconds_have_no_vote() {
 }
 
 #[test]
-fn slightly_above_the_line_is_full_and_far_off_it_is_nothing() {
+fn slight_excess_reads_100_and_implausible_ratio_fails() {
     assert_near(Chain::new(100).after(pulse(0.27).take(1200)), 1000, 0);
     for ratio in [0.0, 0.1, 6.0] {
         assert_eq!(Chain::new(100).after(pulse(ratio).take(1200)), Err(Reason::LowQuality), "R {ratio}");
@@ -214,14 +214,14 @@ fn slightly_above_the_line_is_full_and_far_off_it_is_nothing() {
 }
 
 #[test]
-fn wavelengths_that_disagree_have_no_saturation() {
+fn uncorrelated_wavelengths_yield_no_saturation() {
     let other = synthetic::ppg(85.0, 100, 20.0, 0.5);
     let mixed = pulse(0.5).zip(other).map(|([_, infrared], [red, _])| [red, infrared]);
     assert_eq!(Chain::new(100).after(mixed.take(1200)), Err(Reason::LowQuality));
 }
 
 #[test]
-fn perfusion_is_the_height_of_the_pulse() {
+fn perfusion_index_matches_pulse_amplitude() {
     for (bpm, tolerance) in [(45.0, 20), (60.0, 5), (75.0, 5), (120.0, 5)] {
         for perfusion in [5.0, 20.0, 100.0] {
             let mut chain = Chain::new(100);
@@ -239,7 +239,7 @@ fn perfusion_is_the_height_of_the_pulse() {
 }
 
 #[test]
-fn too_weak_a_pulse_has_a_perfusion_and_no_saturation() {
+fn weak_pulse_yields_perfusion_but_no_saturation() {
     let mut chain = Chain::new(100);
     let reading = chain.after(synthetic::ppg(70.0, 100, 3.0, 0.5).take(1200));
     assert_eq!(reading, Err(Reason::LowPerfusion));
@@ -247,7 +247,7 @@ fn too_weak_a_pulse_has_a_perfusion_and_no_saturation() {
 }
 
 #[test]
-fn a_makers_table_is_followed_and_its_version_travels() {
+fn custom_calibration_is_used_and_its_version_reported() {
     let points = [(400, 1000), (800, 880), (1000, 800), (1600, 500)]
         .map(|(ratio, saturation)| Point { ratio, saturation });
     let table = Calibration::table(7, 800, &points).unwrap();
@@ -269,7 +269,7 @@ fn a_makers_table_is_followed_and_its_version_travels() {
 }
 
 #[test]
-fn a_table_that_does_not_fall_is_refused() {
+fn invalid_calibration_table_is_rejected() {
     let [low, high] = [Point { ratio: 400, saturation: 1000 }, Point { ratio: 1600, saturation: 500 }];
     assert!(Calibration::table(1, 700, &[low, high]).is_some());
     assert_eq!(Calibration::table(0, 700, &[low, high]), None);
@@ -282,10 +282,10 @@ fn a_table_that_does_not_fall_is_refused() {
 }
 
 #[test]
-fn a_light_that_only_jumps_keeps_no_value() {
+fn flickering_light_expires_the_reading() {
     let mut chain = Chain::new(100);
     assert!(chain.after(pulse(0.5).take(2000)).is_ok());
-    // A lamp that flickers: a jump every 0.2 s, and no slope in between.
+    // A flickering LED jumps every 0.2 s, too often to measure a slope.
     let flicker = |time: f64| if (time * 5.0) % 2.0 < 1.0 { 0.0 } else { -0.3 };
     let readings = chain.along(dimmed(pulse(0.9), flicker).take(3000));
     assert!(readings[90..].iter().all(Result::is_err), "{:?}", readings.last());

@@ -1,10 +1,11 @@
-//! Power fails at every write and erase of a whole life: factory start, update, trial, confirmation, next update, rollback.
+//! Tests a power cut at every write and erase of an update cycle: install, trial, confirmation, second update and
+//! rollback.
 
 use embedded_storage::nor_flash::ReadNorFlash;
 
 use super::*;
 
-/// Where a life stands when power fails: what was certainly confirmed, and what may run besides.
+/// The state of a simulated device across power cuts, including its last confirmed version.
 struct Life {
     flash: Flash,
     confirmed: u32,
@@ -13,7 +14,7 @@ struct Life {
 }
 
 impl Life {
-    /// Starts; `None` if power failed.
+    /// Boots the device, or returns `None` if power failed during the boot.
     fn start(&mut self) -> Option<Boot> {
         self.boots += 1;
         let boot = boot(&mut self.flash, &layout(), &trust()).unwrap();
@@ -23,7 +24,7 @@ impl Life {
         Some(boot.expect("there is always a verified image"))
     }
 
-    /// Power is back, and fails again there.
+    /// Restores power and schedules the next cut, relative to the current operation.
     fn cut(&mut self, cut: Option<Cut>) {
         self.flash.power_on();
         let now = self.flash.operations();
@@ -40,15 +41,15 @@ impl Life {
     }
 }
 
-/// From version 1 to a confirmed 2, then 3, which is never confirmed. Goes on after power is back as a device does, whatever
-/// was being done. `cuts` tells the next one, from the operation on that comes next. Gives the operations that it took.
+/// Updates from version 1 to a confirmed version 2, then to version 3, which is rolled back. Reboots and resumes after
+/// each of `cuts`, whose positions are relative. Returns the number of flash operations.
 fn live(mut cuts: impl Iterator<Item = Cut>, what: &str) -> u64 {
     let flash = fresh();
     let begin = flash.operations();
     let mut life = Life { flash, confirmed: 1, boots: 0, trials: 0 };
     life.cut(cuts.next());
     loop {
-        assert!(life.boots < 60, "it comes to an end: {what}");
+        assert!(life.boots < 60, "the update cycle must finish: {what}");
         let Some(boot) = life.start() else {
             life.cut(cuts.next());
             continue;
@@ -59,7 +60,7 @@ fn live(mut cuts: impl Iterator<Item = Cut>, what: &str) -> u64 {
         let mut device = updater(&mut life.flash, boot.slot);
         life.trials += u8::from(version == 2 && boot.trial);
         let done = match version {
-            // Power failed in each of its trials.
+            // Power failed during every trial boot of version 2.
             1 if device.rolled_back() == Some(2) => {
                 assert_eq!(life.trials, ATTEMPTS, "{what}");
                 return 0;
@@ -71,7 +72,7 @@ fn live(mut cuts: impl Iterator<Item = Cut>, what: &str) -> u64 {
                 life.confirmed = 2;
                 life.send(boot.slot, &image(3)).map(|_| ())
             }
-            // It hangs until the watchdog comes.
+            // Version 3 hangs until the watchdog resets it.
             _ => Ok(()),
         };
         if done.is_err() {
@@ -91,7 +92,7 @@ fn flash_body(flash: &Flash, boot: &Boot) -> Vec<u8> {
 }
 
 #[test]
-fn power_may_fail_at_every_write_and_erase() {
+fn update_survives_power_cut_at_every_operation() {
     let operations = live([].into_iter(), "no cut");
     assert!(operations > 40, "{operations}");
     for operation in 0..operations {
@@ -102,9 +103,9 @@ fn power_may_fail_at_every_write_and_erase() {
     }
 }
 
-/// Again and again, also while it recovers from the last cut.
+/// Power fails repeatedly, including during recovery from the previous cut.
 #[test]
-fn power_may_fail_many_times() {
+fn update_survives_repeated_power_cuts() {
     for seed in 0..300_u64 {
         let mut state = seed;
         let mut random = |below: u64| {

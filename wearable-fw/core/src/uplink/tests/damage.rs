@@ -1,4 +1,5 @@
-//! Bits flip anywhere: nothing panics, no number is used twice, what can be read arrives, the rest is counted.
+//! Tests bit flips at every address: no panic, no reused sequence number, readable samples are delivered and the rest
+//! count as lost.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use super::{
     *,
 };
 
-/// Most items on one page: as much as damage at one place may cost.
+/// Maximum items per page, which is the most that one corrupted byte may destroy.
 const PAGE_OF_ITEMS: usize = 6;
 
 fn online() -> World {
@@ -31,22 +32,22 @@ fn full() -> World {
     world
 }
 
-/// `held` is what would arrive without the damage.
+/// Flips bits at `address` and checks the recovery. `held` lists the samples that would arrive without the corruption.
 fn flipped(world: &World, held: &BTreeSet<u64>, address: usize, bits: u8, what_follows: impl Fn(&mut World)) {
     let taken = world.uplink.taken();
     let mut world = world.clone();
     (world.untold, world.damaged) = (true, true);
     world.flash.flip(address, bits);
     what_follows(&mut world);
-    assert!(world.uplink.next_seq() > taken, "a number may be used twice");
+    assert!(world.uplink.next_seq() > taken, "a sequence number could be reused");
     world.must(Take(0));
     world.must(Take(2));
     world.drain();
     let mut newest = world.durable.keys().rev().take(2);
-    assert!(newest.all(|seq| world.gateway.samples.contains_key(seq)), "taken after the damage, and gone");
+    assert!(newest.all(|seq| world.gateway.samples.contains_key(seq)), "samples stored after the corruption were lost");
     let gone = held.iter().filter(|seq| !world.gateway.samples.contains_key(seq)).count();
     assert!(gone <= PAGE_OF_ITEMS, "{gone} samples are gone");
-    // Its tags say that nothing arrived altered, nothing twice, and that the loss is counted.
+    // Check that every loss is counted and, using the tags, that no sample was altered or duplicated.
     let missing = world.durable.keys().filter(|seq| !world.gateway.samples.contains_key(seq)).count();
     assert!(missing as u64 <= world.uplink.lost(), "{missing} of {}", world.uplink.lost());
     for (seq, tag) in &world.gateway.samples {
@@ -59,7 +60,7 @@ fn at_every_byte(world: &World, what_follows: impl Fn(&mut World)) {
     whole.drain();
     let held = whole.gateway.samples.into_keys().collect();
     for address in LAYOUT.samples.start..LAYOUT.thinned.end {
-        // One bit, or all of them.
+        // Flip either one bit or the whole byte.
         let bits = if address % 3 == 0 { 0xff } else { 1 << (address.wrapping_mul(2_654_435_761) >> 29) };
         flipped(world, &held, address as usize, bits, &what_follows);
     }
@@ -70,22 +71,22 @@ fn restart(world: &mut World) {
 }
 
 #[test]
-fn damage_while_little_waits_costs_at_most_a_page() {
+fn corruption_with_short_backlog_loses_at_most_one_page() {
     at_every_byte(&online(), restart);
 }
 
 #[test]
-fn damage_while_nothing_waits_costs_nothing_but_numbers() {
+fn corruption_of_empty_queue_only_skips_numbers() {
     at_every_byte(&drained(), restart);
 }
 
 #[test]
-fn damage_in_a_full_store_costs_at_most_a_page() {
+fn corruption_of_full_store_loses_at_most_one_page() {
     at_every_byte(&full(), restart);
 }
 
 #[test]
-fn damage_is_told_at_the_restart() {
+fn corruption_is_reported_at_restart() {
     let mut world = online();
     let item = encode_sample(&sample(Seq(10), 10));
     let place = world.flash.bytes().windows(item.len()).position(|bytes| *bytes == item);
@@ -95,12 +96,12 @@ fn damage_is_told_at_the_restart() {
     assert_eq!((recovery.lost, uplink.lost(), uplink.taken()), (1, 1, Seq(13)));
 }
 
-/// As an update to a firmware with other samples would leave them: every checksum is right.
+/// Simulates samples from firmware with a different format: they have valid checksums but cannot be decoded.
 #[test]
-fn a_stored_sample_that_cannot_be_understood_is_lost_and_told_and_holds_nothing_up() {
+fn undecodable_sample_is_skipped_and_reported_lost() {
     let (mut flash, mut uplink) = opened();
     take(&mut flash, &mut uplink, 2);
-    // A tag, its number and nothing that belongs to a sample.
+    // A valid tag and sequence number, followed by garbage.
     for seq in [3, 4] {
         let Pushed::On(_) = uplink.samples.push(&mut flash, &[0, seq, 0xff, 0xff]).unwrap() else { panic!() };
     }
@@ -116,27 +117,27 @@ fn a_stored_sample_that_cannot_be_understood_is_lost_and_told_and_holds_nothing_
 }
 
 #[test]
-fn with_every_mark_destroyed_numbers_go_on_behind_the_reserved_ones() {
+fn numbering_resumes_after_reservation_if_store_is_wiped() {
     for steps in [[Take(0)].repeat(20), [Take(0), Batch, Deliver].repeat(20)] {
         let mut world = World::new();
         let reserved = world.uplink.reserve();
         steps.into_iter().for_each(|step| world.step(step).unwrap());
         let (taken, waiting) = (world.uplink.taken(), world.uplink.waiting());
-        // All that is left is what stands in the configuration.
+        // Wipe both queues, so that only the reservation from the configuration remains.
         for address in LAYOUT.samples.start..LAYOUT.thinned.end {
             let byte = world.flash.bytes()[address as usize];
             world.flash.flip(address as usize, !byte);
         }
         let (mut uplink, recovery) = Uplink::open(&mut world.flash, &LAYOUT, LIMITS, reserved).unwrap();
         assert!(uplink.taken() >= reserved && reserved > taken, "{waiting}");
-        assert_eq!((recovery.waiting, recovery.lost), (0, 0), "nobody knows what was lost");
+        assert_eq!((recovery.waiting, recovery.lost), (0, 0), "the number of lost samples is unknown");
         take(&mut world.flash, &mut uplink, 1);
         assert_eq!(super::drained(&mut world.flash, &mut uplink), [reserved.0 + 1]);
     }
 }
 
 #[test]
-fn an_old_mark_that_came_back_brings_no_number_back() {
+fn stale_checkpoint_does_not_cause_sequence_reuse() {
     let (mut flash, mut uplink) = opened();
     let old = flash.clone();
     take(&mut flash, &mut uplink, 9);
@@ -147,15 +148,15 @@ fn an_old_mark_that_came_back_brings_no_number_back() {
     assert_eq!(recovery.skipped, Some(Gap { first: Seq(1), last: reserved, samples: reserved.0 }));
 }
 
-/// Without a restart the store may have to be opened again, but it never panics and never sends anything wrong.
+/// Corruption at run time may require reopening the store, but must never cause a panic or send wrong data.
 #[test]
-fn damage_while_the_store_is_open_is_survived() {
+fn open_store_survives_corruption() {
     at_every_byte(&online(), |world| world.must(Batch));
 }
 
-/// More than one damage at once may cost a whole queue, but the store goes on with what is taken from then on.
+/// Multiple corruptions may destroy a whole queue, but later samples must still be stored and sent.
 #[test]
-fn damage_at_many_places_never_stops_the_store() {
+fn store_keeps_working_after_multiple_corruptions() {
     let (online, full) = (online(), full());
     let mut seed = 1_u32;
     let mut random = |below: u32| {
@@ -166,7 +167,7 @@ fn damage_at_many_places_never_stops_the_store() {
         let mut flash = if round % 2 == 0 { &online } else { &full }.flash.clone();
         for _ in 0..2 + random(6) {
             let page = LAYOUT.samples.start + 256 * random(12);
-            // Every other one hits a page marker.
+            // Half of the corruptions hit a page marker.
             let offset = [random(4), 252 + random(4), random(256), random(256)][random(4) as usize];
             flash.flip((page + offset) as usize, [0xff, 0xf0, 1 << random(8)][random(3) as usize]);
         }

@@ -1,4 +1,4 @@
-//! Any order of events, power cuts among them, against plain vectors.
+//! Property test that compares the sample queue with a simple model under random operations and power cuts.
 
 use proptest::prelude::*;
 
@@ -8,9 +8,9 @@ use crate::flash::ram::Cut;
 #[derive(Debug, Clone)]
 enum Event {
     Step(Step),
-    /// So many takes.
+    /// Stores this many samples without uploading.
     Outage(u8),
-    /// Power fails so many writes into a take, a batch, a restart.
+    /// Cuts power after the given number of flash operations within a step.
     Cut(Step, u8, Option<u8>),
 }
 
@@ -38,7 +38,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
-    fn what_was_taken_arrives_or_is_told(events in proptest::collection::vec(event(), 1..250)) {
+    fn every_stored_sample_arrives_or_is_reported_lost(events in proptest::collection::vec(event(), 1..250)) {
         let mut world = World::new();
         for event in events {
             match event {
@@ -58,7 +58,7 @@ proptest! {
                 let mut copy = world.clone();
                 let mut arrived = drained(&mut copy.flash, &mut copy.uplink);
                 prop_assert_eq!(world.uplink.waiting(), arrived.len() as u64);
-                // A sample may be there although power failed before that was said.
+                // A sample may have been stored even though power failed before the call returned.
                 arrived.retain(|seq| world.durable.contains_key(seq));
                 prop_assert_eq!(arrived, waiting);
             }

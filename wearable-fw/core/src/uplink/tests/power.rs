@@ -1,4 +1,4 @@
-//! Power fails at every single write and erase of a long day, at its edge and in its middle.
+//! Tests a power cut before and during every flash operation of a long scenario.
 
 use super::{
     Step::{self, Batch, Commit, Deliver, LoseAck, Reconnect, Reopen, Take},
@@ -7,8 +7,8 @@ use super::{
 };
 use crate::flash::ram::Cut;
 
-/// Taking, sending, acknowledging, lost acknowledgements, restarts, configuration; then an outage until samples are
-/// thinned and thinned ones dropped; then the connection again.
+/// A scenario with uploads, lost acknowledgements, restarts and configuration commits, then an outage that overflows
+/// both queues, and a reconnect.
 fn day() -> Vec<Step> {
     let mut day = vec![Commit];
     day.extend([Take(0); 7]);
@@ -22,9 +22,9 @@ fn day() -> Vec<Step> {
     day
 }
 
-/// The undisturbed day does what it is meant to, so that the cuts meet all of it.
+/// Checks that the scenario overflows both queues, so that the power cut tests cover those paths.
 #[test]
-fn the_day_fills_both_queues() {
+fn scenario_fills_both_queues() {
     let mut world = World::new();
     day().into_iter().for_each(|step| world.step(step).unwrap());
     let lost = world.uplink.lost();
@@ -39,7 +39,7 @@ fn the_day_fills_both_queues() {
 }
 
 #[test]
-fn a_power_cut_at_any_write_or_erase_loses_nothing_that_was_stored() {
+fn power_cut_at_any_operation_loses_no_stored_sample() {
     let mut world = World::new();
     let (mut cuts, mut nested) = (0, 0);
     for step in day() {
@@ -63,8 +63,8 @@ fn a_power_cut_at_any_write_or_erase_loses_nothing_that_was_stored() {
     assert!(cuts > 5_000 && nested > 300, "{cuts} {nested}");
 }
 
-/// All cuts of taking the next sample, but those within its very last word: what is left then looks like a sample that was whole and
-/// was sent.
+/// Lists the power cuts while storing the next sample. Excludes its last word, where a cut is indistinguishable from
+/// corruption of a sent sample.
 fn cuts(flash: &Small, uplink: &Uplink) -> Vec<Cut> {
     let (mut whole, mut uplink) = (flash.clone(), uplink.clone());
     take(&mut whole, &mut uplink, 1);
@@ -74,7 +74,7 @@ fn cuts(flash: &Small, uplink: &Uplink) -> Vec<Cut> {
 }
 
 #[test]
-fn a_number_that_was_given_to_no_sample_is_no_loss_and_the_next_sample_gets_it() {
+fn interrupted_write_reuses_its_number_without_loss() {
     let cut_off = |flash: &Small, uplink: &Uplink, cut| {
         let (mut flash, mut uplink) = (flash.clone(), uplink.clone());
         let next = uplink.next_seq();
@@ -90,7 +90,8 @@ fn a_number_that_was_given_to_no_sample_is_no_loss_and_the_next_sample_gets_it()
     for _ in 0..12 {
         for first in cuts(&flash, &uplink) {
             let (flash, uplink) = cut_off(&flash, &uplink, first);
-            // Power that comes and goes. Behind half a header nobody knows where things begin.
+            // Cut power a second time, except after a torn write: a partial header leaves the next item's position
+            // unknown.
             let again = if let Cut::Before(_) = first { cuts(&flash, &uplink) } else { Vec::new() };
             again.into_iter().for_each(|second| drop(cut_off(&flash, &uplink, second)));
         }
@@ -112,7 +113,7 @@ fn cut_while_opening(world: &World) -> u32 {
 }
 
 #[test]
-fn a_factory_reset_that_is_cut_off_brings_no_number_back() {
+fn interrupted_factory_reset_never_reuses_numbers() {
     let mut world = World::new();
     day().into_iter().take(250).for_each(|step| world.step(step).unwrap());
     let taken = world.uplink.taken();
@@ -139,9 +140,9 @@ fn a_factory_reset_that_is_cut_off_brings_no_number_back() {
     }
 }
 
-/// Nothing is opened again: the device runs on.
+/// The device continues after the flash error without reopening the store.
 #[test]
-fn a_write_or_erase_that_fails_once_loses_nothing_and_repeats_nothing() {
+fn transient_flash_error_causes_no_loss_or_duplicates() {
     let mut world = World::new();
     for step in day() {
         let mut whole = world.clone();

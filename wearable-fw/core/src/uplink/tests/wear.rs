@@ -1,4 +1,4 @@
-//! How long a flash lasts, and how much it holds, with samples as the firmware takes them.
+//! Tests of flash capacity and wear with realistic samples.
 
 use protocol::{reading::Measurement, reading::Method, vitals::Decimal};
 
@@ -9,9 +9,9 @@ type Chip = RamFlash<4096>;
 const MIB: Layout = Layout { config: 0..0x2000, samples: 0x2000..0x10_2000, thinned: 0x10_2000..0x14_2000 };
 const ONLINE: Limits = Limits { in_flight: 4, samples_per_batch: 64, batch_bytes: 0x1_0000 };
 
-/// Every quantity that the firmware measures, with a value as long as a typical one.
+/// Builds a sample of typical size, with every quantity that the firmware measures.
 fn whole_sample(seq: Seq) -> Sample {
-    // Its thermometer is on the skin, and calls for help are rare.
+    // The wearable measures skin rather than body temperature, and calls for help are rare.
     let not_measured = [KnownQuantity::BODY_TEMPERATURE, KnownQuantity::CALL_FOR_HELP];
     let measured = KnownQuantity::ALL
         .iter()
@@ -34,9 +34,9 @@ fn chip() -> (Chip, Uplink) {
     (flash, uplink)
 }
 
-/// The formula of docs/firmware.md.
+/// Checks the capacity formula in docs/firmware.md.
 #[test]
-fn a_mebibyte_holds_what_the_documentation_says() {
+fn one_mebibyte_holds_documented_sample_count() {
     let bytes = encode_sample(&whole_sample(Seq(5_000))).len();
     let on_flash = 8 + bytes.next_multiple_of(4);
     let capacity = (0x10_0000 / 4096 - 1) * ((4096 - 8) / on_flash);
@@ -53,12 +53,12 @@ fn a_mebibyte_holds_what_the_documentation_says() {
 }
 
 #[test]
-fn a_month_wears_all_pages_alike() {
+fn wear_is_even_across_pages_over_a_month() {
     const MONTH: u64 = 30 * 24 * 120;
     let (mut flash, mut uplink) = chip();
     for sample in 1..=MONTH {
         uplink.take(&mut flash, &whole_sample(Seq(sample))).unwrap();
-        // Two outages of a day and a half; else each sample is acknowledged at once.
+        // Simulate two outages of 36 hours. Otherwise, each sample is acknowledged immediately.
         let offline = (20_000..24_320).contains(&sample) || (60_000..64_320).contains(&sample);
         while !offline && let Some(batch) = uplink.next_batch(&mut flash).unwrap() {
             uplink.acknowledge(&mut flash, batch.last().unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! A device that may lose power, its gateway, and what must hold between them.
+//! Test harness with a sample queue that can lose power, a model gateway and their invariants.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,15 +12,15 @@ use crate::{
     flash::ram::{Cut, RamFlashError},
 };
 
-/// One call to the device, or one thing that happens on the way to the gateway.
+/// One device operation or network event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// With a value, or with the reason of this number.
+    /// Stores a sample: with a value if 0, otherwise with this reason code for a missing value.
     Take(u8),
     Batch,
-    /// The oldest batch under way arrives and is acknowledged.
+    /// The oldest in-flight batch arrives and is acknowledged.
     Deliver,
-    /// It arrives, and the acknowledgement does not.
+    /// The oldest in-flight batch arrives, but its acknowledgement is lost.
     LoseAck,
     Reconnect,
     Reopen,
@@ -50,19 +50,19 @@ impl From<ConfigError> for Failed {
     }
 }
 
-/// What a gateway keeps, and what it would complain of.
+/// A model gateway that stores samples and validates each batch.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Gateway {
-    /// By number: which measurement.
+    /// Each received sample's tag, by sequence number.
     pub(super) samples: BTreeMap<u64, u64>,
     chain: BTreeSet<[u8; 32]>,
 }
 
 impl Gateway {
-    /// As `append_vitals` of the gateway's store.
+    /// Validates and stores a batch, like `append_vitals` in the gateway's store.
     pub(super) fn receive(&mut self, batch: &VitalsBatch) -> Seq {
         let first = self.chain.is_empty() && batch.previous == [0; 32];
-        assert!(first || self.chain.contains(&batch.previous), "a batch that follows no known one");
+        assert!(first || self.chain.contains(&batch.previous), "the batch's predecessor is unknown");
         self.chain.extend([batch.previous, batch.hash()]);
         assert!((1..=LIMITS.samples_per_batch).contains(&batch.samples.len()));
         for sample in &batch.samples {
@@ -80,12 +80,12 @@ pub(super) struct World {
     pub(super) uplink: Uplink,
     pub(super) gateway: Gateway,
     under_way: VecDeque<VitalsBatch>,
-    /// The last number sent on this connection.
+    /// The last sequence number sent on this connection.
     sent: Seq,
-    /// What `take` said is on flash, by number.
+    /// The tags of successfully stored samples, by sequence number.
     pub(super) durable: BTreeMap<u64, u64>,
     pub(super) gaps: Vec<Gap>,
-    /// Whether power failed while pages were emptied: that gap was told to nobody, only counted.
+    /// Whether power failed while pages were being freed, so that a loss was counted but not reported as a gap.
     pub(super) untold: bool,
     /// Whether bits have flipped.
     pub(super) damaged: bool,
@@ -159,7 +159,7 @@ impl World {
         Ok(())
     }
 
-    /// A step without a power cut. A damaged store may have to be opened again first.
+    /// Runs a step that must succeed, reopening a corrupted store if necessary.
     pub(super) fn must(&mut self, step: Step) {
         if let Err(failed) = self.step(step) {
             assert!(self.damaged && failed == Failed::Damaged, "{failed:?}");
@@ -175,7 +175,7 @@ impl World {
         if reason > 0 {
             sample.quantities = vec![KnownQuantity::HEART_RATE.reading(Err(Reason(reason)))];
         }
-        // Should power fail, it may be there all the same.
+        // If power fails in a nearly full store, older samples may be dropped without a reported gap.
         let full = self.durable.len() > 20;
         let gap = self.uplink.take(&mut self.flash, &sample).inspect_err(|_| self.untold |= full)?;
         self.durable.insert(seq.0, self.tag);
@@ -188,7 +188,7 @@ impl World {
         self.sent = Seq(0);
     }
 
-    /// Power fails at that write or erase of this step. Returns whether the step came so far.
+    /// Runs a step with a scheduled power cut, and returns whether the cut interrupted it.
     pub(super) fn step_with_cut(&mut self, step: Step, cut: Cut) -> bool {
         self.flash.cut_at(cut);
         let failed = self.step(step).is_err();
@@ -196,8 +196,8 @@ impl World {
         failed
     }
 
-    /// After a power cut: the configuration is the old one or the new one, the store opens, goes on, and drains; nothing
-    /// is lost but what is counted.
+    /// Checks recovery from a power cut: the configuration is intact, the store reopens and uploads, and every loss is
+    /// counted.
     pub(super) fn recover_and_drain(mut self) {
         let during_commit = self.committed + 1;
         let (_, found) = config(&mut self.flash).unwrap();
@@ -221,7 +221,7 @@ impl World {
         assert_eq!(self.uplink.waiting(), 0);
     }
 
-    /// Everything durable arrived with its number, but for what is counted as lost; and the newest always did.
+    /// Asserts that every stored sample was delivered or counted as lost, and that the newest were all delivered.
     pub(super) fn check(&self) {
         let missing: Vec<u64> = self
             .durable
@@ -237,7 +237,7 @@ impl World {
         let mut tags = BTreeSet::new();
         assert!(
             self.gateway.samples.values().all(|tag| tags.insert(*tag)),
-            "a measurement under two numbers"
+            "one measurement arrived with two sequence numbers"
         );
     }
 }

@@ -1,6 +1,6 @@
-//! Signals with a known truth and something wrong with them: no value may be wrong, and most have to be there.
+//! Tests with degraded signals: no reported value may be wrong, and most values must remain available.
 //!
-//! Wrong is a heart rate more than 10 % off (IEC 60601-2-27), a pulse rate more than 5 bpm, a saturation more than 2 %.
+//! The tolerances are 10 % for heart rate (IEC 60601-2-27), 5 bpm for pulse rate and 2 % for saturation.
 
 use super::super::super::Method;
 use super::*;
@@ -8,14 +8,14 @@ use super::*;
 const BPM: f64 = 72.0;
 const SETTLED: usize = 20;
 
-/// `None` is a sample that the sensor lost.
+/// ECG and PPG test signals, in which `None` is a dropped sample.
 struct Ticks {
     ecg: Signal<Option<i32>>,
     light: Signal<Option<[i32; 2]>>,
 }
 
 impl Ticks {
-    /// Of a body at rest; `ecg` and `light` spoil it, by the number of the sample.
+    /// Creates a resting patient's signals. `ecg` and `light` corrupt each sample, given its index.
     fn new(
         mut ecg: impl FnMut(usize, i32) -> Option<i32> + 'static,
         mut light: impl FnMut(usize, [i32; 2]) -> Option<[i32; 2]> + 'static,
@@ -29,7 +29,7 @@ impl Ticks {
     }
 }
 
-/// The values of one quantity, one for each second after it settled, in its tenths.
+/// One quantity's readings in tenths, collected every second after the settling time.
 #[derive(Debug, Default)]
 struct Values {
     seconds: usize,
@@ -46,14 +46,15 @@ impl Values {
         }
     }
 
-    /// Whether all are within `reach` of `truth`, and this share of the seconds has one.
+    /// Whether all values are within `reach` of `truth`, and at least `percent` % of seconds have a value.
     fn are(&self, truth: u16, reach: u16, percent: usize) -> bool {
         self.values.iter().all(|value| value.abs_diff(truth) <= reach)
             && 100 * self.values.len() >= percent * self.seconds
     }
 }
 
-/// Heart rate, pulse rate and saturation of `seconds`, each second with its number of ECG samples and of PPG samples.
+/// Collects heart rate, pulse rate and saturation for `seconds`. `samples` returns each second's number of ECG and PPG
+/// samples.
 fn measure(ticks: Ticks, seconds: usize, mut samples: impl FnMut(usize) -> [usize; 2]) -> [Values; 3] {
     let Ticks { mut ecg, mut light } = ticks;
     let mut monitor = monitor();
@@ -81,9 +82,9 @@ fn whole(_: usize) -> [usize; 2] {
 }
 
 #[test]
-fn lost_samples_shorten_time_by_their_share_and_do_no_more_harm() {
+fn dropped_samples_only_scale_rates_proportionally() {
     for seed in 0..4 {
-        // One of a hundred, at random.
+        // Drop 1 % of the samples at random.
         let [mut first, mut second] = [seed, seed + 100].map(|seed| synthetic::noise(seed, 50));
         let ticks = Ticks::new(
             move |_, sample| (first.next() != Some(0)).then_some(sample),
@@ -97,7 +98,7 @@ fn lost_samples_shorten_time_by_their_share_and_do_no_more_harm() {
 }
 
 #[test]
-fn clocks_that_drift_apart_by_400_ppm_are_no_silence() {
+fn clock_drift_of_400_ppm_is_not_a_stall() {
     let samples = |second: usize| {
         let until = |seconds: usize, hz: usize, ppm: usize| seconds * hz * (1_000_000 + ppm) / 1_000_000;
         [(360, 400), (100, 0)].map(|(hz, ppm)| until(second + 1, hz, ppm) - until(second, hz, ppm))
@@ -108,15 +109,15 @@ fn clocks_that_drift_apart_by_400_ppm_are_no_silence() {
 }
 
 #[test]
-fn a_clipped_ecg_still_shows_its_beats() {
-    // Rails 0.6 mV around the baseline: where it wanders up, R loses more than half.
+fn clipped_ecg_still_yields_heart_rate() {
+    // Clip at 0.6 mV from the baseline. When the baseline wanders up, R waves lose more than half their height.
     let ticks = Ticks::new(|_, sample| Some(sample.clamp(4_400, 5_600)), |_, sample| Some(sample));
     let [heart, ..] = measure(ticks, 60, whole);
     assert!(heart.are(720, 10, 95), "{heart:?}");
 }
 
 #[test]
-fn clipped_light_is_no_reading_and_says_why() {
+fn clipped_ppg_reports_saturation() {
     // The upper half of the infrared pulse is beyond full scale.
     let gain = |[red, infrared]: [i32; 2]| [red, infrared * 291 / 100];
     let ticks = Ticks::new(|_, sample| Some(sample), move |_, sample| Some(gain(sample)));
@@ -127,7 +128,7 @@ fn clipped_light_is_no_reading_and_says_why() {
 }
 
 #[test]
-fn dropouts_cost_values_and_falsify_none() {
+fn dropouts_never_cause_wrong_values() {
     // Every 30 s the electrode and the finger are off for 1 s.
     let off = |at: usize, hz: usize| at / hz % 30 == 29;
     let ticks = Ticks::new(
@@ -141,8 +142,8 @@ fn dropouts_cost_values_and_falsify_none() {
 }
 
 #[test]
-fn steps_of_the_baseline_cost_values_and_falsify_none() {
-    // Every 30 s the amplifier's offset and the lamps' currents change.
+fn baseline_steps_never_cause_wrong_values() {
+    // The amplifier offset and LED currents change every 30 s.
     let changed = |at: usize, hz: usize| at / hz / 30 % 2 == 1;
     let ticks = Ticks::new(
         move |at, sample| Some(if changed(at, 360) { sample + 3_000 } else { sample }),
@@ -155,7 +156,7 @@ fn steps_of_the_baseline_cost_values_and_falsify_none() {
 }
 
 #[test]
-fn an_impedance_that_swings_with_the_heart_is_no_breathing() {
+fn cardiogenic_oscillation_is_not_breathing() {
     let respiration = |bpm: f64| {
         let mut monitor = monitor();
         let (mut ecg, mut impedance) = (synthetic::ecg(bpm, 360), synthetic::impedance(50.0, 100));
@@ -174,7 +175,7 @@ fn an_impedance_that_swings_with_the_heart_is_no_breathing() {
 }
 
 #[test]
-fn an_interrupted_stream_has_no_signal_and_starts_anew() {
+fn interrupted_stream_reports_no_signal_then_restarts() {
     let mut monitor = monitor();
     let (mut ecg, mut light) = (synthetic::ecg(BPM, 360), synthetic::ppg(BPM, 100, 20.0, 0.5));
     for _ in 0..30 {
