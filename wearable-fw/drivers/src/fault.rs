@@ -1,26 +1,26 @@
-//! Why a sensor gave nothing. Owns what to do about it; knows no reading and no patient.
+//! Sensor driver errors, with advice on fixing them.
 
 use embedded_hal::{i2c, spi};
 
-/// Why a sensor did not answer as its data sheet says.
+/// An error in communicating with a sensor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Fault {
-    /// Nobody acknowledges its address, or nobody drives its data line.
+    /// The sensor does not acknowledge its I2C address or drive its SPI data line.
     #[error(
         "the sensor does not answer; check that it is fitted and powered, its address pins and its bus wires"
     )]
     Absent,
-    /// Another part answers in its place.
+    /// The chip's identity does not match the expected part.
     #[error(
-        "the part says {found:#04x} and not {expected:#04x}: another chip is fitted; fit the right one or change the board's sensors"
+        "the chip ID is {found:#04x}, expected {expected:#04x}: the wrong chip is fitted; replace it or change the board's sensors"
     )]
     WrongPart {
-        /// What the data sheet says.
+        /// The value specified in the data sheet.
         expected: u8,
-        /// What was read.
+        /// The value read from the chip.
         found: u8,
     },
-    /// It answers, and does not keep what it is told.
+    /// The sensor responds, but stays in reset or does not retain its settings.
     #[error(
         "the sensor does not leave its reset or does not keep its settings; switch its supply off and on"
     )]

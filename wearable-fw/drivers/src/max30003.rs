@@ -1,15 +1,15 @@
-//! MAX30003: one ECG lead and whether its electrodes are on. Data sheet 19-8558 (Rev 1), "Register Map" and "ECG FIFO
-//! Memory".
+//! Driver for the MAX30003 single-lead ECG front end with lead-off detection. See data sheet 19-8558 (Rev 1), "Register
+//! Map" and "ECG FIFO Memory".
 //!
-//! Always runs from a 32.768 kHz clock (FMSTR = 00) and without its digital filters: `wearable_core::dsp` has its own. An
-//! SPI part that is not there cannot refuse, so its identity is read before every drain: zeros on an open line would
-//! otherwise pass for a heart that does not beat.
+//! It uses a 32.768 kHz clock (FMSTR = 00) and disables the chip's digital filters, because `wearable_core::dsp` has
+//! its own. SPI cannot detect a missing chip, so the chip ID is checked before every FIFO read; otherwise zeros from a
+//! floating line would look like asystole.
 
 use embedded_hal::spi::{Operation, SpiDevice};
 
 use crate::{Drained, Fault};
 
-/// Samples that its FIFO holds.
+/// FIFO capacity in samples.
 pub const DEPTH: usize = 32;
 
 const STATUS: u8 = 0x01;
@@ -22,79 +22,80 @@ const INPUT_MULTIPLEXER: u8 = 0x14;
 const ECG_CONFIGURATION: u8 = 0x15;
 const FIFO_BURST: u8 = 0x20;
 
-/// High nibble of the information register; the low one is the revision.
+/// The chip ID in the high nibble of the information register. The low nibble is the revision.
 const MAX30003: u8 = 0x50;
 const FIFO_OVERFLOW: u32 = 1 << 22;
-/// LDOFF_PH, PL, NH, NL: an input beyond a lead-off threshold.
+/// Status bits that indicate ECG lead off: `LDOFF_PH`, `LDOFF_PL`, `LDOFF_NH` and `LDOFF_NL`.
 const LEADS_OFF: u32 = 0b1111;
-/// EN_ECG; EN_DCLOFF = 01 with 10 nA (pull-up on ECGP) and +-300 mV; resistive bias of 100 MOhm on both inputs.
+/// General configuration: ECG enabled; DC lead-off detection at 10 nA (pull-up on ECGP) and +-300 mV; 100 megohm bias
+/// on both inputs.
 const GENERAL: u32 = 1 << 19 | 0b01 << 12 | 0b010 << 8 | 0b01 << 4 | 0b01 << 2 | 0b11;
-/// Counts of the reference voltage, 1 V (section "ECG Data").
+/// ADC counts at the 1 V reference voltage (data sheet section "ECG Data").
 const COUNTS_PER_VOLT: i64 = 1 << 17;
 const MICROVOLT: i64 = 1_000_000;
 const WORD: usize = 3;
 
-/// Samples a second with FMSTR = 00 (table of CNFG_ECG).
+/// The ECG sample rate with FMSTR = 00 (register `CNFG_ECG`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SampleRate {
-    /// 512 a second.
+    /// 512 samples per second.
     Sps512 = 0,
-    /// 256 a second.
+    /// 256 samples per second.
     #[default]
     Sps256 = 1,
-    /// 128 a second.
+    /// 128 samples per second.
     Sps128 = 2,
 }
 
 impl SampleRate {
-    /// Samples a second.
+    /// Returns the sample rate in Hz.
     #[must_use]
     pub const fn hz(self) -> u16 {
         512 >> self as u8
     }
 }
 
-/// Amplification (table of CNFG_ECG); the input takes 1 V over it.
+/// The ECG amplifier gain (register `CNFG_ECG`). The input range is +-1 V divided by the gain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Gain {
-    /// 20, +-50 mV: also takes what electrodes make of themselves.
+    /// Gain 20, range +-50 mV, which also accommodates electrode offset voltages.
     #[default]
     X20 = 0,
-    /// 40, +-25 mV.
+    /// Gain 40, range +-25 mV.
     X40 = 1,
-    /// 80, +-12.5 mV.
+    /// Gain 80, range +-12.5 mV.
     X80 = 2,
-    /// 160, +-6.25 mV.
+    /// Gain 160, range +-6.25 mV.
     X160 = 3,
 }
 
 impl Gain {
-    /// The converter's ends, +- microvolt.
+    /// Returns the full-scale input amplitude in microvolts.
     #[must_use]
     pub const fn reach(self) -> i32 {
         50_000 >> self as u8
     }
 }
 
-/// How it is run.
+/// MAX30003 settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Config {
-    /// How often it measures.
+    /// The sample rate.
     pub rate: SampleRate,
-    /// How much it amplifies.
+    /// The amplifier gain.
     pub gain: Gain,
 }
 
-/// What was read: samples and whether an electrode is off.
+/// The result of reading the ECG FIFO, with the lead-off status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ecg {
-    /// The samples. After an overflow there are none: the chip says which are lost only by resetting.
+    /// The counts of samples read and lost. An overflow yields no samples, because it requires a FIFO reset.
     pub drained: Drained,
     /// At least one electrode is off.
     pub leads_off: bool,
 }
 
-/// The chip on an SPI bus, mode 0, up to 12 MHz.
+/// MAX30003 driver, for SPI mode 0 at up to 12 MHz.
 #[derive(Debug)]
 pub struct Max30003<S> {
     spi: S,
@@ -102,12 +103,12 @@ pub struct Max30003<S> {
 }
 
 impl<S: SpiDevice> Max30003<S> {
-    /// Behind this chip select.
+    /// Creates a driver for the given SPI device.
     pub const fn new(spi: S, config: Config) -> Self {
         Self { spi, config }
     }
 
-    /// Checks that it is one, resets it and sets it to work; its FIFO is empty then.
+    /// Verifies the chip ID, resets the chip and starts sampling with an empty FIFO.
     ///
     /// # Errors
     /// [`Fault`].
@@ -137,10 +138,10 @@ impl<S: SpiDevice> Max30003<S> {
         }
     }
 
-    /// Takes everything out of the FIFO, in microvolt between the electrodes.
+    /// Reads all samples from the FIFO, in microvolts at the electrodes.
     ///
     /// # Errors
-    /// [`Fault`]; what was taken by then is lost.
+    /// [`Fault`]. Samples already read are lost.
     pub fn drain(&mut self, into: &mut [i32; DEPTH]) -> Result<Ecg, Fault> {
         self.identify()?;
         let status = self.read(STATUS)?;
@@ -153,7 +154,7 @@ impl<S: SpiDevice> Max30003<S> {
         let mut count = 0;
         for (sample, [high, middle, low]) in into.iter_mut().zip(bytes.as_chunks().0) {
             let word = i32::from_be_bytes([*high, *middle, *low, 0]);
-            // ETAG (table "ECG FIFO Tags"): the lowest bit is fast recovery, which is never switched on.
+            // Decode ETAG (table "ECG FIFO Tags"), ignoring its lowest bit: fast recovery is never enabled.
             match low >> 3 & 0b111 {
                 0b000 | 0b001 => {}
                 0b010 | 0b011 => {
@@ -170,7 +171,7 @@ impl<S: SpiDevice> Max30003<S> {
         Ok(Ecg { drained: Drained { count, lost: 0 }, leads_off })
     }
 
-    /// Everything off but the registers.
+    /// Powers down the ECG channel. The registers stay accessible.
     ///
     /// # Errors
     /// [`Fault`].
@@ -247,20 +248,21 @@ mod tests {
         vec![Transaction::transaction_start(), Transaction::write_vec(sent), Transaction::transaction_end()]
     }
 
-    /// The 32 words of a burst: as given, then empty ones.
+    /// An expected 32-word burst read that returns `words`, padded with empty markers.
     fn burst(words: &[u32]) -> Vec<Transaction<u8>> {
         let words: Vec<u32> = words.iter().copied().chain([EMPTY; DEPTH]).take(DEPTH).collect();
         read(0x20, &words)
     }
 
-    /// A FIFO word: 18 bits, tag.
+    /// Builds a FIFO word from an 18-bit sample and its tag.
     fn word(counts: i32, tag: u32) -> u32 {
         (counts.cast_unsigned() & 0x3_ffff) << 6 | tag << 3
     }
 
-    /// 19-8558, "Register Map": INFO 0x0F, SW_RST 0x08, CNFG_GEN 0x10, CNFG_EMUX 0x14, CNFG_ECG 0x15, SYNCH 0x09.
+    /// Register addresses from data sheet 19-8558: `INFO` 0x0F, `SW_RST` 0x08, `CNFG_GEN` 0x10, `CNFG_EMUX` 0x14,
+    /// `CNFG_ECG` 0x15, `SYNCH` 0x09.
     #[test]
-    fn starts_as_the_register_map_says() {
+    fn start_writes_documented_register_sequence() {
         let expected = |ecg| {
             [
                 read(0x0f, &[0x51_0000]),
@@ -280,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_line_is_no_heart_without_beats() {
+    fn missing_wrong_or_stuck_chip_is_a_fault() {
         for line in [0x00_0000, 0xff_ffff] {
             let drained = run(Config::default(), [read(0x0f, &[line])], |chip| chip.drain(&mut [0; DEPTH]));
             assert_eq!(drained, Err(Fault::Absent));
@@ -311,14 +313,15 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_bus_is_told() {
+    fn spi_error_is_reported() {
         let started = Max30003::new(Broken, Config::default()).start();
         assert_eq!(started, Err(Fault::Spi(ErrorKind::ModeFault)));
     }
 
-    /// "ECG FIFO Tags": 000 valid, 010 the last one, 110 empty; "ECG Data": two's complement, 0.381 uV at a gain of 20.
+    /// Per the data sheet, FIFO tags are 000 (valid), 010 (last) and 110 (empty). Samples are two's complement, 0.381
+    /// uV per count at gain 20.
     #[test]
-    fn samples_come_with_their_signs_up_to_the_last_one() {
+    fn drain_reads_signed_samples_up_to_last_tag() {
         let words = [word(0, 0), word(1, 0), word(-1, 1), word(2621, 0), word(-131_072, 0), word(131_071, 2)];
         let expected = [read(0x0f, &[0x51_0000]), read(0x01, &[0x80_0000]), burst(&words)];
         let mut samples = [7; DEPTH];
@@ -332,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_and_a_full_fifo() {
+    fn drain_handles_empty_and_full_fifo() {
         let mut samples = [0; DEPTH];
         let expected = [read(0x0f, &[0x51_0000]), read(0x01, &[0]), burst(&[])];
         let ecg = run(Config::default(), expected, |chip| chip.drain(&mut samples)).unwrap();
@@ -342,9 +345,10 @@ mod tests {
         assert_eq!((ecg.drained.count, samples), (DEPTH, [1000; DEPTH]));
     }
 
-    /// "ECG FIFO Overflow": EOVF in STATUS or the tag 111; only a FIFO_RST ends it.
+    /// Per "ECG FIFO Overflow" in the data sheet, an overflow shows as `EOVF` or tag 111, and only `FIFO_RST` clears
+    /// it.
     #[test]
-    fn an_overflow_resets_the_fifo_and_is_told() {
+    fn overflow_resets_fifo_and_is_reported() {
         let lost = Ecg { drained: Drained { count: 0, lost: 1 }, leads_off: false };
         let in_status = [read(0x0f, &[0x51_0000]), read(0x01, &[1 << 22]), write(0x0a, 0)];
         let in_tag =
@@ -354,9 +358,9 @@ mod tests {
         assert_eq!(run(Config::default(), in_tag, drain), Ok(lost));
     }
 
-    /// STATUS bits 3 to 0: LDOFF_PH, LDOFF_PL, LDOFF_NH, LDOFF_NL.
+    /// Status bits 3 to 0 are the lead-off flags `LDOFF_PH`, `LDOFF_PL`, `LDOFF_NH` and `LDOFF_NL`.
     #[test]
-    fn every_electrode_that_is_off_is_told() {
+    fn every_lead_off_flag_is_reported() {
         for bit in 0..4 {
             let expected =
                 [read(0x0f, &[0x51_0000]), read(0x01, &[1 << bit | 1 << 20]), burst(&[word(0, 2)])];
@@ -366,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn shuts_down() {
+    fn shut_down_clears_general_configuration() {
         assert_eq!(run(Config::default(), [write(0x10, 0)], Max30003::shut_down), Ok(()));
     }
 }

@@ -1,15 +1,16 @@
-//! MAX30102: red and infrared light through a finger. Data sheet 19-7740 (Rev 1, 10/18), "Register Maps and Descriptions".
+//! Driver for the MAX30102 red and infrared pulse sensor. See data sheet 19-7740 (Rev 1, 10/18), "Register Maps and
+//! Descriptions".
 //!
-//! Always converts 18 bits (pulses of 411 us) in SpO2 mode. A full FIFO stops (FIFO_ROLLOVER_EN = 0), so that what is in
-//! it is without a hole and the hole comes after it.
+//! It always uses `SpO2` mode at 18 bits (411 us pulses). FIFO rollover is disabled, so buffered samples are contiguous
+//! and any gap follows them.
 
 use embedded_hal::i2c::I2c;
 
 use crate::{Drained, Fault};
 
-/// Its only address.
+/// The chip's fixed I2C address.
 pub const ADDRESS: u8 = 0x57;
-/// Samples that its FIFO holds.
+/// FIFO capacity in samples.
 pub const DEPTH: usize = 32;
 
 const INTERRUPT_STATUS_1: u8 = 0x00;
@@ -30,53 +31,53 @@ const RESET: u8 = 1 << 6;
 const SPO2_MODE: u8 = 0b011;
 const PULSE_411_US: u8 = 0b11;
 const TEMPERATURE_ENABLE: u8 = 1;
-/// Times that the reset bit is looked at; it clears in less than one transfer.
+/// Maximum polls of the reset bit, which normally clears within one transfer.
 const PATIENCE: usize = 8;
 const BYTES: usize = 6;
 const AT_ONCE: usize = 8;
 
-/// Samples a second (table "SpO2 Sample Rate Control"); faster ones do not go with 18 bits in SpO2 mode.
+/// The sample rate (table `SpO2 Sample Rate Control`). Higher rates do not support 18-bit conversion in this mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SampleRate {
-    /// 50 a second.
+    /// 50 samples per second.
     Hz50 = 0,
-    /// 100 a second.
+    /// 100 samples per second.
     #[default]
     Hz100 = 1,
-    /// 200 a second.
+    /// 200 samples per second.
     Hz200 = 2,
-    /// 400 a second.
+    /// 400 samples per second.
     Hz400 = 3,
 }
 
 impl SampleRate {
-    /// Samples a second.
+    /// Returns the sample rate in Hz.
     #[must_use]
     pub const fn hz(self) -> u16 {
         50 << self as u8
     }
 }
 
-/// Photocurrent at the converter's end, nA (table "SpO2 ADC Range Control").
+/// The ADC's full-scale photocurrent (table `SpO2 ADC Range Control`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Range {
-    /// 2048 nA.
+    /// Full scale of 2048 nA.
     Na2048 = 0,
-    /// 4096 nA.
+    /// Full scale of 4096 nA.
     #[default]
     Na4096 = 1,
-    /// 8192 nA.
+    /// Full scale of 8192 nA.
     Na8192 = 2,
-    /// 16384 nA.
+    /// Full scale of 16384 nA.
     Na16384 = 3,
 }
 
-/// Current of a lamp, in steps of 0.2 mA (table "LED Current Control").
+/// LED drive current, in steps of 0.2 mA (table "LED Current Control").
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LampCurrent(u8);
 
 impl LampCurrent {
-    /// 0 to 51.0 mA, rounded down to 0.2 mA; `None` beyond.
+    /// Rounds an LED current down to a multiple of 0.2 mA. Returns `None` if that exceeds 51.0 mA.
     #[must_use]
     pub const fn from_microampere(microampere: u32) -> Option<Self> {
         let steps = microampere / 200;
@@ -85,47 +86,47 @@ impl LampCurrent {
     }
 }
 
-/// How it is run.
+/// MAX30102 settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// How often it measures.
+    /// The sample rate.
     pub rate: SampleRate,
-    /// How much light it takes.
+    /// The ADC's full-scale range.
     pub range: Range,
-    /// Current of LED1.
+    /// Drive current of the red LED (LED1).
     pub red: LampCurrent,
-    /// Current of LED2.
+    /// Drive current of the infrared LED (LED2).
     pub infrared: LampCurrent,
 }
 
 impl Default for Config {
-    /// 100 Hz, 4096 nA, 7.2 mA: usual for a finger.
+    /// Typical settings for a finger: 100 Hz, a range of 4096 nA and 7.2 mA per LED.
     fn default() -> Self {
         let lamp = LampCurrent(0x24);
         Self { rate: SampleRate::default(), range: Range::default(), red: lamp, infrared: lamp }
     }
 }
 
-/// Light through the tissue, 18-bit counts; more is more light.
+/// One PPG sample in 18-bit counts. Higher values mean more light.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Light {
-    /// LED1, 660 nm.
+    /// The red channel (LED1, 660 nm).
     pub red: u32,
-    /// LED2, 880 nm.
+    /// The infrared channel (LED2, 880 nm).
     pub infrared: u32,
 }
 
-/// The chip on a bus.
+/// MAX30102 driver.
 #[derive(Debug)]
 pub struct Max30102<I>(I);
 
 impl<I: I2c> Max30102<I> {
-    /// On this bus.
+    /// Creates a driver on the given I2C bus.
     pub const fn new(i2c: I) -> Self {
         Self(i2c)
     }
 
-    /// Checks that it is one, resets it and sets it to work; its FIFO is empty then.
+    /// Verifies the chip ID, resets the chip and starts sampling with an empty FIFO.
     ///
     /// # Errors
     /// [`Fault`].
@@ -153,15 +154,15 @@ impl<I: I2c> Max30102<I> {
         }
     }
 
-    /// Takes everything out of the FIFO.
+    /// Reads all samples from the FIFO.
     ///
     /// # Errors
-    /// [`Fault`]; what was taken by then is lost.
+    /// [`Fault`]. Samples already read are lost.
     pub fn drain(&mut self, into: &mut [Light; DEPTH]) -> Result<Drained, Fault> {
         let [status, _, _, _, write, lost, read] = self.read(INTERRUPT_STATUS_1)?;
         let waiting = write.wrapping_sub(read) & 0x1f;
-        // Equal pointers are an empty FIFO or a full one; the flag comes with the 32nd sample and went with the last
-        // reading of the status.
+        // Equal pointers mean an empty or a full FIFO. `A_FULL` distinguishes them: the 32nd sample sets it and a
+        // status read clears it.
         let is_full = waiting == 0 && (lost & 0x1f > 0 || status & A_FULL != 0);
         let count = if is_full { DEPTH } else { waiting.into() };
         let (filled, _) = into.split_at_mut(count);
@@ -195,7 +196,7 @@ impl<I: I2c> Max30102<I> {
         Ok((busy & TEMPERATURE_ENABLE == 0).then_some(sixteenths))
     }
 
-    /// Lamps and converter off (0.7 uA); its settings stay, and [`Self::start`] wakes it.
+    /// Powers down the LEDs and ADC (0.7 uA), retaining the settings. [`Self::start`] wakes the chip.
     ///
     /// # Errors
     /// [`Fault`].
@@ -217,7 +218,7 @@ impl<I: I2c> Max30102<I> {
         self.0.write(ADDRESS, &[register, value]).map_err(|error| Fault::of_i2c(&error))
     }
 
-    /// Registers that follow each other.
+    /// Reads `N` consecutive registers.
     fn read<const N: usize>(&mut self, register: u8) -> Result<[u8; N], Fault> {
         let mut bytes = [0; N];
         self.0.write_read(ADDRESS, &[register], &mut bytes).map_err(|error| Fault::of_i2c(&error))?;
@@ -225,7 +226,7 @@ impl<I: I2c> Max30102<I> {
     }
 }
 
-/// Three bytes each, left of 18 bits undefined (table "FIFO Data").
+/// Decodes a FIFO sample: three bytes per channel, of which the low 18 bits are valid (table "FIFO Data").
 fn light([r2, r1, r0, i2, i1, i0]: [u8; BYTES]) -> Light {
     let word = |high: u8, middle: u8, low: u8| u32::from_be_bytes([0, high & 0b11, middle, low]);
     Light { red: word(r2, r1, r0), infrared: word(i2, i1, i0) }
@@ -252,10 +253,10 @@ mod tests {
         bus::write(ADDRESS, register, value)
     }
 
-    /// 19-7740, table 1 "Register Maps and Descriptions": PART_ID 0x15; MODE 0x40 resets, 0x03 is SpO2; SPO2_CONFIG
-    /// 0x27 is 4096 nA, 100 samples a second, 18 bits; 0x24 is 7.2 mA.
+    /// Expected values from data sheet 19-7740, table 1: part ID 0x15; mode 0x40 resets and 0x03 selects `SpO2`;
+    /// configuration 0x27 is 4096 nA, 100 Hz and 18 bits; 0x24 is 7.2 mA.
     #[test]
-    fn starts_as_the_register_map_says() {
+    fn start_writes_documented_register_sequence() {
         let expected = [
             read(0xff, &[0x15]),
             write(0x09, 0x40),
@@ -271,9 +272,9 @@ mod tests {
         assert_eq!(run(&expected, |chip| chip.start(&Config::default())), Ok(()));
     }
 
-    /// Tables "SpO2 ADC Range Control", "SpO2 Sample Rate Control" and "LED Current Control".
+    /// Expected values come from the data sheet's tables for ADC range, sample rate and LED current.
     #[test]
-    fn settings_reach_their_bits() {
+    fn settings_map_to_register_bits() {
         let config = Config {
             rate: SampleRate::Hz400,
             range: Range::Na16384,
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn another_part_and_a_chip_in_reset_are_refused() {
+    fn wrong_chip_or_stuck_reset_is_a_fault() {
         let other = run(&[read(0xff, &[0x11])], |chip| chip.start(&Config::default()));
         assert_eq!(other, Err(Fault::WrongPart { expected: 0x15, found: 0x11 }));
         let mut expected = vec![read(0xff, &[0x15]), write(0x09, 0x40)];
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_and_a_held_line_are_told_apart() {
+    fn missing_chip_is_distinguished_from_bus_error() {
         let faults = [
             (ErrorKind::NoAcknowledge(NoAcknowledgeSource::Address), Fault::Absent),
             (ErrorKind::ArbitrationLoss, Fault::I2c(ErrorKind::ArbitrationLoss)),
@@ -316,9 +317,10 @@ mod tests {
         }
     }
 
-    /// Table "FIFO Data": six bytes a sample, red first, the upper six bits of 24 undefined.
+    /// Per the data sheet's "FIFO Data" table, a sample is six bytes, red first. The top 6 of each 24 bits are
+    /// undefined.
     #[test]
-    fn samples_come_oldest_first_over_the_pointers_wrap() {
+    fn drain_reads_oldest_first_across_pointer_wrap() {
         let expected = [
             read(0x00, &[0, 0, 0, 0, 1, 0, 31]),
             read(0x07, &[0xff, 0xff, 0xff, 0xfd, 0x00, 0x01, 0x00, 0xea, 0x60, 0x01, 0x5f, 0x90]),
@@ -329,9 +331,9 @@ mod tests {
         assert_eq!(lights[1], Light { red: 60_000, infrared: 90_000 });
     }
 
-    /// Text of FIFO_WR_PTR, OVF_COUNTER and A_FULL: equal pointers are nothing or everything.
+    /// Equal FIFO pointers mean either empty or full; see `FIFO_WR_PTR`, `OVF_COUNTER` and `A_FULL` in the data sheet.
     #[test]
-    fn full_and_empty_are_told_apart_and_the_overflow_counter_is_told() {
+    fn drain_distinguishes_empty_full_and_overflowed_fifo() {
         let whole = |status, lost| {
             let mut expected = vec![read(0x00, &[status, 0, 0x80, 0, 9, lost, 9])];
             for chunk in 0..4 {

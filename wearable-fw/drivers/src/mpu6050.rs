@@ -1,17 +1,18 @@
-//! MPU-6050: acceleration and its own temperature. Register map RM-MPU-6000A-00 (Rev 4.2), section 4.
+//! Driver for the MPU-6050's accelerometer and die temperature. See register map RM-MPU-6000A-00 (Rev 4.2), section 4.
 //!
-//! Always measures +-2 g (16384 counts per g) on its own 8 MHz oscillator; the gyroscopes stand by, which saves most of
-//! its current. A full FIFO writes over the oldest bytes, samples no longer begin where they should, so it is thrown away.
+//! It always uses the +-2 g range (16384 counts per g) and the internal 8 MHz oscillator. The gyroscopes stay in
+//! standby, which saves most of the current. An overflow misaligns the samples in the FIFO, so its contents are then
+//! discarded.
 
 use embedded_hal::i2c::I2c;
 
 use crate::{Drained, Fault};
 
-/// Where it answers with AD0 low.
+/// The I2C address with AD0 low.
 pub const ADDRESS: u8 = 0x68;
-/// Where it answers with AD0 high.
+/// The I2C address with AD0 high.
 pub const ADDRESS_AD0_HIGH: u8 = 0x69;
-/// Most samples that [`Mpu6050::drain`] takes at once; its FIFO holds 170.
+/// Maximum samples read per call of [`Mpu6050::drain`]. The FIFO holds 170.
 pub const AT_ONCE: usize = 32;
 
 const SAMPLE_RATE_DIVIDER: u8 = 0x19;
@@ -36,31 +37,31 @@ const RESET_FIFO: u8 = 1 << 2;
 const FIFO_OVERFLOW: u8 = 1 << 4;
 const BYTES: usize = 6;
 
-/// Bandwidth of the accelerometer's low-pass (table of register 26; all of them sample at 1 kHz before the divider).
+/// Bandwidth of the accelerometer's low-pass filter (register 26). Every setting samples at 1 kHz before the divider.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Bandwidth {
-    /// 184 Hz, for 400 samples a second and more.
+    /// 184 Hz bandwidth, for sample rates of 400 Hz or more.
     Hz184 = 1,
-    /// 94 Hz.
+    /// 94 Hz bandwidth.
     Hz94 = 2,
-    /// 44 Hz, for 100 samples a second.
+    /// 44 Hz bandwidth, for a sample rate of 100 Hz.
     #[default]
     Hz44 = 3,
-    /// 21 Hz, for 50 samples a second.
+    /// 21 Hz bandwidth, for a sample rate of 50 Hz.
     Hz21 = 4,
 }
 
-/// How it is run.
+/// MPU-6050 settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Samples a second are 1000 / (1 + divider).
+    /// Sets the sample rate to 1000 / (1 + divider) Hz.
     pub divider: u8,
-    /// Less than half of the samples a second.
+    /// The low-pass bandwidth, which should be below half the sample rate.
     pub bandwidth: Bandwidth,
 }
 
 impl Config {
-    /// Samples a second.
+    /// Returns the sample rate in Hz.
     #[must_use]
     pub const fn hz(self) -> u16 {
         1000 / (1 + self.divider as u16)
@@ -68,7 +69,7 @@ impl Config {
 }
 
 impl Default for Config {
-    /// 100 Hz.
+    /// The default sample rate is 100 Hz.
     fn default() -> Self {
         Self { divider: 9, bandwidth: Bandwidth::default() }
     }
@@ -77,14 +78,14 @@ impl Default for Config {
 /// Acceleration along x, y and z, 16384 counts per g.
 pub type Counts = [i16; 3];
 
-/// Thousandths of a g, to the nearest.
+/// Converts accelerometer counts to the nearest mg.
 #[must_use]
 pub fn milli_g(counts: i16) -> i16 {
     let milli_g = (i32::from(counts) * 1000 + 8192) >> 14;
     i16::try_from(milli_g).unwrap_or(if counts < 0 { i16::MIN } else { i16::MAX })
 }
 
-/// The chip on a bus.
+/// MPU-6050 driver.
 #[derive(Debug)]
 pub struct Mpu6050<I> {
     i2c: I,
@@ -92,12 +93,12 @@ pub struct Mpu6050<I> {
 }
 
 impl<I: I2c> Mpu6050<I> {
-    /// On this bus at [`ADDRESS`] or [`ADDRESS_AD0_HIGH`].
+    /// Creates a driver for the chip at [`ADDRESS`] or [`ADDRESS_AD0_HIGH`].
     pub const fn new(i2c: I, address: u8) -> Self {
         Self { i2c, address }
     }
 
-    /// Checks that it is one, wakes it and sets it to work; its FIFO is empty then.
+    /// Verifies the chip ID, wakes the chip and starts sampling with an empty FIFO.
     ///
     /// # Errors
     /// [`Fault`].
@@ -119,10 +120,10 @@ impl<I: I2c> Mpu6050<I> {
         self.reset_fifo()
     }
 
-    /// Takes up to [`AT_ONCE`] samples out of the FIFO, and tells whether there may be more by filling `into`.
+    /// Reads up to [`AT_ONCE`] samples from the FIFO. If `into` is filled, more may be waiting.
     ///
     /// # Errors
-    /// [`Fault`]; what was taken by then is lost.
+    /// [`Fault`]. Samples already read are lost.
     pub fn drain(&mut self, into: &mut [Counts; AT_ONCE]) -> Result<Drained, Fault> {
         let [status] = self.read(INTERRUPT_STATUS)?;
         if status & FIFO_OVERFLOW != 0 {
@@ -162,7 +163,7 @@ impl<I: I2c> Mpu6050<I> {
         self.write(POWER_MANAGEMENT_1, SLEEP)
     }
 
-    /// The reset bit works while the FIFO is off (register 106).
+    /// Clears and re-enables the FIFO. The reset bit works only while the FIFO is disabled (register 106).
     fn reset_fifo(&mut self) -> Result<(), Fault> {
         self.write(USER_CONTROL, RESET_FIFO)?;
         self.write(USER_CONTROL, USE_FIFO)
@@ -172,7 +173,7 @@ impl<I: I2c> Mpu6050<I> {
         self.i2c.write(self.address, &[register, value]).map_err(|error| Fault::of_i2c(&error))
     }
 
-    /// Registers that follow each other.
+    /// Reads `N` consecutive registers.
     fn read<const N: usize>(&mut self, register: u8) -> Result<[u8; N], Fault> {
         let mut bytes = [0; N];
         self.i2c.write_read(self.address, &[register], &mut bytes).map_err(|error| Fault::of_i2c(&error))?;
@@ -201,9 +202,9 @@ mod tests {
         bus::write(ADDRESS, register, value)
     }
 
-    /// RM-MPU-6000A-00, section 3 "Register Map" and registers 25, 26, 28, 35, 106 to 108, 117.
+    /// Expected values come from RM-MPU-6000A-00, section 3 and registers 25, 26, 28, 35, 106 to 108 and 117.
     #[test]
-    fn starts_as_the_register_map_says() {
+    fn start_writes_documented_register_sequence() {
         let expected = [
             read(0x75, &[0x68]),
             write(0x6b, 0x00),
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn another_part_a_sleeper_and_silence_are_refused() {
+    fn wrong_sleeping_or_missing_chip_is_a_fault() {
         let start = |chip: &mut Mpu6050<_>| chip.start(&Config { divider: 4, bandwidth: Bandwidth::Hz94 });
         let other = run(&[read(0x75, &[0x71])], start);
         assert_eq!(other, Err(Fault::WrongPart { expected: 0x68, found: 0x71 }));
@@ -238,9 +239,9 @@ mod tests {
         assert_eq!(run(&[read(0x75, &[0]).with_error(nack)], start), Err(Fault::Absent));
     }
 
-    /// Registers 114 to 116: the count is in bytes; a sample that is not whole yet stays.
+    /// The FIFO count (registers 114 to 116) is in bytes. An incomplete sample must stay in the FIFO.
     #[test]
-    fn whole_samples_come_with_their_signs() {
+    fn drain_reads_only_complete_signed_samples() {
         let expected = [
             read(0x3a, &[0x01]),
             read(0x72, &[0, 15]),
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_fifo_is_taken_in_parts() {
+    fn long_fifo_is_drained_in_chunks() {
         let expected = [read(0x3a, &[0x01]), read(0x72, &[3, 0xfc]), read(0x74, &[1; 6 * AT_ONCE])];
         let mut counts = [[0; 3]; AT_ONCE];
         let drained = run(&expected, |chip| chip.drain(&mut counts));
@@ -264,13 +265,13 @@ mod tests {
 
     /// Registers 58 (FIFO_OFLOW_INT) and 116: a full FIFO loses its oldest bytes.
     #[test]
-    fn an_overflow_throws_the_fifo_away_and_is_told() {
+    fn overflow_discards_fifo_and_is_reported() {
         let expected = [read(0x3a, &[0x11]), write(0x6a, 0x04), write(0x6a, 0x40)];
         let drained = run(&expected, |chip| chip.drain(&mut [[0; 3]; AT_ONCE]));
         assert_eq!(drained, Ok(Drained { count: 0, lost: 1 }));
     }
 
-    /// Registers 65 and 66: counts / 340 + 36.53.
+    /// Per registers 65 and 66, the temperature in degrees Celsius is counts / 340 + 36.53.
     #[test]
     fn temperature_follows_the_formula() {
         for (counts, hundredths) in [(0_i16, 3653), (340, 3753), (-340, 3553), (-12_420, 0), (-521, 3500)] {
@@ -279,9 +280,9 @@ mod tests {
         }
     }
 
-    /// Table of register 28: 16384 LSB/g at +-2 g.
+    /// Per register 28, the sensitivity is 16384 counts per g in the +-2 g range.
     #[test]
-    fn counts_become_the_nearest_thousandth_of_a_g() {
+    fn counts_round_to_nearest_milli_g() {
         let counts = [0, 16_384, -16_384, 8, 9, -8, -9, i16::MAX, i16::MIN];
         assert_eq!(counts.map(milli_g), [0, 1000, -1000, 0, 1, 0, -1, 2000, -2000]);
         let through = |thousandths: i32| milli_g(i16::try_from(thousandths * 16_384 / 1000).unwrap());
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn sleeps() {
+    fn sleep_sets_the_sleep_bit() {
         assert_eq!(run(&[write(0x6b, 0x40)], Mpu6050::sleep), Ok(()));
         assert_eq!(Vec::from([ADDRESS, ADDRESS_AD0_HIGH]), [0x68, 0x69]);
     }

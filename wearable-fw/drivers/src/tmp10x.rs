@@ -1,8 +1,8 @@
-//! TMP102 and TMP105: temperature in steps of 1/16 C. Data sheets SBOS397 (TMP102) and SBOS648 (TMP105), "Pointer
-//! Register", "Temperature Register", "Configuration Register".
+//! Driver for the TMP102 and TMP105 thermometers, with a resolution of 1/16 C. See the pointer, temperature and
+//! configuration registers in data sheets SBOS397 (TMP102) and SBOS648 (TMP105).
 //!
-//! Both have no identity register; one that keeps its settings is taken for the part. A register is read in two transfers,
-//! pointer then value, each with its own stop: there are controllers without a repeated start.
+//! Neither has an ID register, so the chip is identified by reading back its settings. Registers are read in two
+//! separate transfers, because some I2C controllers lack a repeated start.
 
 use embedded_hal::i2c::I2c;
 
@@ -14,47 +14,48 @@ const CONFIGURATION: u8 = 1;
 const ONE_SHOT: u8 = 1 << 7;
 const TWELVE_BITS: u8 = 0b11 << 5;
 const SHUTDOWN: u8 = 1;
-/// Second byte of the TMP102: 4 conversions a second, alert inactive, no extended mode (its value at power-up).
+/// The TMP102's second configuration byte, at its power-up value: 4 conversions per second, alert inactive, no extended
+/// mode.
 const TMP102_RATE: u8 = 0xa0;
 
-/// Which of the two.
+/// The thermometer model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// 16-bit settings; a conversion takes up to 35 ms.
+    /// TMP102: 16-bit configuration, up to 35 ms per conversion.
     Tmp102,
-    /// 8-bit settings; a conversion takes up to 300 ms.
+    /// TMP105: 8-bit configuration, up to 300 ms per conversion.
     Tmp105,
 }
 
-/// When it measures.
+/// The thermometer's conversion mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Conversion {
-    /// All the time, several times a second.
+    /// Converts continuously, several times a second.
     #[default]
     Continuous,
-    /// Once after each reading, and it sleeps until the next, which tells of that time.
+    /// Converts once after each read and then sleeps, so each read returns the temperature at the previous one.
     OneShot,
 }
 
-/// How it is run.
+/// Thermometer settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Which chip.
+    /// The thermometer model.
     pub part: Part,
-    /// Its I2C address: 0x48 or 0x49, of a TMP102 up to 0x4b.
+    /// The I2C address: 0x48 or 0x49, or up to 0x4b for a TMP102.
     pub address: u8,
-    /// When it measures.
+    /// The conversion mode.
     pub conversion: Conversion,
 }
 
 impl Default for Config {
-    /// A TMP105 at 0x49 that measures all the time.
+    /// A TMP105 at address 0x49, in continuous mode.
     fn default() -> Self {
         Self { part: Part::Tmp105, address: 0x49, conversion: Conversion::default() }
     }
 }
 
-/// The chip on a bus.
+/// TMP102 and TMP105 driver.
 #[derive(Debug)]
 pub struct Tmp10x<I> {
     i2c: I,
@@ -62,12 +63,12 @@ pub struct Tmp10x<I> {
 }
 
 impl<I: I2c> Tmp10x<I> {
-    /// On this bus.
+    /// Creates a driver on the given I2C bus.
     pub const fn new(i2c: I, config: Config) -> Self {
         Self { i2c, config }
     }
 
-    /// Sets it to 12 bits and to work, and checks that it took it. The first value is there after one conversion.
+    /// Starts 12-bit conversion and verifies the settings. The first value is ready after one conversion time.
     ///
     /// # Errors
     /// [`Fault`].
@@ -79,7 +80,7 @@ impl<I: I2c> Tmp10x<I> {
         if found == expected { Ok(()) } else { Err(Fault::WrongPart { expected, found }) }
     }
 
-    /// What it measured last, in 1/16 C.
+    /// Returns the most recent temperature, in 1/16 C.
     ///
     /// # Errors
     /// [`Fault`].
@@ -132,9 +133,9 @@ mod tests {
         bus::on(expected, |bus| act(&mut Tmp10x::new(bus, config)))
     }
 
-    /// SBOS397, table "Configuration Register" (R1, R0 always read 1), SBOS648 the same byte with R1, R0 = 11 for 12 bits.
+    /// Configuration bits R1 and R0 always read 1 on the TMP102 (SBOS397), and select 12 bits on the TMP105 (SBOS648).
     #[test]
-    fn starts_with_twelve_bits_and_stops_between_pointer_and_value() {
+    fn start_selects_12_bits_without_repeated_start() {
         let tmp102 = [
             Transaction::write(0x48, vec![1, 0x60, 0xa0]),
             Transaction::write(0x48, vec![1]),
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_keeps_no_settings_and_silence_are_refused() {
+    fn wrong_chip_missing_chip_and_bus_error_are_faults() {
         let other = [
             Transaction::write(0x49, vec![1, 0xe1]),
             Transaction::write(0x49, vec![1]),
@@ -170,9 +171,9 @@ mod tests {
         assert_eq!(run(ONE, &held, Tmp10x::temperature), Err(Fault::I2c(ErrorKind::Bus)));
     }
 
-    /// SBOS397, table "Temperature Data Format (12 bits)": hexadecimal digits and degrees.
+    /// Register values and temperatures from SBOS397, table "Temperature Data Format (12 bits)".
     #[test]
-    fn the_table_of_temperatures() {
+    fn temperatures_match_data_sheet_table() {
         let table = [
             (0x7ff, 127.9375),
             (0x640, 100.0),

@@ -1,4 +1,4 @@
-//! MAX30003 as its data sheet (19-8558) tells: a FIFO of 32 words of 18 bits with tags, that stops when it is full.
+//! Model of the MAX30003 (data sheet 19-8558). Its FIFO holds 32 tagged 18-bit samples and stops when full.
 
 use alloc::collections::VecDeque;
 
@@ -15,7 +15,7 @@ const EMPTY: u32 = 0b110;
 const OVERFLOW: u32 = 0b111;
 const ENDS: [i64; 2] = [-(1 << 17), (1 << 17) - 1];
 
-/// The chip.
+/// A simulated MAX30003.
 #[derive(Clone, Debug, Default)]
 pub struct Max30003 {
     general: u32,
@@ -27,7 +27,7 @@ pub struct Max30003 {
 }
 
 impl Max30003 {
-    /// Samples a second with its 32.768 kHz clock; 0 while it is off.
+    /// Returns the sample rate with a 32.768 kHz clock, or 0 while the ECG channel is off.
     #[must_use]
     pub const fn hz(&self) -> u16 {
         match (self.general & EN_ECG, self.ecg >> 22) {
@@ -38,12 +38,12 @@ impl Max30003 {
         }
     }
 
-    /// The electrodes from now on.
+    /// Sets whether the simulated electrodes are detached.
     pub const fn set_leads_off(&mut self, are_off: bool) {
         self.leads_are_off = are_off;
     }
 
-    /// One sample in microvolt between the electrodes.
+    /// Converts an electrode voltage in microvolts and adds it to the FIFO.
     pub fn convert(&mut self, microvolt: i32) {
         if self.fifo.len() == DEPTH {
             self.has_overflowed = true;
@@ -56,7 +56,7 @@ impl Max30003 {
         self.fifo.push_back(counts << 6);
     }
 
-    /// Chip select goes low.
+    /// Starts an SPI transfer, as when chip select goes low.
     #[must_use]
     pub const fn select(&mut self) -> Transfer<'_> {
         Transfer { chip: self, command: None, word: 0, bytes: 0 }

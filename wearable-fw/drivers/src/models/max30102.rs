@@ -1,4 +1,5 @@
-//! MAX30102 as its data sheet (19-7740) tells: FIFO of 32 samples of red and infrared, 18 bits, that stops or rolls over.
+//! Model of the MAX30102 (data sheet 19-7740). Its FIFO holds 32 red and infrared 18-bit samples, and stops or rolls
+//! over when full.
 
 use alloc::collections::VecDeque;
 
@@ -13,7 +14,7 @@ const ROLLS_OVER: u8 = 1 << 4;
 const FULL_SCALE: i32 = (1 << 18) - 1;
 const RATES: [u16; 8] = [50, 100, 200, 400, 800, 1000, 1600, 3200];
 
-/// The chip.
+/// A simulated MAX30102.
 #[derive(Clone, Debug)]
 pub struct Max30102 {
     status: u8,
@@ -26,7 +27,7 @@ pub struct Max30102 {
     spo2: u8,
     lamps: [u8; 2],
     fifo: VecDeque<[u8; 6]>,
-    /// Bytes of the oldest sample that were read.
+    /// Bytes of the oldest FIFO sample that have already been read.
     bytes_read: usize,
 }
 
@@ -49,7 +50,7 @@ impl Default for Max30102 {
 }
 
 impl Max30102 {
-    /// Samples a second; 0 when it does not measure both lights, or its lamps are off.
+    /// Returns the sample rate, or 0 unless the chip is measuring with both LEDs on.
     #[must_use]
     pub fn hz(&self) -> u16 {
         let is_on = self.mode & (SHUTDOWN | 0b111) == 0b011 && self.lamps.iter().all(|lamp| *lamp > 0);
@@ -57,9 +58,9 @@ impl Max30102 {
         is_on.then(hz).flatten().unwrap_or(0)
     }
 
-    /// One sample of red and infrared light.
+    /// Adds one red and infrared sample to the FIFO.
     pub fn convert(&mut self, counts: [i32; 2]) {
-        // The converter leaves the lowest bits at 0 for shorter pulses.
+        // Shorter LED pulses reduce the ADC's resolution, leaving the lowest bits at 0.
         let unused = 3 - u32::from(self.spo2 & 0b11);
         let [[_, r2, r1, r0], [_, i2, i1, i0]] =
             counts.map(|counts| (counts.clamp(0, FULL_SCALE) >> unused << unused).to_be_bytes());
@@ -83,7 +84,7 @@ impl Max30102 {
         (self.bytes_read, self.lost) = (0, 0);
     }
 
-    /// FIFO_DATA; an empty FIFO gives zeros.
+    /// Reads a byte from `FIFO_DATA`. An empty FIFO returns zeros.
     fn data(&mut self) -> u8 {
         let byte = self.fifo.front().and_then(|sample| sample.get(self.bytes_read)).copied();
         self.bytes_read += 1;

@@ -1,8 +1,8 @@
-//! The chips as their data sheets tell, register by register, for a simulator or a board without them.
+//! Register-level models of the sensor chips, for simulators and boards without the hardware.
 //!
-//! Owns what a chip does when it is written to, read, read late or not read at all. Knows no driver and no bus; whoever has
-//! one passes its bytes on ([`Registers`], [`max30003::Transfer`]). Not modelled: what lamp current, range and filters do to
-//! a signal, the noise of the converters, and the time that a conversion takes. They keep their FIFOs on the heap.
+//! The caller forwards bus bytes through [`Registers`] or [`max30003::Transfer`]. FIFOs are heap-allocated and overflow
+//! as the data sheets specify. Converter noise, conversion time and the effects of LED current, range and filters are
+//! not modelled.
 
 pub mod max30003;
 pub mod max30102;
@@ -11,11 +11,12 @@ pub mod mpu6050;
 mod tests;
 pub mod tmp105;
 
-/// A chip on an I2C bus. A write gives it the pointer first; `at` counts the bytes of a transfer after it.
+/// Register access to a simulated I2C chip. `pointer` is the register address written first, and `at` is the byte's
+/// index within the transfer.
 pub trait Registers {
-    /// A byte comes.
+    /// Handles one byte written by the bus master.
     fn write(&mut self, pointer: u8, at: u8, value: u8);
 
-    /// A byte is asked for.
+    /// Returns one byte read by the bus master.
     fn read(&mut self, pointer: u8, at: u8) -> u8;
 }

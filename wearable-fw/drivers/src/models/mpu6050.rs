@@ -1,4 +1,5 @@
-//! MPU-6050 as its register map (RM-MPU-6000A-00) tells: acceleration in a FIFO of 1024 bytes that writes over its oldest.
+//! Model of the MPU-6050 accelerometer (register map RM-MPU-6000A-00). Its 1024-byte FIFO overwrites the oldest data
+//! when full.
 
 use alloc::collections::VecDeque;
 
@@ -11,7 +12,7 @@ const FIFO_ON: u8 = 1 << 6;
 const FIFO_RESET: u8 = 1 << 2;
 const ACCELERATION: u8 = 1 << 3;
 
-/// The chip.
+/// A simulated MPU-6050.
 #[derive(Clone, Debug)]
 pub struct Mpu6050 {
     divider: u8,
@@ -42,21 +43,21 @@ impl Default for Mpu6050 {
 }
 
 impl Mpu6050 {
-    /// Samples a second; 0 while it sleeps.
+    /// Returns the sample rate, or 0 while the chip is asleep.
     #[must_use]
     pub fn hz(&self) -> u16 {
-        // Without its low-pass the clock of the samples is 8 kHz.
+        // With the low-pass filter disabled, the sample clock is 8 kHz.
         let clock = if matches!(self.low_pass & 0b111, 0 | 7) { 8000 } else { 1000 };
         if self.power[0] & SLEEP == 0 { clock / (1 + u16::from(self.divider)) } else { 0 }
     }
 
-    /// Its own temperature from now on, 0.01 C.
+    /// Sets the simulated die temperature, in 0.01 C.
     pub fn warm(&mut self, hundredths: i16) {
         let counts = ((i32::from(hundredths) - 3653) * 340 + 50).div_euclid(100);
         self.temperature = i16::try_from(counts).unwrap_or(i16::MAX);
     }
 
-    /// One sample of x, y and z in mg.
+    /// Adds one acceleration sample (x, y and z in mg) to the FIFO.
     pub fn convert(&mut self, milli_g: [i32; 3]) {
         if self.user_control & FIFO_ON == 0 || self.fifo_enable & ACCELERATION == 0 {
             return;

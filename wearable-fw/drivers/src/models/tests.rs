@@ -1,4 +1,4 @@
-//! The models answer as the chips do that the drivers were written for.
+//! Tests the chip models against the real drivers.
 
 use embedded_hal::{
     i2c::{self, I2c},
@@ -8,7 +8,7 @@ use embedded_hal::{
 use super::*;
 use crate::{Drained, Max30003, Max30102, Mpu6050, Tmp10x, max30102::Light, tmp10x};
 
-/// One chip and its pointer, at every address.
+/// A mock I2C bus on which one chip answers every address. The second field is its register pointer.
 struct Alone<C>(C, u8);
 
 impl<C> i2c::ErrorType for Alone<C> {
@@ -45,7 +45,7 @@ impl SpiDevice for Selected {
             match operation {
                 spi::Operation::Read(bytes) => bytes.iter_mut().for_each(|byte| *byte = transfer.byte(0)),
                 spi::Operation::Write(bytes) => bytes.iter().for_each(|byte| _ = transfer.byte(*byte)),
-                _ => panic!("the driver does neither"),
+                _ => panic!("the driver only uses plain reads and writes"),
             }
         }
         Ok(())
@@ -53,7 +53,7 @@ impl SpiDevice for Selected {
 }
 
 #[test]
-fn a_light_fifo_that_stops_keeps_the_oldest_and_one_that_rolls_over_the_newest() {
+fn ppg_fifo_keeps_oldest_unless_rollover_is_enabled() {
     for (configuration, first, lost) in [(0x00, 0, 8), (0x10, 8, 0)] {
         let mut bus = Alone(max30102::Max30102::default(), 0);
         Max30102::new(&mut bus).start(&crate::max30102::Config::default()).unwrap();
@@ -69,7 +69,7 @@ fn a_light_fifo_that_stops_keeps_the_oldest_and_one_that_rolls_over_the_newest()
 }
 
 #[test]
-fn a_light_sensor_that_is_off_measures_nothing() {
+fn ppg_sensor_does_not_sample_while_off() {
     let mut bus = Alone(max30102::Max30102::default(), 0);
     assert_eq!(bus.0.hz(), 0);
     Max30102::new(&mut bus).start(&crate::max30102::Config::default()).unwrap();
@@ -78,7 +78,7 @@ fn a_light_sensor_that_is_off_measures_nothing() {
 }
 
 #[test]
-fn a_motion_fifo_that_wrote_over_itself_is_thrown_away() {
+fn overflowed_motion_fifo_is_discarded() {
     let mut bus = Alone(mpu6050::Mpu6050::default(), 0);
     assert_eq!(bus.0.hz(), 0, "it sleeps after power-up");
     Mpu6050::new(&mut bus, 0x68).start(&crate::mpu6050::Config::default()).unwrap();
@@ -95,7 +95,7 @@ fn a_motion_fifo_that_wrote_over_itself_is_thrown_away() {
 }
 
 #[test]
-fn every_temperature_of_the_motion_sensor_comes_back() {
+fn motion_sensor_temperature_round_trips() {
     let mut bus = Alone(mpu6050::Mpu6050::default(), 0);
     for hundredths in -4000..=8500 {
         bus.0.warm(hundredths);
@@ -104,7 +104,7 @@ fn every_temperature_of_the_motion_sensor_comes_back() {
 }
 
 #[test]
-fn a_thermometer_measures_all_the_time_or_when_told() {
+fn thermometer_supports_continuous_and_one_shot_modes() {
     let mut bus = Alone(tmp105::Tmp105::default(), 0);
     let mut run = |conversion| {
         let config = tmp10x::Config { conversion, ..tmp10x::Config::default() };
@@ -120,7 +120,7 @@ fn a_thermometer_measures_all_the_time_or_when_told() {
 }
 
 #[test]
-fn an_ecg_fifo_stops_until_it_is_reset() {
+fn overflowed_ecg_fifo_stops_until_reset() {
     let mut bus = Selected(max30003::Max30003::default());
     let config = crate::max30003::Config::default();
     Max30003::new(&mut bus, config).start().unwrap();

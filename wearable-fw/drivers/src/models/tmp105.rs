@@ -1,21 +1,21 @@
-//! TMP105 as its data sheet (SBOS648) tells: 9 to 12 bits, measuring all the time or when it is told to.
+//! Model of the TMP105 (data sheet SBOS648), with 9 to 12 bits and continuous or one-shot conversion.
 
 use super::Registers;
 
 const SHUTDOWN: u8 = 1;
 const ONE_SHOT: u8 = 1 << 7;
 
-/// The chip.
+/// A simulated TMP105.
 #[derive(Clone, Debug, Default)]
 pub struct Tmp105 {
     configuration: u8,
-    /// Of its surroundings, 1/16 C.
+    /// The ambient temperature, in 1/16 C.
     felt: i16,
     measured: i16,
 }
 
 impl Tmp105 {
-    /// The temperature of its surroundings from now on, 0.01 C.
+    /// Sets the simulated ambient temperature, in 0.01 C.
     pub fn feel(&mut self, hundredths: i16) {
         let sixteenths = (i32::from(hundredths) * 16 + 50).div_euclid(100);
         self.felt = i16::try_from(sixteenths.clamp(-2048, 2047)).unwrap_or(0);
