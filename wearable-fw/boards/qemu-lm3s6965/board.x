@@ -1,5 +1,5 @@
-/* LM3S6965: 256 KiB flash, 64 KiB RAM. The stack lies at the bottom of the RAM: where it overflows there is no memory, so
-   it faults in place of overwriting data. */
+/* LM3S6965: 256 KiB flash, 64 KiB RAM. The stack is at the bottom of RAM, so an overflow faults instead of
+   overwriting data. */
 MEMORY
 {
   FLASH : ORIGIN = 0x00000000, LENGTH = 256K

@@ -1,4 +1,5 @@
-//! Cuts the built-in signal out of the shipped recordings, lays out the memory and says what must not be forgotten.
+//! Build script: extracts the built-in signals from the shipped recordings, selects the memory layout, embeds the
+//! manufacturer's public key and warns that the image is for tests only.
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -8,12 +9,12 @@
 
 use std::{env, fs, ops::Range, path::Path};
 
-/// Eight whole beats of record 208, 360 Hz, about 115 bpm: the end joins the beginning.
+/// ECG samples covering eight complete beats of MIT-BIH record 208 (360 Hz, about 115 bpm), so that they loop cleanly.
 const ECG: Range<usize> = 703..2_205;
-/// Whole pulses of the finger's PPG, 100 Hz, about 97 bpm.
+/// Samples covering complete pulses of the finger PPG recording (100 Hz, about 97 bpm).
 const PPG: Range<usize> = 35_658..36_786;
 
-/// Counts per stored step, as in `src/signals.rs`: finer than the recording.
+/// Infrared counts per stored step, finer than the recording's resolution. Must match `src/signals.rs`.
 const INFRARED_STEP: i16 = 3;
 
 fn main() {
@@ -43,7 +44,7 @@ fn main() {
     write(&out.join("infrared.i8"), light);
 }
 
-/// Writes the change from each sample to the next, and from the last to the first: a byte each, to save flash.
+/// Writes the samples delta-encoded, one byte each, to save flash. The last delta leads back to the first sample.
 fn write(path: &Path, samples: impl Iterator<Item = i16>) {
     let samples: Vec<i16> = samples.collect();
     let changes = samples
@@ -53,7 +54,7 @@ fn write(path: &Path, samples: impl Iterator<Item = i16>) {
     fs::write(path, changes.collect::<Vec<u8>>()).expect("OUT_DIR can be written");
 }
 
-/// 32 bytes of the 64 hex digits that `wearable firmware keygen` writes into KEY.pub.
+/// Reads the 32-byte public key that `wearable firmware keygen` writes to KEY.pub as 64 hex digits.
 fn public_key(path: &str) -> Vec<u8> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let digits = text.trim_start_matches('\u{feff}').trim();
@@ -63,7 +64,7 @@ fn public_key(path: &str) -> Vec<u8> {
     (0..64).step_by(2).map(byte).collect()
 }
 
-/// A part of a recording; the format is told in wearable-fw/sim/src/recording/file.rs.
+/// Reads a range of samples from a recording. The format is described in wearable-fw/sim/src/recording/file.rs.
 fn cut(name: &str, part: Range<usize>) -> impl Iterator<Item = i32> {
     let path = Path::new("../../sim/recordings").join(name);
     println!("cargo:rerun-if-changed={}", path.display());
@@ -75,8 +76,8 @@ fn cut(name: &str, part: Range<usize>) -> impl Iterator<Item = i32> {
     values.into_iter()
 }
 
-/// Infrared counts of an 18-bit sensor, less 90 000, for a recorded amplitude; 3 % absorbance per 512 units, as
-/// wearable-fw/sim/src/recording/replay.rs has it.
+/// Converts a recorded amplitude to the infrared counts of an 18-bit sensor, minus the baseline of 90 000. Assumes 3 %
+/// absorbance per 512 units, as in wearable-fw/sim/src/recording/replay.rs.
 fn infrared(amplitude: i32) -> i16 {
     let absorbance = f64::from(amplitude) / 512.0 * 0.03;
     (90_000.0 * (-absorbance).exp_m1()) as i16

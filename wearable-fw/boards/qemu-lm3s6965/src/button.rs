@@ -1,12 +1,12 @@
-//! The button on port F, pin 1, pressed when low. Owns its debouncing; knows nothing of what it means.
+//! Debounced driver for the active-low button on port F, pin 1.
 
 use crate::registers::Block;
 
 const PIN: u32 = 1 << 1;
-/// So many equal readings, one a tick, settle a change.
+/// Consecutive equal readings, one per tick, required to accept a change of button state.
 const STEADY: u8 = 3;
 
-/// The button.
+/// The button's debouncing state.
 #[derive(Debug)]
 pub(crate) struct Button {
     pressed: bool,
@@ -14,18 +14,18 @@ pub(crate) struct Button {
 }
 
 impl Button {
-    /// Makes the pin an input with a pull-up. Until it was seen released it counts as pressed, so that a button that sticks
-    /// at the start does nothing.
+    /// Configures the button's pin as an input with a pull-up. The initial state is pressed, so that a button that is
+    /// stuck at boot triggers nothing.
     pub(crate) fn start() -> Self {
         let port = Block::GPIO_F;
         port.at(0x510).set(PIN); // pull-up
-        port.at(0x51c).set(PIN); // digital
+        port.at(0x51c).set(PIN); // digital enable
         Self { pressed: true, changing: 0 }
     }
 
-    /// Call once a tick; gives the new state when it has changed.
+    /// Samples the button and returns its new state if it changed. Call once per tick.
     pub(crate) fn poll(&mut self) -> Option<bool> {
-        // The address masks the pins.
+        // The GPIO data register uses address bits as a pin mask.
         let low = Block::GPIO_F.at((PIN as usize) << 2).read() & PIN == 0;
         self.changing = if low == self.pressed { 0 } else { self.changing + 1 };
         if self.changing < STEADY {

@@ -1,5 +1,5 @@
-//! The card shown as the NOR flash that the core expects. Owns NOR's rules, which a card does not have: a page is erased to
-//! ones, a write only clears bits. Knows nothing of what is stored.
+//! Presents the SD card as NOR flash by emulating its rules: an erase sets a page to ones, and a write only clears
+//! bits.
 
 use core::ops::Range;
 
@@ -10,22 +10,22 @@ use embedded_storage::nor_flash::{
 
 use crate::sd::{BLOCK, CardFailed, SdCard};
 
-/// What is used of the card; it may be larger.
+/// Bytes of the SD card that the board uses. The card may be larger.
 pub(crate) const CARD_BYTES: u32 = 1 << 20;
 
 const BLOCK_BYTES: u32 = 512;
 
-/// The card.
+/// An SD card that behaves like NOR flash.
 #[derive(Debug)]
 pub(crate) struct Card(SdCard);
 
-/// Why it could not be read or written.
+/// An error from reading or writing the SD card.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 pub(crate) enum CardError {
-    /// Outside what is used of it, or of its units.
+    /// The access is out of bounds or misaligned.
     #[error("outside the card")]
     Range(NorFlashErrorKind),
-    /// It does not do it.
+    /// The card is missing or reported an error.
     #[error(transparent)]
     Failed(#[from] CardFailed),
 }
@@ -45,7 +45,8 @@ impl Card {
     }
 }
 
-/// Which block `offset` lies in, and which part of it belongs to `length` bytes from there.
+/// Returns the number of the block containing `offset`, and the range within it that an access of `length` bytes
+/// covers.
 fn place(offset: u32, length: usize) -> (u32, Range<usize>) {
     let start = (offset % BLOCK_BYTES) as usize;
     (offset / BLOCK_BYTES, start..BLOCK.min(start + length))

@@ -1,5 +1,5 @@
-//! The system clock and what counts time: 50 MHz from the 8 MHz crystal, a tick every 10 ms. Owns the tick count. Time in an
-//! emulator is not time of day: it only ever says how long ago something was.
+//! System clock (50 MHz from the 8 MHz crystal) and 10 ms tick counter. Provides elapsed time only, not the time of
+//! day.
 
 use core::cell::Cell;
 
@@ -19,12 +19,12 @@ fn SysTick() {
     critical_section::with(|cs| TICKS.borrow(cs).set(TICKS.borrow(cs).get() + 1));
 }
 
-/// Ticks since the start.
+/// Ticks since boot.
 pub(crate) fn ticks() -> u64 {
     critical_section::with(|cs| TICKS.borrow(cs).get())
 }
 
-/// Core cycles since the start.
+/// CPU cycles since boot.
 fn cycles() -> u64 {
     loop {
         let (before, left) = (ticks(), SYST::get_current());
@@ -34,14 +34,14 @@ fn cycles() -> u64 {
     }
 }
 
-/// Sleeps until the next interrupt, at the longest a tick, and says for how many cycles.
+/// Sleeps until the next interrupt, for at most one tick, and returns the number of cycles slept.
 pub(crate) fn sleep() -> u64 {
     let before = cycles();
     cortex_m::asm::wfi();
     cycles() - before
 }
 
-/// Milliseconds since the start, in steps of a tick.
+/// Milliseconds since boot, with a resolution of one tick.
 pub(crate) fn millis() -> u64 {
     ticks() * u64::from(1_000 / TICKS_PER_SECOND)
 }
@@ -54,7 +54,8 @@ pub(crate) fn start(mut tick: SYST) {
     const POWER_DOWN: u32 = 1 << 13;
     const USE_DIVIDER: u32 = 1 << 22;
     const PLL_LOCKED: u32 = 1 << 6;
-    // Data sheet 5.3: bypass, main oscillator with an 8 MHz crystal, PLL on, wait for its lock, 200 MHz / 4, end the bypass.
+    // Data sheet 5.3: bypass the PLL, select the 8 MHz crystal, power up the PLL, wait for lock, divide 200 MHz by 4,
+    // then end the bypass.
     rcc.write((rcc.read() | BYPASS) & !USE_DIVIDER);
     rcc.write((rcc.read() & !(0xf << 6 | 0x3 << 4 | 1 | POWER_DOWN)) | 0xe << 6);
     while interrupt_status.read() & PLL_LOCKED == 0 {}

@@ -1,4 +1,4 @@
-//! The person's console on UART1: tells what happens, takes lines that are typed. Owns the words; decides nothing.
+//! Serial console on UART1: prints device events and parses typed commands.
 
 use core::fmt::{self, Write as _};
 
@@ -8,44 +8,44 @@ use wearable_core::{device::Event, mode::Switch};
 
 use crate::uart::Uart;
 
-/// A line for the person.
+/// Prints a line on the serial console.
 #[macro_export]
 macro_rules! say {
     ($($text:tt)*) => { $crate::console::tell(format_args!($($text)*)) };
 }
 
-/// What [`say!`] does.
+/// Implementation of [`say!`].
 pub(crate) fn tell(text: fmt::Arguments<'_>) {
-    // The line takes everything.
+    // Writing to the UART cannot fail.
     write!(&mut Uart::CONSOLE.clone(), "{text}\r\n").ok();
 }
 
 const HELP: &str = "type: switch configuration | switch working | code CODE | confirm | retry";
 
-/// Longest line that is understood.
+/// Size of the input buffer in bytes. A line that fills it is rejected.
 const LINE: usize = 40;
 
-/// What a person wants.
+/// A command typed on the serial console.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Command {
-    /// The slide switch, which this board has not.
+    /// Emulates the slide switch, which this board lacks.
     Slide(Switch),
-    /// A gateway's code.
+    /// Enters a pairing code issued by a gateway.
     Code(PairingCode),
-    /// Yes, erase everything.
+    /// Confirms a factory reset.
     Confirm,
-    /// Try again now.
+    /// Retries the connection immediately.
     Retry,
 }
 
-/// The console.
+/// Line buffer for the serial console.
 #[derive(Debug, Default)]
 pub(crate) struct Console {
     line: String<LINE>,
 }
 
 impl Console {
-    /// What was typed since the last call, up to the first complete line.
+    /// Reads pending console input and returns the command once a valid line is complete.
     pub(crate) fn poll(&mut self) -> Option<Command> {
         while let Some(byte) = Uart::CONSOLE.receive() {
             match byte {
@@ -60,7 +60,7 @@ impl Console {
                     }
                     return command;
                 }
-                // What is too long is no command either.
+                // Drop excess characters; the overlong line is rejected when it ends.
                 byte => self.line.push(byte.into()).unwrap_or_default(),
             }
         }
@@ -79,7 +79,7 @@ fn understood(line: &str) -> Option<Command> {
     }
 }
 
-/// Tells what happened.
+/// Prints a device event on the serial console.
 pub(crate) fn show(event: &Event) {
     match event {
         Event::Mode { to, .. } => say!("state: {to} [SIMULATED signals, TEST ONLY keys]"),

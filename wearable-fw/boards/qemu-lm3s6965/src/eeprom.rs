@@ -1,8 +1,7 @@
-//! Persistent memory: two AT24C512 on the I2C bus, shown as the one NOR flash that the core expects. Owns the page size and
-//! the wait for a page to be written; knows nothing of what is stored.
+//! Presents two AT24C512 EEPROMs on the I2C bus as one NOR flash, handling page boundaries and write delays.
 //!
-//! An EEPROM can set bits without erasing; this one does not, so that the core's storage meets the rules of a real chip's
-//! flash.
+//! An EEPROM can set bits without erasing. This driver only clears them, so that the storage code runs under the rules
+//! of real flash.
 
 use core::ops::Range;
 
@@ -12,26 +11,26 @@ use embedded_storage::nor_flash::{
     check_read, check_write,
 };
 
-/// Of the first chip, address pins at ground; the second follows.
+/// I2C address of the first EEPROM (address pins grounded). The second has the next address.
 const ADDRESS: u8 = 0x50;
-/// The end of the last chip is no part of the flash: there the starts are counted.
+/// Address of the boot counter, at the end of the last EEPROM and outside the emulated flash.
 const STARTS_AT: u32 = 0x1_ff00;
-/// Bytes that the chip writes at once; they must not cross a multiple of it.
+/// EEPROM page size in bytes. A write must not cross a page boundary.
 const PAGE: usize = 128;
-/// A page takes 5 ms, and so long the chip does not answer: 5 ms are 200 tries of 25 us.
+/// Attempts per transfer. The EEPROM does not respond during a 5 ms page write, which equals 200 attempts of 25 us.
 const TRIES: u32 = 400;
 
-/// The EEPROM.
+/// Driver for the pair of EEPROMs.
 #[derive(Debug)]
 pub(crate) struct Eeprom<I>(I);
 
-/// Why it could not be read or written.
+/// An error from reading or writing the EEPROM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum EepromError {
-    /// Outside the chip or its units.
+    /// The access is out of bounds or misaligned.
     #[error("outside the EEPROM")]
     Range(NorFlashErrorKind),
-    /// It does not answer.
+    /// The EEPROM does not respond.
     #[error("the EEPROM does not answer")]
     Bus,
 }
@@ -50,7 +49,7 @@ impl<I: I2c> Eeprom<I> {
         Self(bus)
     }
 
-    /// Patiently: a chip that is writing does not answer.
+    /// Runs an I2C transfer with retries, because the EEPROM does not respond while it is writing.
     fn transfer(&mut self, at: u32, data: Operation<'_>) -> Result<(), EepromError> {
         let [_, chip, high, low] = at.to_be_bytes();
         let operations = &mut [Operation::Write(&[high, low]), data];
@@ -58,18 +57,18 @@ impl<I: I2c> Eeprom<I> {
         tries.find_map(Result::ok).ok_or(EepromError::Bus)
     }
 
-    /// Reads what lies in one page.
+    /// Reads bytes within a single page.
     fn fetch(&mut self, at: u32, bytes: &mut [u8]) -> Result<(), EepromError> {
         self.transfer(at, Operation::Read(bytes))
     }
 
-    /// Writes what lies in one page.
+    /// Writes bytes within a single page.
     fn store(&mut self, at: u32, bytes: &[u8]) -> Result<(), EepromError> {
         self.transfer(at, Operation::Write(bytes))
     }
 
-    /// How often the board was started, this time included: from one of two places, written in turn, a page each: a cut can
-    /// spoil the page that is being written.
+    /// Increments and returns the boot count. It is written alternately to two pages, because a power cut can corrupt
+    /// the page being written.
     pub(crate) fn count_start(&mut self) -> Result<u32, EepromError> {
         let place = |starts: u32| STARTS_AT + starts % 2 * 0x80;
         let mut before = 0;
@@ -90,7 +89,7 @@ impl<I: I2c> Eeprom<I> {
     }
 }
 
-/// Pieces of a range that lie in one page each: where, and which part of the data.
+/// Splits an access at page boundaries, yielding each piece's address and its range within the data.
 fn pages(offset: u32, length: usize) -> impl Iterator<Item = (u32, Range<usize>)> {
     let mut part = 0..0;
     core::iter::from_fn(move || {

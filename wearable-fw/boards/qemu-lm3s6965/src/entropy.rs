@@ -1,8 +1,8 @@
-//! TEST ONLY randomness: this board has no source of it. A real board replaces this file with its true random number
-//! generator; without the seed below it does not build, so that nobody forgets to.
+//! TEST ONLY random number generator, because this board has no entropy source. A real board must replace this file
+//! with its hardware generator; as a safeguard, the build fails unless a test seed is set.
 //!
-//! A stream of SHA-256 over the build's seed, the count of starts, which the EEPROM keeps, and a counter: no nonce comes
-//! twice, but whoever has the image knows every key.
+//! The output is SHA-256 over the seed, the boot count stored in EEPROM and a counter. Nonces never repeat, but anyone
+//! with the image can derive every key.
 
 use core::convert::Infallible;
 
@@ -15,7 +15,7 @@ const SEED: &str = env!(
      secret, build in the board's folder, whose .cargo/config.toml sets a seed that everybody knows"
 );
 
-/// What stands in for a generator.
+/// A predictable substitute for a random number generator.
 #[derive(Debug)]
 pub(crate) struct Known {
     purpose: &'static str,
@@ -23,12 +23,13 @@ pub(crate) struct Known {
     blocks: u64,
 }
 
-/// What a start draws from.
+/// Returns the random number generator for the given boot count.
 pub(crate) const fn of_start(start: u32) -> Known {
     Known { purpose: "start", start, blocks: 0 }
 }
 
-/// What the maker draws from that gives each device its own: on this board the same for all.
+/// Returns the generator for values that a manufacturer sets per device. On this board, all devices get the same
+/// values.
 pub(crate) const fn of_maker(purpose: &'static str) -> Known {
     Known { purpose, start: 0, blocks: 0 }
 }

@@ -1,7 +1,7 @@
-//! I2C master 0 at 400 kHz, as `embedded_hal` has it. Owns the bus; knows no chip on it.
+//! `embedded_hal` driver for I2C master 0, at a nominal 400 kHz.
 //!
-//! QEMU's model of this master has no repeated start: where the direction changes there is a STOP and a START. The chips on
-//! this board allow it, and nobody else is on the bus.
+//! QEMU's model has no repeated start, so a change of direction sends a STOP and a START. The chips on this board allow
+//! that, and the bus has no other master.
 
 use embedded_hal::i2c::{Error, ErrorKind, ErrorType, I2c, NoAcknowledgeSource, Operation, SevenBitAddress};
 
@@ -18,13 +18,14 @@ const NO_ADDRESS: u32 = 1 << 2;
 const NO_DATA: u32 = 1 << 3;
 const LOST: u32 = 1 << 4;
 
-/// Clock and data on port B.
+/// I2C clock and data pins on port B.
 const PINS: u32 = 1 << 3 | 1 << 2;
 
-/// A byte takes 25 us or 1125 cycles; a chip that stretches the clock for longer is broken.
+/// Status polls before a transfer times out. A byte takes 25 us (1125 cycles), so only a faulty chip stretches the
+/// clock this long.
 const PATIENCE: u32 = 100_000;
 
-/// The master.
+/// The I2C master's registers.
 #[derive(Debug)]
 pub(crate) struct Master {
     target: Register,
@@ -43,7 +44,7 @@ impl Error for Failure {
 }
 
 impl Master {
-    /// Switches the master on.
+    /// Configures and enables the I2C master.
     pub(crate) fn start() -> Self {
         Block::GPIO_B.at(0x50c).set(PINS); // open drain: the bus has pull-ups
         Block::GPIO_B.give(PINS);

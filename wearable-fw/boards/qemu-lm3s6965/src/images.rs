@@ -1,35 +1,36 @@
-//! What loader and image must agree on: where the card keeps images, whom this device believes, and which image the loader
-//! has started. Decides nothing.
+//! Definitions shared by the bootloader and the firmware: the layout of image slots on the SD card, the trusted signing
+//! key and the marker of the booted slot.
 
 use crypto::identity::VerifyingKey;
 use embedded_storage::nor_flash::{NorFlash, ReadNorFlash};
 use protocol::image::{HEADER, Header};
 use wearable_core::update::{Layout, Slot, Trust};
 
-/// What the device is.
+/// The hardware name that a firmware image must match.
 pub(crate) const HARDWARE: &str = "qemu-lm3s6965";
 
-/// TEST ONLY, unless the build was given another (build.rs).
+/// The manufacturer's public key. TEST ONLY unless the build supplies another key (see build.rs).
 static MAKER: &[u8; 32] = include_bytes!(concat!(env!("OUT_DIR"), "/maker"));
 
 const PAGE: u32 = 1_024;
-/// Room for as much as the chip's flash holds, and the head in front of it.
+/// Size of an image slot: the chip's flash size plus one page for the image header.
 const SLOT: u32 = 256 * 1_024 + PAGE;
-/// Behind the slots and the record.
+/// Offset of the booted-slot marker, after the image slots and the boot record.
 const STARTED: u32 = 2 * SLOT + 2 * PAGE;
 
-/// Where images are, in bytes from the card's beginning.
+/// Returns the byte ranges of the image slots and the boot record on the SD card.
 pub(crate) const fn layout() -> Layout {
     let record = 2 * SLOT;
     Layout { slots: [0..SLOT, SLOT..record], record: [record..record + PAGE, record + PAGE..STARTED] }
 }
 
-/// Whom this device believes; nothing if the key that was built in is none.
+/// Returns the key and hardware name for verifying images, or `None` if the embedded key is invalid.
 pub(crate) fn trust() -> Option<Trust> {
     Some(Trust { maker: VerifyingKey::from_bytes(MAKER).ok()?, hardware: HARDWARE })
 }
 
-/// The loader leaves word which slot it starts. In RAM that would not outlive QEMU, which ends with the loader.
+/// Records on the SD card which slot the bootloader selected. RAM would not work, because QEMU exits when the
+/// bootloader finishes.
 #[allow(dead_code, reason = "the loader's part")]
 pub(crate) fn leave_word<F: NorFlash>(card: &mut F, slot: Slot) -> Result<(), F::Error> {
     let word = word(slot);
@@ -40,8 +41,8 @@ pub(crate) fn leave_word<F: NorFlash>(card: &mut F, slot: Slot) -> Result<(), F:
     card.write(STARTED, &word)
 }
 
-/// The slot that the loader started, and the version that stands there; nothing if no loader did. Takes the word away: it
-/// counts for one start.
+/// Returns the booted slot and its firmware version, or `None` if the bootloader did not run. Clears the marker, which
+/// is valid for one boot only.
 pub(crate) fn started<F: NorFlash>(card: &mut F) -> Option<(Slot, u32)> {
     let left = read::<1, _>(card, STARTED).ok()?;
     card.write(STARTED, &[0]).ok()?;
@@ -52,7 +53,7 @@ pub(crate) fn started<F: NorFlash>(card: &mut F) -> Option<(Slot, u32)> {
     Some((slot, header.version()))
 }
 
-/// A slot as a person and the card's page name it.
+/// Returns the slot's letter, as printed on the console and stored in the booted-slot marker.
 pub(crate) const fn word(slot: Slot) -> [u8; 1] {
     match slot {
         Slot::A => *b"A",

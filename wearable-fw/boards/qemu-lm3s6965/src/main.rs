@@ -1,9 +1,9 @@
-//! The wearable on the LM3S6965 evaluation board as QEMU emulates it. TEST ONLY: its keys come from a seed that everybody
-//! knows ([`entropy`]) and its signals are SIMULATED ([`signals`]); the thermometer, the button, both serial lines and the
-//! EEPROM are driven as they would be on a bench.
+//! Wearable firmware for QEMU's LM3S6965 evaluation board. TEST ONLY: its keys derive from a public seed ([`entropy`])
+//! and its signals are SIMULATED ([`signals`]). The thermometer, button, both serial ports and EEPROM are driven as on
+//! real hardware.
 //!
-//! Owns the start and the loop; all that decides is `wearable_core`. A panic tells why on the console and starts again:
-//! what must survive is in the EEPROM.
+//! This file contains start-up and the main loop; the logic is in `wearable_core`. A panic prints a message and
+//! reboots. Persistent state is in the EEPROM.
 #![no_std]
 #![no_main]
 
@@ -61,31 +61,32 @@ use crate::{
     uart::Uart,
 };
 
-/// What it says that it runs.
+/// The firmware name and version that the board reports.
 const FIRMWARE: &str = concat!("vitalward-board ", env!("CARGO_PKG_VERSION"));
 
 type Bus = RefCell<Master>;
 type Board = Device<Storage<RefCellDevice<'static, Master>>, Label, Known>;
 
-/// Two EEPROMs in pages of 1 KiB: 6 KiB for the configuration, 97 KiB for samples, 24 KiB for what is kept of the oldest.
+/// Layout of the two EEPROMs, in 1 KiB pages: 6 KiB for the configuration, 97 KiB for samples and 24 KiB for
+/// downsampled older samples.
 const LAYOUT: Layout = Layout {
     config: EEPROM..EEPROM + 0x1800,
     samples: EEPROM + 0x1800..EEPROM + 0x19c00,
     thinned: EEPROM + 0x19c00..EEPROM + 0x1fc00,
 };
-/// 32 strips at the end of the card.
+/// Storage for 32 ECG strips at the end of the SD card.
 const STRIPS: StripSetup =
     StripSetup { region: EEPROM - 0x20000..EEPROM, ecg_hz: signals::ECG_HZ, seconds: 32 };
-/// A sample is 0.3 KB on the line and 2 KB while it is looked at; the arena is [`memory::ARENA_BYTES`].
+/// Upload limits that fit the heap ([`memory::ARENA_BYTES`]). A sample takes 0.3 KB encoded and 2 KB decoded.
 const LIMITS: Limits = Limits { in_flight: 2, samples_per_batch: 2, batch_bytes: 1_024 };
-/// In the order of its choice. Suite 4's key exchange alone takes 48 KB of stack (`src/bin/suite4.rs` measures it), which
-/// this board does not have beside its other memory.
+/// Cipher suites in order of preference. Suite 4 is omitted because its key exchange needs 48 KB of stack (measured by
+/// `src/bin/suite4.rs`), more than this board can spare.
 const SUITES: [Suite; 2] = [Suite::Ascon, Suite::Wearable];
-/// How often the console tells how things stand.
+/// Ticks between status lines on the console.
 const STATUS_TICKS: u64 = 500;
-/// A serial line does not say whether anybody is at its other end: who says nothing for so long after a dial is not.
+/// Time to wait for the gateway's first byte after connecting. A serial line has no other way to detect a missing peer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
-/// Between two tries after a refusal.
+/// Delay before retrying after the gateway refuses the device.
 const REFUSED_WAIT: Duration = Duration::from_secs(60);
 
 static BUS: StaticCell<Bus> = StaticCell::new();
@@ -102,7 +103,7 @@ fn main() -> ! {
     Uart::LINK.start();
     Uart::CONSOLE.start();
     #[expect(unsafe_code, reason = "the link's interrupt may come from now on")]
-    // SAFETY: nothing relies on its being masked.
+    // SAFETY: no critical section relies on this interrupt being masked.
     unsafe {
         NVIC::unmask(lm3s6965::Interrupt::UART0);
     }
@@ -113,7 +114,7 @@ fn main() -> ! {
     run(start_device(bus), sensors)
 }
 
-// What is big is built where it will lie, by a function of its own: the stack has what that takes only for so long.
+// Large values are initialised in static storage by separate functions, so that their stack space is freed on return.
 
 #[inline(never)]
 fn start_sensors(bus: &'static Bus) -> &'static mut Sensors<Master> {
@@ -121,7 +122,7 @@ fn start_sensors(bus: &'static Bus) -> &'static mut Sensors<Master> {
     SENSORS.uninit().write(sensors)
 }
 
-/// Everything that this board is and its maker gave it.
+/// Boots the device with this board's storage, identity and limits.
 #[inline(never)]
 fn start_device(bus: &'static Bus) -> &'static mut Board {
     let mut eeprom = Eeprom::new(RefCellDevice::new(bus));
@@ -168,13 +169,13 @@ fn start_device(bus: &'static Bus) -> &'static mut Board {
     device
 }
 
-/// What the board cannot start without.
+/// Unwraps a value required for start-up, or prints `why` and reboots.
 #[inline(always)]
 fn needed<T, E>(found: Result<T, E>, why: &str) -> T {
     found.unwrap_or_else(|_| give_up(why))
 }
 
-/// What the loader started, and how it is replaced.
+/// Returns the update setup and the version of the image that the bootloader selected.
 fn find_image(card: &mut Card) -> Option<(UpdateSetup, u32)> {
     let ((running, version), trust) = (images::started(card)?, images::trust()?);
     Some((UpdateSetup { layout: images::layout(), trust, running }, version))
@@ -240,7 +241,7 @@ fn keep(device: &mut Board, second: &Second, now: Monotonic) {
         return;
     }
     match device.record(quantities, true, now) {
-        // A loss is told as an event.
+        // Lost samples are reported through a device event.
         Ok(_) | Err(RecordError::NotBound) => {}
         Err(error) => say!("sample not kept: {error}"),
     }
@@ -255,7 +256,8 @@ fn obey(device: &mut Board, command: Command, now: Monotonic) {
     }
 }
 
-/// Gives the device what it wants; true if it dialled. Nobody can hang up a serial line.
+/// Handles the device's pending output, events and link requests, and returns whether it connected. Requests to hang up
+/// are ignored, because a serial line cannot be closed.
 fn serve(device: &mut Board, now: Monotonic) -> bool {
     let mut dialled = false;
     loop {
@@ -280,7 +282,7 @@ fn serve(device: &mut Board, now: Monotonic) -> bool {
     }
 }
 
-/// Back to the loader.
+/// Shuts down and reboots into the bootloader.
 fn start_again(device: &mut Board, now: Monotonic) -> ! {
     device.shut_down(now);
     while let Some(bytes) = device.poll_transmit() {
@@ -289,16 +291,16 @@ fn start_again(device: &mut Board, now: Monotonic) -> ! {
     uart::restart()
 }
 
-/// In few words: those that the crates have for their errors would cost 3 KB of flash. A second later, so that a fault that
-/// comes again at once leaves time to read and does not wear the EEPROM out.
+/// Prints a short reason and reboots. Formatting the crates' own errors would cost 3 KB of flash. Waits one second
+/// first, so that a boot loop stays readable and does not wear out the EEPROM.
 fn give_up(why: &str) -> ! {
     say!("starting again: {why}; memory: {}", memory::used());
     cortex_m::asm::delay(CORE_HZ);
     uart::restart()
 }
 
-/// Without the message and the place, which would cost 18 KB of flash for words, file names and line numbers; a debugger
-/// that stops here has both.
+/// Reboots without printing the panic's message or location, which would cost 18 KB of flash. Set a breakpoint here to
+/// see both.
 #[panic_handler]
 fn panic(_: &PanicInfo<'_>) -> ! {
     give_up("a fault")

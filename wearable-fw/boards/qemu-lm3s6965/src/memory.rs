@@ -1,4 +1,4 @@
-//! The memory's budget: the heap's arena, the painted stack, and how much of either was ever used.
+//! Heap allocator and measurement of peak heap and stack usage.
 #![expect(unsafe_code, reason = "an allocator, and a look at the stack's paint")]
 
 use core::{
@@ -10,7 +10,7 @@ use core::{
 use cortex_m_rt::STACK_PAINT_VALUE;
 use embedded_alloc::LlffHeap;
 
-/// All that is ever allocated; while the stack of suite 4 is measured, that has the memory.
+/// Heap size in bytes. The `suite4` measurement build shrinks it to leave room for the stack.
 pub(crate) const ARENA_BYTES: usize = if cfg!(feature = "suite4") { 1_024 } else { 18 * 1_024 };
 
 #[global_allocator]
@@ -21,32 +21,32 @@ struct Arena {
     most: AtomicUsize,
 }
 
-// SAFETY: every call goes to an allocator that keeps the contract.
+// SAFETY: every call is forwarded to an allocator that upholds the `GlobalAlloc` contract.
 unsafe impl GlobalAlloc for Arena {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller keeps `alloc`'s contract.
+        // SAFETY: the caller upholds `alloc`'s contract.
         let block = unsafe { self.heap.alloc(layout) };
         self.most.fetch_max(self.heap.used(), Ordering::Relaxed);
         block
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // SAFETY: the caller keeps `dealloc`'s contract, and every block is of this heap.
+        // SAFETY: the caller upholds `dealloc`'s contract, and every block comes from this heap.
         unsafe { self.heap.dealloc(block, layout) }
     }
 }
 
-/// Gives the heap its arena. Call it once, before anything allocates; later calls do nothing.
+/// Initialises the heap. Call it before the first allocation; later calls do nothing.
 pub(crate) fn start() {
     let arena: Option<&'static mut [u8; ARENA_BYTES]> =
         cortex_m::singleton!(: [u8; ARENA_BYTES] = [0; ARENA_BYTES]);
     if let Some(arena) = arena {
-        // SAFETY: the arena is static, nobody else has it, and a singleton is given out once.
+        // SAFETY: the arena is static and exclusively owned, because `singleton!` returns it only once.
         unsafe { ARENA.heap.init(arena.as_mut_ptr().expose_provenance(), ARENA_BYTES) }
     }
 }
 
-/// The most memory that was ever used at once, bytes.
+/// Peak heap and stack usage in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Use {
     heap: usize,
@@ -70,7 +70,7 @@ unsafe extern "C" {
     static __sheap: u32;
 }
 
-/// What was used so far.
+/// Returns the peak memory usage since boot.
 pub(crate) fn used() -> Use {
     let (lowest, top) = (&raw const _stack_end, &raw const _stack_start);
     let reserved = top.addr() - lowest.addr();

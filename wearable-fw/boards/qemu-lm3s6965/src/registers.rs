@@ -1,4 +1,4 @@
-//! Where software meets the chip: registers at fixed addresses. Owns the only access to device memory; knows no device.
+//! Memory-mapped peripheral registers. All access to device memory goes through this module.
 #![expect(unsafe_code, reason = "a device register is memory that the compiler does not know of")]
 
 /// A 32-bit register.
@@ -38,10 +38,10 @@ impl Block {
     pub(crate) const GPIO_F: Self = Self(0x4002_5000);
     pub(crate) const SYSTEM_CONTROL: Self = Self(0x400f_e000);
 
-    /// Gives pins of this port to the peripheral behind them. QEMU connects it without; a chip leaves it unconnected.
+    /// Routes these GPIO pins to their peripheral. Real hardware requires this, although QEMU does not.
     pub(crate) fn give(self, pins: u32) {
         self.at(0x420).set(pins); // alternate function
-        self.at(0x51c).set(pins); // digital
+        self.at(0x51c).set(pins); // digital enable
     }
 
     /// The register at `offset` bytes, which is within the peripheral's 4 KiB and rounded down to a word.

@@ -1,33 +1,33 @@
-//! An SD card on the SPI bus: blocks of 512 bytes are read and written. Owns the card's commands; knows nothing of what the
-//! blocks hold. Physical Layer Simplified Specification, chapter 7; cards from version 2.00 on.
+//! SPI driver that reads and writes 512-byte blocks on SD cards of version 2.00 or later. See the Physical Layer
+//! Simplified Specification, chapter 7.
 //!
-//! The line's check sums are off, as a card has it after its start: what is kept on this one has its own.
+//! Bus CRCs stay disabled, which is the card's default, because the stored data has its own checksums.
 
 use crate::ssi::Ssi;
 
-/// Bytes of a block.
+/// SD card block size in bytes.
 pub(crate) const BLOCK: usize = 512;
 
 const IDLE: u8 = 1;
 const DATA: u8 = 0xfe;
-/// Tries until a card has started, which takes a second at most: 16 bytes each, at 200 kHz.
+/// Maximum polls while the card initialises, which takes up to one second. Each poll is 16 bytes at 200 kHz.
 const TRIES: usize = 2_000;
 
-/// The card.
+/// An SD card on the SPI bus.
 #[derive(Debug)]
 pub(crate) struct SdCard {
     bus: Ssi,
-    /// Once it is started: how far the addresses of two blocks are apart.
+    /// Address increment per block (1 or 512), or `None` until the card is initialised.
     step: Option<u32>,
 }
 
-/// There is none, or it answers with an error.
+/// The SD card is missing or reported an error.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("the card cannot be used; is there one?")]
 pub(crate) struct CardFailed;
 
 impl SdCard {
-    /// A card that is started when it is used first.
+    /// Creates the driver. The card is initialised on first use.
     pub(crate) const fn new(bus: Ssi) -> Self {
         Self { bus, step: None }
     }
@@ -43,13 +43,13 @@ impl SdCard {
                     .find(|byte| *byte != 0xff)
                     .filter(|byte| *byte == DATA)?;
                 let block = core::array::from_fn(|_| bus.exchange(0xff));
-                let _: [u8; 2] = core::array::from_fn(|_| bus.exchange(0xff)); // check sum
+                let _: [u8; 2] = core::array::from_fn(|_| bus.exchange(0xff)); // discard the CRC
                 Some(block)
             })
             .ok_or(CardFailed)
     }
 
-    /// Writes a block; when this returns, it is on the card.
+    /// Writes a block and waits until the card has stored it.
     pub(crate) fn write(&mut self, number: u32, block: &[u8; BLOCK]) -> Result<(), CardFailed> {
         let address = self.address(number)?;
         self.bus
@@ -73,7 +73,7 @@ impl SdCard {
     }
 
     fn start(&mut self) -> Option<u32> {
-        // A card wakes by clocks with nobody selected.
+        // An SD card needs clock pulses with chip select inactive to wake up.
         for _ in 0..10 {
             self.bus.exchange(0xff);
         }
@@ -81,11 +81,11 @@ impl SdCard {
             (0..10).find(|_| command(bus, 0, 0) == Some(IDLE))?;
             command(bus, 8, 0x1aa).filter(|status| *status == IDLE)?;
             let [.., echo] = word(bus);
-            // One that stops answering has had its chance.
+            // Stop polling as soon as the card fails to respond.
             let mut status =
                 (0..TRIES).map_while(|_| command(bus, 55, 0).and_then(|_| command(bus, 41, 1 << 30)));
             status.find(|status| *status == 0)?;
-            // QEMU's card says idle here, which it is not.
+            // Ignore the status: QEMU's card wrongly reports idle here.
             command(bus, 58, 0)?;
             let [conditions, ..] = word(bus);
             let counts_blocks = conditions & 1 << 6 != 0;
@@ -102,15 +102,15 @@ fn word(bus: &mut Ssi) -> [u8; 4] {
     core::array::from_fn(|_| bus.exchange(0xff))
 }
 
-/// Bytes to wait for a card that reads or writes: half a second.
+/// Timeout for a card read or write: half a second, expressed in bytes on the bus.
 const fn patience(bus: &Ssi) -> usize {
     bus.bytes_per_second() / 2
 }
 
-/// Sends a command when the card is no longer busy, and gives its status.
+/// Waits until the card is ready, sends a command and returns its status.
 fn command(bus: &mut Ssi, command: u8, argument: u32) -> Option<u8> {
     (0..patience(bus)).find(|_| bus.exchange(0xff) == 0xff)?;
-    // Asked for before check sums are off.
+    // Only CMD8 and CMD0 need a valid CRC, so their values are hard-coded.
     let check = if command == 8 { 0x87 } else { 0x95 };
     bus.exchange(0x40 | command);
     for byte in argument.to_be_bytes() {

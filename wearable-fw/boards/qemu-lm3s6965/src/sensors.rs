@@ -1,5 +1,5 @@
-//! What this board measures: the temperature with a real driver over its bus, all else from the SIMULATED signals. Owns the
-//! signal processing; knows nothing of what becomes of a second.
+//! The board's sensors and signal processing. Temperature comes from a real I2C driver; all other values come from
+//! SIMULATED signals.
 
 use core::cell::RefCell;
 
@@ -12,10 +12,10 @@ use wearable_drivers::{Fault, Tmp10x, tmp10x};
 
 use crate::{clock::TICKS_PER_SECOND, signals::Signals};
 
-/// It lies still, face up, mg.
+/// Acceleration in mg of a device lying still, face up.
 const AT_REST: [i16; 3] = [0, 0, 1_000];
 
-/// The sensors.
+/// The board's signal sources and processing state.
 #[derive(Debug)]
 pub(crate) struct Sensors<I: 'static> {
     bus: &'static RefCell<I>,
@@ -23,15 +23,15 @@ pub(crate) struct Sensors<I: 'static> {
     signals: Signals,
     infrared: i32,
     ticks: u32,
-    /// Whether the thermometer took its settings.
+    /// Whether the thermometer was configured successfully.
     measures: bool,
 }
 
 impl<I: I2c> Sensors<I> {
-    /// Sensors that have measured nothing yet.
+    /// Creates the sensors in their initial state.
     ///
     /// # Errors
-    /// None for the rates of the shipped recordings.
+    /// Never fails with the sample rates of the shipped recordings.
     #[inline(always)]
     pub(crate) fn new(bus: &'static RefCell<I>) -> Result<Self, UnsupportedRate> {
         Ok(Self {
@@ -44,7 +44,7 @@ impl<I: I2c> Sensors<I> {
         })
     }
 
-    /// A tick has passed; at the end of a second, what was measured in it.
+    /// Processes one tick of signals. Returns the measurements at the end of each second.
     pub(crate) fn tick(&mut self, mut on_ecg: impl FnMut(i32)) -> Option<Second> {
         self.monitor.push_acceleration(AT_REST.map(i32::from));
         let [red, infrared] = self.signals.light();
@@ -52,7 +52,7 @@ impl<I: I2c> Sensors<I> {
         self.infrared = infrared;
         for microvolt in self.signals.ecg() {
             on_ecg(microvolt);
-            // The beat is counted by the monitor.
+            // The monitor counts beats itself, so the returned beat is not needed.
             let _: Option<_> = self.monitor.push_ecg(microvolt);
         }
         self.ticks += 1;
@@ -70,7 +70,7 @@ impl<I: I2c> Sensors<I> {
         }
     }
 
-    /// A chip that did not answer is set up again.
+    /// Reads the temperature, first reconfiguring the thermometer if the previous read failed.
     fn temperature(&mut self) -> Result<Celsius, Fault> {
         let mut bus = self.bus.borrow_mut();
         let mut chip = Tmp10x::new(&mut *bus, tmp10x::Config::default());

@@ -1,5 +1,4 @@
-//! SIMULATED: the signals of a person who is not there. Owns a few seconds of the shipped recordings, whole beats and whole
-//! pulses, played over and over; they say nothing about anybody.
+//! SIMULATED ECG and PPG signals: a few seconds of the shipped recordings, cut at whole beats and played in a loop.
 
 use crate::clock::TICKS_PER_SECOND;
 
@@ -7,17 +6,17 @@ static ECG: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/ecg.i8"));
 static INFRARED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/infrared.i8"));
 
 pub(crate) const ECG_HZ: u16 = 360;
-/// Microvolt per count.
+/// Microvolts per stored ECG step.
 const ECG_STEP: i32 = 5;
 /// Infrared counts per stored step.
 const INFRARED_STEP: i32 = 3;
-/// Red and infrared without a pulse, counts of 18 bits.
+/// Baseline red and infrared levels, in 18-bit sensor counts.
 const LAMPS: [i32; 2] = [60_000, 90_000];
-/// What the blood of 97 % saturation takes of the red for each thousand that it takes of the infrared: ratio 0.427 of the
-/// calibration 111.3 - 33.5 R, times the lamps'.
+/// Red pulse amplitude per 1000 of infrared amplitude at 97 % saturation: R = 0.427 (from the calibration 111.3 - 33.5
+/// R), times the ratio of the baseline levels.
 const RED: i32 = 427 * 60 / 90;
 
-/// Where in the signals the person is.
+/// Playback position in the simulated signals.
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
     ecg: Cursor,
@@ -27,7 +26,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// The ECG of a tick, 3 or 4 samples, microvolt.
+    /// Returns one tick's ECG samples (3 or 4), in microvolts.
     pub(crate) fn ecg(&mut self) -> impl Iterator<Item = i32> {
         self.due += u32::from(ECG_HZ);
         let samples = self.due / TICKS_PER_SECOND;
@@ -35,7 +34,7 @@ impl Signals {
         (0..samples).map(|_| self.ecg.next(ECG) * ECG_STEP)
     }
 
-    /// The light of a tick, red and infrared, counts of 18 bits.
+    /// Returns one tick's red and infrared sample, in 18-bit sensor counts.
     pub(crate) fn light(&mut self) -> [i32; 2] {
         let [red, infrared] = LAMPS;
         let pulse = self.light.next(INFRARED) * INFRARED_STEP;
@@ -43,7 +42,7 @@ impl Signals {
     }
 }
 
-/// A position in a signal that is stored as changes, and the level there.
+/// The current position and value in a delta-encoded signal.
 #[derive(Debug, Default)]
 struct Cursor {
     at: usize,

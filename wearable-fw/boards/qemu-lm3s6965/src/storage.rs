@@ -1,4 +1,4 @@
-//! The card and the EEPROMs behind it as one flash. Owns who answers for an address; knows nothing of what is stored.
+//! Maps the SD card, followed by the EEPROMs, into one flash address space.
 
 use embedded_hal::i2c::I2c;
 use embedded_storage::nor_flash::{
@@ -13,20 +13,20 @@ use crate::{
 /// First address of the EEPROMs.
 pub(crate) const EEPROM: u32 = CARD_BYTES;
 
-/// All that outlives a pulled plug.
+/// The board's persistent storage.
 #[derive(Debug)]
 pub(crate) struct Storage<I> {
     pub(crate) card: Card,
     pub(crate) eeprom: Eeprom<I>,
 }
 
-/// Why it could not be read or written.
+/// An error from reading or writing the board's storage.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error(transparent)]
 pub(crate) enum StorageError {
-    /// The card.
+    /// An SD card error.
     Card(#[from] CardError),
-    /// The EEPROMs.
+    /// An EEPROM error.
     Eeprom(#[from] EepromError),
 }
 

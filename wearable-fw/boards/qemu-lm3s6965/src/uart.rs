@@ -1,9 +1,8 @@
-//! The two serial lines, 115200 8N1: UART0 carries the conversation with the gateway, UART1 is the person's console. Owns
-//! the received bytes until they are asked for; knows nothing of what they mean.
+//! The two serial ports, 115200 8N1: UART0 is the link to the gateway and UART1 is the console.
 //!
-//! The link's interrupt empties the 16-byte FIFO into a queue. When that is full the interrupt is silenced and bytes wait in
-//! the FIFO: QEMU then stops reading its socket. A real line needs RTS/CTS for that; else the bytes are lost, the record
-//! does not open, and the session is made anew.
+//! The UART0 interrupt drains the 16-byte FIFO into a queue. While the queue is full, the interrupt is masked and QEMU
+//! stops reading its socket. Real hardware needs RTS/CTS for this flow control; without it, bytes are lost, decryption
+//! fails and the device reconnects.
 
 use core::{cell::RefCell, fmt};
 
@@ -18,7 +17,7 @@ use crate::{
 };
 
 const BAUD: u32 = 115_200;
-/// Bytes that a line keeps until they are asked for.
+/// Size of the UART's receive FIFO in bytes.
 const FIFO: usize = 16;
 const BUSY: u32 = 1 << 3;
 const RECEIVE_EMPTY: u32 = 1 << 4;
@@ -27,7 +26,7 @@ const RECEIVE_INTERRUPTS: u32 = 1 << 6 | 1 << 4;
 
 static RECEIVED: Mutex<RefCell<Deque<u8, 512>>> = Mutex::new(RefCell::new(Deque::new()));
 
-/// One line.
+/// A serial port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Uart(Block);
 
@@ -35,17 +34,17 @@ impl Uart {
     pub(crate) const LINK: Self = Self(Block::UART0);
     pub(crate) const CONSOLE: Self = Self(Block::UART1);
 
-    /// Switches the line on, receiving without interrupts.
+    /// Configures and enables the serial port, without receive interrupts.
     pub(crate) fn start(self) {
-        // Receive and transmit: A0 and A1 of the link, D2 and D3 of the console.
+        // The receive and transmit pins are A0 and A1 for the gateway link, D2 and D3 for the console.
         let (port, pins) =
             if self == Self::LINK { (Block::GPIO_A, 0b11) } else { (Block::GPIO_D, 0b11 << 2) };
         port.give(pins);
-        let divisor = (4 * CORE_HZ + BAUD / 2) / BAUD; // in 1/64
+        let divisor = (4 * CORE_HZ + BAUD / 2) / BAUD; // fixed point, in units of 1/64
         self.0.at(0x024).write(divisor / 64);
         self.0.at(0x028).write(divisor % 64);
         self.0.at(0x02c).write(0b11 << 5 | 1 << 4); // 8N1, FIFO
-        self.0.at(0x030).write(1 << 9 | 1 << 8 | 1); // receive, transmit, on
+        self.0.at(0x030).write(1 << 9 | 1 << 8 | 1); // enable receiver, transmitter and UART
     }
 
     const fn data(self) -> Register {
@@ -60,12 +59,12 @@ impl Uart {
         self.0.at(0x038)
     }
 
-    /// The next byte of the FIFO.
+    /// Returns the next byte in the receive FIFO, if any.
     pub(crate) fn receive(self) -> Option<u8> {
         (self.flags().read() & RECEIVE_EMPTY == 0).then(|| self.data().read().to_le_bytes()[0])
     }
 
-    /// Sends, waiting for room in the FIFO.
+    /// Sends `bytes`, blocking while the transmit FIFO is full.
     pub(crate) fn send(self, bytes: &[u8]) {
         for byte in bytes {
             while self.flags().read() & TRANSMIT_FULL != 0 {}
@@ -81,7 +80,7 @@ impl fmt::Write for Uart {
     }
 }
 
-/// Starts the chip again when both lines have sent what they were given.
+/// Resets the chip once both serial ports have finished transmitting.
 pub(crate) fn restart() -> ! {
     for line in [Uart::LINK, Uart::CONSOLE] {
         while line.flags().read() & BUSY != 0 {}
@@ -89,12 +88,12 @@ pub(crate) fn restart() -> ! {
     SCB::sys_reset()
 }
 
-/// Lets the link's interrupt bring bytes; also after [`received`] made room.
+/// Enables the gateway link's receive interrupt. [`received`] calls this again after freeing queue space.
 pub(crate) fn listen() {
     Uart::LINK.interrupt_mask().write(RECEIVE_INTERRUPTS);
 }
 
-/// Fills `buffer` with what came over the link, and says how much that was.
+/// Moves bytes received from the gateway into `buffer` and returns their count.
 pub(crate) fn received(buffer: &mut [u8]) -> usize {
     let count = critical_section::with(|cs| {
         let mut queue = RECEIVED.borrow_ref_mut(cs);
@@ -110,7 +109,7 @@ pub(crate) fn received(buffer: &mut [u8]) -> usize {
     count
 }
 
-/// Forgets what came over the link and was not read: it belongs to a conversation that is over.
+/// Discards unread bytes left over from the previous gateway connection.
 pub(crate) fn forget_received() {
     critical_section::with(|cs| RECEIVED.borrow_ref_mut(cs).clear());
     for _ in 0..FIFO {
@@ -125,7 +124,7 @@ fn UART0() {
         let mut queue = RECEIVED.borrow_ref_mut(cs);
         while !queue.is_full() {
             let Some(byte) = Uart::LINK.receive() else { return };
-            // There is room: it was asked.
+            // The push cannot fail: the loop condition checked for space.
             queue.push_back(byte).ok();
         }
         Uart::LINK.interrupt_mask().write(0);

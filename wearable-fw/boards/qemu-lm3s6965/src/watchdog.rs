@@ -1,17 +1,18 @@
-//! The watchdog: a loop that hangs for 40 s is reset. Owns its registers; only the loop feeds it.
+//! Watchdog that resets the board if the main loop hangs for 40 s.
 
 use crate::{clock::CORE_HZ, registers::Block};
 
-/// It resets when it has run out twice. Longer than a start with all its EEPROM pages, or an image's verification, takes.
+/// Watchdog period in half seconds; the second expiry resets the board. The timeout is longer than a boot that reads
+/// every EEPROM page, or an image verification.
 const HALF_SECONDS: u32 = 40;
 
-/// Starts it; it cannot be stopped again.
+/// Starts the watchdog, which cannot be stopped afterwards.
 pub(crate) fn start() {
     Block::WATCHDOG.at(0x000).write(HALF_SECONDS * (CORE_HZ / 2));
-    Block::WATCHDOG.at(0x008).write(1 << 1 | 1); // reset, count
+    Block::WATCHDOG.at(0x008).write(1 << 1 | 1); // enable reset and counter
 }
 
-/// All is well.
+/// Restarts the watchdog's countdown.
 pub(crate) fn feed() {
     Block::WATCHDOG.at(0x00c).write(0);
 }

@@ -1,6 +1,7 @@
-//! The bootloader: decides which of the card's two images starts, says so and stops. QEMU's flash cannot be written by its
-//! guest, so whoever runs QEMU plays the flash programmer: it takes that slot's body out of the card's file and starts the
-//! chip with it. On a real chip the loader would copy it itself and jump.
+//! Bootloader: selects one of the two firmware images on the SD card, prints its choice and stops.
+//!
+//! A QEMU guest cannot write its own flash, so the program that runs QEMU extracts the selected image from the card
+//! file and boots it. On real hardware the bootloader would copy the image and jump to it.
 #![no_std]
 #![no_main]
 #![allow(dead_code, reason = "shared with the board's image, which uses the rest")]
@@ -41,7 +42,7 @@ fn main() -> ! {
     uart::restart()
 }
 
-/// Why nothing starts.
+/// The reason why the bootloader cannot boot an image.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error("the loader was built with a maker's key that is none; build it with VITALWARD_MAKER_KEY")]

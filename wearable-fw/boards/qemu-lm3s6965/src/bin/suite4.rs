@@ -1,6 +1,5 @@
-//! How much stack the key exchange of suite 4 (ML-KEM-768) takes on this core. Not part of the board's image: `.ci/board`
-//! runs it and prints what it says. It is more than the board has beside its other memory, so the board offers suites 3
-//! and 2.
+//! Measures the stack usage of the suite 4 key exchange (ML-KEM-768) on this CPU. This is a separate binary that
+//! `.ci/board` runs. The exchange needs more stack than the board can spare, so the board offers only suites 3 and 2.
 #![no_std]
 #![no_main]
 #![allow(dead_code, reason = "shared with the board's image, which uses the rest")]
@@ -34,7 +33,7 @@ fn main() -> ! {
     console.start();
     let key = Ephemeral::generate(&mut entropy::of_start(0));
     black_box(key.public());
-    // Any ciphertext gives a secret, by the same work.
+    // Decapsulation does the same work for any ciphertext, so zeros are enough for the measurement.
     black_box(key.decapsulate(&[0; CIPHERTEXT_LEN]).is_ok());
     write!(console, "suite 4's key exchange alone: {}\r\n", memory::used()).ok();
     SCB::sys_reset()
