@@ -1,4 +1,4 @@
-//! Measures a body without an allocator: sensors, drivers and monitor are really used, so they are really linked.
+//! Proves that sensing needs no allocator, by calling the sensors, drivers and monitor so that they are linked.
 #![no_std]
 
 use embedded_hal::{i2c, spi};
@@ -8,13 +8,13 @@ use wearable_core::{
 };
 use wearable_drivers::{Fault, Max30102, max30102::Config};
 
-// If any dependency brought std, this would be the second panic handler, and the build would fail.
+// If any dependency linked `std`, this would be a duplicate panic handler and the build would fail.
 #[panic_handler]
 fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
     loop {}
 }
 
-/// One sample of everything worn.
+/// Feeds one sample to every input of the monitor.
 pub fn measure(monitor: &mut Monitor, sample: i32) -> (Option<Beat>, Readings) {
     monitor.set_electrodes(Electrodes::On);
     monitor.push_acceleration([sample; 3]);
@@ -24,7 +24,7 @@ pub fn measure(monitor: &mut Monitor, sample: i32) -> (Option<Beat>, Readings) {
     (beat, monitor.readings())
 }
 
-/// A board with two buses.
+/// A stub I2C and SPI bus whose transfers always fail.
 #[derive(Debug)]
 pub struct Bus;
 
@@ -48,13 +48,13 @@ impl spi::SpiDevice for Bus {
     }
 }
 
-/// One second of all sensors.
+/// Polls all sensors and returns one second's measurements.
 pub fn sense(sensors: &mut Sensors, mcu: Option<Celsius>) -> Second {
     sensors.poll(&mut Bus, &mut Bus);
     sensors.second(mcu)
 }
 
-/// A driver alone.
+/// Calls a sensor driver directly.
 pub fn start(config: &Config) -> Result<(), Fault> {
     Max30102::new(Bus).start(config)
 }
