@@ -12,7 +12,7 @@ use protocol::{
 use strum::IntoEnumIterator;
 
 use super::{
-    Alarms, Condition, Finding, Level, Range, Side, Sign, Watch,
+    Alarms, Condition, Finding, Level, Priority, Range, Side, Sign, Watch,
     course::{Course, Timing},
     limits::Place,
     track::{At, Delays, Reading},
@@ -21,6 +21,9 @@ use super::{
 
 /// The part of a device's age limit that allows for a slow link.
 const LINK_SLACK: Duration = Duration::from_secs(10);
+/// Brief VT that keeps returning for this long, without a recovery in between, is high priority: it may be fibrillation
+/// under noise.
+const INCESSANT: Duration = Duration::from_secs(60);
 
 /// A rhythm that raises an alarm. Asystole is [`Condition::NoHeartbeat`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, strum::EnumIter)]
@@ -123,7 +126,7 @@ impl Arrhythmia {
     /// Lowers atrial fibrillation to low priority, so that it is shown but does not call staff.
     fn graded(self, found: Finding) -> Finding {
         if self == Self::AtrialFibrillation {
-            Finding { priority: super::Priority::Low, ..found }
+            Finding { priority: Priority::Low, ..found }
         } else {
             found
         }
@@ -244,11 +247,14 @@ impl Alarms {
     /// Updates a patient's rhythm alarms.
     pub fn update_rhythms(&mut self, patient: &PatientId, watch: &Watch, now: Now) {
         for kind in Arrhythmia::iter() {
-            let is_open =
-                self.get(Some(patient), Condition::Rhythm(kind)).is_some_and(super::Alarm::is_ongoing);
-            let found = watch
-                .arrhythmia(kind, is_open, now.mono)
-                .map(|found| Finding { since: self.upload_delay(), ..found });
+            let open = self.get(Some(patient), Condition::Rhythm(kind)).filter(|alarm| alarm.is_ongoing());
+            let is_incessant = kind == Arrhythmia::VentricularTachycardia
+                && open.is_some_and(|alarm| alarm.absent.is_none() && alarm.returned.unwrap_or(alarm.began).elapsed(now.mono) >= INCESSANT)
+                && watch.is_present(kind, now.mono);
+            let found = watch.arrhythmia(kind, open.is_some(), now.mono).map(|found| {
+                let priority = if is_incessant { Priority::High } else { found.priority };
+                Finding { priority, since: self.upload_delay(), ..found }
+            });
             self.find(Some(patient), Condition::Rhythm(kind), found, now);
         }
     }

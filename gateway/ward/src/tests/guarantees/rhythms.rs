@@ -358,3 +358,16 @@ async fn rollback_to_firmware_without_rhythm_analysis_is_marked() {
     scene.upload(&[restarted]);
     assert_eq!(scene.bed().await["alarm_delay_ms"], 61_000);
 }
+
+#[tokio::test]
+async fn brief_vt_becomes_high_priority_unless_the_rhythm_recovers() {
+    for (between, priority) in [(noise(Reason::LOW_QUALITY), "high"), (sinus(), "medium")] {
+        let mut scene = monitored().await;
+        for _ in 0..5 {
+            scene.run(15, &between);
+            scene.run(3, &[HR.measured(110, 0), Rhythm::VENTRICULAR_TACHYCARDIA.quantity()]);
+        }
+        let call = &scene.calls()[0];
+        assert_eq!([&call["condition"], &call["priority"]], ["ventricular_tachycardia", priority]);
+    }
+}
