@@ -103,6 +103,8 @@ pub(crate) struct Addressed {
     pub(crate) without: BTreeSet<PatientId>,
     /// A sequence number higher than that of every stored alert.
     sequence: u64,
+    /// When the cancelled alert expires, if this one is a cancellation.
+    cancelled_expires: Option<UnixMillis>,
 }
 
 impl BroadcastService<'_> {
@@ -119,13 +121,14 @@ impl BroadcastService<'_> {
         }
         let now = self.ward.now();
         let id = AlertId::new(now.wall, random_bytes());
-        let Addressed { audience, recipients, without, sequence } = self.address(to, cancels).await?;
+        let Addressed { audience, recipients, without, sequence, cancelled_expires } = self.address(to, cancels).await?;
         let sequence = self.ward.state().broadcasts.next_sequence(sequence);
         let draft = Draft {
             id,
             sequence,
             created: now.wall,
-            expires: now.wall + expires_in.min(LONGEST_LIFE),
+            // An offline patient must receive a cancellation for as long as the cancelled alert is shown as valid.
+            expires: (now.wall + expires_in.min(LONGEST_LIFE)).max(cancelled_expires.unwrap_or(now.wall)),
             priority: match kind {
                 AlertKind::Emergency => Priority::High,
                 AlertKind::Message => Priority::Low,
@@ -181,6 +184,8 @@ impl BroadcastService<'_> {
         }
         state.directory.load_paired(paired.clone());
         let all = || paired.iter().chain(state.directory.people().keys()).cloned().collect::<BTreeSet<_>>();
+        let cancelled_expires = (cancelled.as_ref().map(|(alert, _)| alert.expires()))
+            .or_else(|| Some(state.broadcasts.pending().alert(cancels?)?.alert.expires()));
         let (audience, concerned) = match (to, cancels) {
             (Some(chosen), _) => (Audience::Selected, chosen),
             // A cancellation goes only to the recipients of the original alert.
@@ -205,7 +210,7 @@ impl BroadcastService<'_> {
             return Err(AlertError::Unknown(unknown));
         }
         let (recipients, without) = concerned.into_iter().partition(|patient| paired.contains(patient));
-        Ok(Addressed { audience, recipients, without, sequence: next })
+        Ok(Addressed { audience, recipients, without, sequence: next, cancelled_expires })
     }
 
     /// Stores an alert, unless it is already stored.

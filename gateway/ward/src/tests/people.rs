@@ -156,6 +156,20 @@ async fn emergency_can_be_cancelled_after_a_discharge() {
     assert_eq!(due.iter().map(Alert::id).collect::<Vec<_>>(), [off]);
 }
 
+#[tokio::test]
+async fn cancellation_stays_valid_as_long_as_the_cancelled_alert() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    enter(&ward, "A").await;
+    let week = AlertRequest { expires_in: Duration::from_hours(7 * 24), ..request("Stop the tablets", None) };
+    let first = ward.broadcasts().raise_alert(week).await.unwrap();
+    let cancellation = AlertRequest { cancels: Some(first), ..request("Sent in error", None) };
+    let second = ward.broadcasts().raise_alert(cancellation).await.unwrap();
+    let stored = ward.store.read(move |view| Ok([view.alert(first)?, view.alert(second)?])).await.unwrap();
+    let [first, second] = stored.map(|alert| alert.unwrap().expires());
+    assert_eq!(second, first);
+}
+
 /// Stores a confirmed pairing for a patient's computer, as its first login would.
 pub(super) async fn pair_computer(ward: &Ward, patient: &str) {
     let login = LoginKey::generate(ClientKind::Patient, &mut system_rng()).unwrap();
