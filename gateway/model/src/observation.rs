@@ -81,7 +81,7 @@ pub enum BadObservation {
     #[error(transparent)]
     Impossible(#[from] Impossible),
     /// The diastolic pressure is implausibly low, or not below the systolic pressure.
-    #[error("enter blood pressure with the higher number first, such as 120/80")]
+    #[error("enter blood pressure with the higher number first, such as 120/80; omit a diastolic value below 10")]
     Pressure,
     /// The patient is too young for NEWS2.
     #[error("{0} is under {ADULT}: NEWS2 does not apply to children")]

@@ -106,7 +106,7 @@ mod tests {
         assert!(refused(Observation::default()).contains("--bp 120/80"));
         assert_eq!(
             refused(Observation { systolic: Some(80.0), diastolic: Some(120.0), ..Observation::default() }),
-            "the blood pressure is typed with the higher number first, such as 120/80"
+            "enter blood pressure with the higher number first, such as 120/80; omit a diastolic value below 10"
         );
         assert_eq!(
             refused(Observation { temperature: Some(98.6), ..Observation::default() }),
