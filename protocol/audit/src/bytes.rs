@@ -1,11 +1,11 @@
-//! Bytes in a field, for `#[serde(with)]`: hexadecimal in files, with their length in front on the wire.
+//! Byte fields for `#[serde(with)]`: hexadecimal in files, length-prefixed on the wire.
 
 use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
-/// Writes them.
+/// Serialises bytes as hexadecimal in human-readable formats, and as raw bytes otherwise.
 ///
 /// # Errors
-/// The serializer's.
+/// Fails if the serialiser fails.
 pub fn serialize<S: Serializer>(bytes: &impl AsRef<[u8]>, to: S) -> Result<S::Ok, S::Error> {
     if to.is_human_readable() {
         to.serialize_str(&hex::encode(bytes))
@@ -14,15 +14,15 @@ pub fn serialize<S: Serializer>(bytes: &impl AsRef<[u8]>, to: S) -> Result<S::Ok
     }
 }
 
-/// Reads them.
+/// Deserialises a byte field.
 ///
 /// # Errors
-/// The deserializer's; also if they are not as many as the field has.
+/// Fails if the input is invalid or has the wrong length for the field.
 pub fn deserialize<'de, D: Deserializer<'de>, T: TryFrom<Vec<u8>>>(from: D) -> Result<T, D::Error> {
     let bytes = if from.is_human_readable() {
         hex::decode(String::deserialize(from)?).map_err(D::Error::custom)?
     } else {
         Vec::deserialize(from)?
     };
-    T::try_from(bytes).map_err(|_| D::Error::custom("bytes of a wrong length"))
+    T::try_from(bytes).map_err(|_| D::Error::custom("wrong number of bytes"))
 }

@@ -1,4 +1,4 @@
-//! A gateway's signed word of what its journal is.
+//! Signed tree heads, with which a gateway commits to the contents of its journal.
 
 use crypto::identity::{Signature, SigningKey, VerifyingKey};
 use protocol::{id::GatewayId, time::UnixMillis};
@@ -8,40 +8,41 @@ use crate::{bytes, tree::Hash};
 
 const PURPOSE: &str = "audit head";
 
-/// The first `size` rows have this root. Whoever gets one asks [`Self::is_signed_by`] once, and keeps only what was.
+/// A gateway's signed statement of the Merkle root of its first `size` journal rows. A recipient must verify it with
+/// [`Self::is_signed_by`] before storing it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// Which gateway says so.
+    /// The ID of the signing gateway.
     #[serde(with = "bytes")]
     pub gateway: [u8; 16],
-    /// When the life began that it lives; 0: it was never restored.
+    /// The start of the gateway's current incarnation, or 0 if the gateway was never restored from a backup.
     pub life: UnixMillis,
-    /// Rows.
+    /// The number of journal rows covered.
     pub size: u64,
-    /// The root of their tree.
+    /// The Merkle root of the covered rows.
     #[serde(with = "bytes")]
     pub root: Hash,
-    /// When it was signed.
+    /// When the tree head was signed.
     pub time: UnixMillis,
-    /// By the gateway's alert key.
+    /// The signature, made with the gateway's alert key.
     #[serde(with = "bytes")]
     pub signature: [u8; 64],
 }
 
 impl Head {
-    /// One that nobody has signed yet.
+    /// Creates an unsigned tree head.
     #[must_use]
     pub fn new(gateway: GatewayId, life: UnixMillis, size: u64, root: Hash, time: UnixMillis) -> Self {
         Self { gateway: *gateway.as_bytes(), life, size, root, time, signature: [0; 64] }
     }
 
-    /// The same, signed.
+    /// Signs the tree head with `key`.
     #[must_use]
     pub fn signed(self, key: &SigningKey) -> Self {
         Self { signature: key.sign(PURPOSE, &[&self.said()]).to_bytes(), ..self }
     }
 
-    /// Whether this key has signed it.
+    /// Whether the tree head has a valid signature from `key`.
     #[must_use]
     pub fn is_signed_by(&self, key: &VerifyingKey) -> bool {
         Signature::from_bytes(&self.signature)

@@ -1,7 +1,7 @@
-//! The journal as a Merkle log in the shape of RFC 6962, as values: no socket, no file, no clock. No wearable builds it.
+//! The journal as an RFC 6962 Merkle log. This crate does no I/O, reads no clock, and is not built into wearables.
 //!
-//! A [`Row`] is a leaf of the [`tree`]; the gateway signs its root as a [`Head`]; [`wire`] carries heads, rows and proofs to a
-//! patient's computer, whose [`witness`] compares them with what it has seen before.
+//! Each [`Row`] is a leaf of the [`tree`], whose root the gateway signs as a [`Head`]. [`wire`] carries heads, rows and
+//! proofs to the patient client, whose [`witness`] compares them with earlier ones.
 #![warn(missing_docs)]
 
 pub mod bytes;

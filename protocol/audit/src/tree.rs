@@ -1,5 +1,7 @@
-//! The tree of RFC 6962 over hashes that lie elsewhere. `ct-merkle` says which nodes a proof has, and checks proofs; here is how a node
-//! is made of the complete subtrees, which never change and so can be stored once. Leaves count from 1, as rows do.
+//! An RFC 6962 Merkle tree over externally stored hashes.
+//!
+//! `ct-merkle` selects the nodes of a proof and verifies proofs. This module computes those nodes from complete
+//! subtrees, which never change and so are stored once. Leaves are numbered from 1, like journal rows.
 
 use ct_merkle::{
     ConsistencyProof, InclusionProof, RootHash, indices_for_consistency_proof, indices_for_inclusion_proof,
@@ -8,27 +10,27 @@ use sha2::{Digest, Sha256};
 
 use crate::Head;
 
-/// SHA-256.
+/// A SHA-256 digest.
 pub type Hash = [u8; 32];
 
-/// Most leaves; beyond them the arithmetic of nodes overflows.
+/// The maximum number of leaves. Node indices would overflow in a larger tree.
 pub const MOST: u64 = 1 << 62;
 
-/// Where the complete subtrees are.
+/// Storage for the root hashes of complete subtrees.
 pub trait Subtrees {
-    /// Why one cannot be read.
+    /// The error returned when a subtree cannot be read.
     type Error;
 
-    /// The root of the `2^level` leaves that end with leaf `last`.
+    /// Returns the root of the `2^level` leaves that end with leaf `last`.
     ///
     /// # Errors
-    /// The storage's.
+    /// Fails if the storage cannot be read.
     fn subtree(&self, last: u64, level: u32) -> Result<Hash, Self::Error>;
 
-    /// What is to be stored with leaf `n`: the roots of all subtrees that end with it, by level.
+    /// Returns the hashes to store with leaf `n`: the roots of all subtrees that it completes, lowest level first.
     ///
     /// # Errors
-    /// The storage's.
+    /// Fails if the storage cannot be read.
     fn completed(&self, n: u64, leaf: Hash) -> Result<Vec<Hash>, Self::Error> {
         let (mut hashes, mut right) = (vec![leaf], leaf);
         for level in 0..n.max(1).trailing_zeros() {
@@ -38,18 +40,18 @@ pub trait Subtrees {
         Ok(hashes)
     }
 
-    /// The tree of the first `size` leaves.
+    /// Returns the compact form of the tree of the first `size` leaves.
     ///
     /// # Errors
-    /// The storage's.
+    /// Fails if the storage cannot be read.
     fn frontier(&self, size: u64) -> Result<Frontier, Self::Error> {
         Ok(Frontier { size, peaks: peaks(self, 0, size)? })
     }
 
-    /// The audit path of leaf `n` in the tree of `size`; empty if it is not in that.
+    /// Returns the inclusion proof for leaf `n` in the tree of `size` leaves. It is empty if `n` is out of range.
     ///
     /// # Errors
-    /// The storage's.
+    /// Fails if the storage cannot be read.
     fn inclusion(&self, n: u64, size: u64) -> Result<Vec<u8>, Self::Error> {
         if !is_within(n, size) {
             return Ok(Vec::new());
@@ -57,10 +59,11 @@ pub trait Subtrees {
         nodes(self, &indices_for_inclusion_proof(size, n - 1), size)
     }
 
-    /// The proof that the tree of `size` begins with that of `since`; empty if there is none.
+    /// Returns the proof that the tree of `size` leaves extends the tree of `since` leaves. It is empty if `since` is
+    /// out of range.
     ///
     /// # Errors
-    /// The storage's.
+    /// Fails if the storage cannot be read.
     fn consistency(&self, since: u64, size: u64) -> Result<Vec<u8>, Self::Error> {
         if !is_within(since, size) {
             return Ok(Vec::new());
@@ -69,7 +72,8 @@ pub trait Subtrees {
     }
 }
 
-/// A tree by its largest complete subtrees: enough for its root, and to go on.
+/// A Merkle tree reduced to the roots of its largest complete subtrees, which suffice to compute its root and append
+/// leaves.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Frontier {
     size: u64,
@@ -77,7 +81,7 @@ pub struct Frontier {
 }
 
 impl Frontier {
-    /// Of what [`Self::to_bytes`] gave, if that fits the size.
+    /// Decodes the output of [`Self::to_bytes`]. Returns `None` if the number of hashes does not match `size`.
     #[must_use]
     pub fn from_bytes(size: u64, bytes: &[u8]) -> Option<Self> {
         let (peaks, rest) = bytes.as_chunks();
@@ -85,25 +89,25 @@ impl Frontier {
         fits.then(|| Self { size, peaks: peaks.to_vec() })
     }
 
-    /// Its subtrees, from the left.
+    /// Concatenates the subtree roots from left to right.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         self.peaks.concat()
     }
 
-    /// Leaves.
+    /// The number of leaves.
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// Its root.
+    /// The tree's root hash.
     #[must_use]
     pub fn root(&self) -> Hash {
         joined(&self.peaks)
     }
 
-    /// Adds a leaf; gives the same as [`Subtrees::completed`].
+    /// Appends a leaf and returns the roots of the subtrees that it completes, like [`Subtrees::completed`].
     pub fn push(&mut self, leaf: Hash) -> Vec<Hash> {
         self.size += 1;
         let (mut hashes, mut right) = (vec![leaf], leaf);
@@ -116,13 +120,13 @@ impl Frontier {
     }
 }
 
-/// The leaf of an entry.
+/// Computes an entry's leaf hash.
 #[must_use]
 pub fn leaf(entry: &[u8]) -> Hash {
     Sha256::new_with_prefix([0]).chain_update(entry).finalize().into()
 }
 
-/// Whether `path` proves that this is entry `n` under the head.
+/// Whether `path` proves that `entry` is at position `n` in the tree of `head`.
 #[must_use]
 pub fn includes(head: &Head, n: u64, entry: &[u8], path: &[u8]) -> bool {
     is_within(n, head.size)
@@ -130,7 +134,7 @@ pub fn includes(head: &Head, n: u64, entry: &[u8], path: &[u8]) -> bool {
             .is_ok_and(|path| root_of(head).verify_inclusion(&entry, n - 1, &path).is_ok())
 }
 
-/// Whether `proof` proves that `new` begins with all of `old`.
+/// Whether `proof` shows that the tree of `new` is an append-only extension of the tree of `old`.
 #[must_use]
 pub fn continues(old: &Head, new: &Head, proof: &[u8]) -> bool {
     old.size == 0
@@ -156,7 +160,7 @@ fn joined(peaks: &[Hash]) -> Hash {
     root.unwrap_or_else(|| Sha256::digest([]).into())
 }
 
-/// The complete subtrees that the leaves after `after` up to `last` fall into.
+/// Returns the roots of the complete subtrees that cover leaves `after + 1` to `last`.
 fn peaks<S: Subtrees + ?Sized>(tree: &S, mut after: u64, last: u64) -> Result<Vec<Hash>, S::Error> {
     let mut peaks = Vec::new();
     while let Some(level) = (last - after).checked_ilog2() {
@@ -166,7 +170,8 @@ fn peaks<S: Subtrees + ?Sized>(tree: &S, mut after: u64, last: u64) -> Result<Ve
     Ok(peaks)
 }
 
-/// Nodes by their numbers in `ct-merkle`, which counts leaves and parents from left to right (RFC 9420, appendix C).
+/// Concatenates the hashes of the given nodes. `ct-merkle` numbers leaves and parents from left to right (RFC 9420,
+/// appendix C).
 fn nodes<S: Subtrees + ?Sized>(tree: &S, nodes: &[u64], size: u64) -> Result<Vec<u8>, S::Error> {
     let mut bytes = Vec::with_capacity(nodes.len() * 32);
     for node in nodes {
@@ -177,7 +182,7 @@ fn nodes<S: Subtrees + ?Sized>(tree: &S, nodes: &[u64], size: u64) -> Result<Vec
     Ok(bytes)
 }
 
-/// In memory: for each leaf what [`Subtrees::completed`] gave.
+/// In-memory storage, holding the result of [`Subtrees::completed`] for each leaf.
 impl Subtrees for [Vec<Hash>] {
     type Error = ();
 
@@ -211,7 +216,7 @@ mod tests {
 
     /// Certificate Transparency's reference vectors (transparency-dev/merkle, `testonly`).
     #[test]
-    fn roots_and_proofs_are_those_of_certificate_transparency() {
+    fn roots_and_proofs_match_certificate_transparency_vectors() {
         let entries = [
             "",
             "00",
@@ -262,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn every_earlier_tree_is_proved_from_the_stored_subtrees_and_no_other_is() {
+    fn proofs_verify_only_for_genuine_entries_and_roots() {
         let tree = grown((1..=40).map(|n| vec![n]));
         let mut whole = MemoryBackedTree::<Sha256, Vec<u8>>::new();
         let mut heads = Vec::new();
@@ -283,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_that_no_tree_has_prove_nothing() {
+    fn proofs_for_impossible_tree_sizes_are_rejected() {
         for size in [0, MOST + 1, u64::MAX] {
             let wild = head(size, [0; 32]);
             assert!(!includes(&wild, 1, b"", &[]) && !includes(&wild, 0, b"", &[]));

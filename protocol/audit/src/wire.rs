@@ -1,87 +1,88 @@
-//! The bodies of AUDIT. A reply says what it answers, so neither side keeps anything of a session.
+//! The bodies of AUDIT messages. Each reply echoes its request's parameters, so neither side needs per-session state.
 
 use protocol::{consult::Private, error::Fault, opcode::Opcode};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{Head, Row, bytes};
 
-/// Entries in a page, at most.
+/// The maximum number of entries in a page.
 pub const PAGE: u32 = 24;
-/// Bytes of a row's text in a page, at most: a page fits into a frame as long as it ends after [`PAGE_BYTES`].
+/// The maximum length of a row's text in a page, in bytes. Together with [`PAGE_BYTES`], this keeps a page within one
+/// frame.
 pub const TEXT: usize = 8 << 10;
-/// Bytes of texts and paths after which a page ends.
+/// A page ends once its row texts and proofs exceed this many bytes.
 pub const PAGE_BYTES: usize = 32 << 10;
 
-/// What a patient's program says. What is not answered, it asks again.
+/// An audit request from a patient client. The client repeats requests that get no reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// The newest head, and that it goes on from the one that is kept.
+    /// Requests the newest tree head, with a proof that it extends the client's stored head.
     Prove {
-        /// The size of that one; 0: none is.
+        /// The tree size of the client's stored head, or 0 if it has none.
         since: u64,
     },
-    /// The rows about this patient.
+    /// Requests the journal rows about this patient.
     Rows {
-        /// After this one.
+        /// Only rows with a higher number are returned.
         after: u64,
-        /// Under the head of this size.
+        /// The tree size for which to compute the inclusion proofs.
         size: u64,
     },
-    /// This head was signed, and is not in the history any more. It is not answered.
+    /// Reports a signed tree head that is inconsistent with the gateway's current journal. There is no reply.
     Show(Head),
 }
 
-/// What the gateway answers.
+/// The gateway's reply to an audit request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// To [`Request::Prove`].
+    /// The reply to [`Request::Prove`].
     Head {
-        /// As it was asked.
+        /// Echoed from the request.
         since: u64,
-        /// The newest.
+        /// The newest tree head.
         head: Head,
-        /// Of consistency.
+        /// The consistency proof from tree size `since` to `head`.
         #[serde(with = "bytes")]
         proof: Vec<u8>,
     },
-    /// To [`Request::Rows`].
+    /// The reply to [`Request::Rows`].
     Page {
-        /// As it was asked.
+        /// Echoed from the request.
         after: u64,
-        /// As it was asked.
+        /// Echoed from the request.
         size: u64,
-        /// Rows up to this one have left the gateway's disk for an archive.
+        /// Rows up to this number have been moved from the gateway's disk to an archive.
         archived: u64,
-        /// In order.
+        /// The rows, in ascending order of number.
         entries: Vec<Entry>,
-        /// Whether more may follow.
+        /// Whether more pages may follow.
         has_more: bool,
     },
 }
 
-/// A row about the patient.
+/// A journal row about the patient, with its inclusion proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its number.
+    /// The row number.
     pub n: u64,
-    /// `None`: it is not on the disk.
+    /// The row, or `None` if the gateway no longer stores it.
     pub row: Option<Row>,
-    /// The proof of its inclusion.
+    /// The row's inclusion proof.
     #[serde(with = "bytes")]
     pub path: Vec<u8>,
 }
 
-/// The body of a request or a reply.
+/// Encodes a request or reply as a message body.
 #[must_use]
 pub fn encode(message: &impl Serialize) -> Private {
-    // Only what serde cannot size fails; none of these is.
+    // Encoding fails only for sequences of unknown length, which these messages do not contain.
     Private(postcard::to_allocvec(message).unwrap_or_default())
 }
 
-/// The request or reply that takes up all of a body.
+/// Decodes a request or reply from a message body.
 ///
 /// # Errors
-/// [`Fault::PeerMalformed`].
+/// [`Fault::PeerMalformed`] if the body is invalid or has trailing bytes.
 pub fn decode<T: DeserializeOwned>(body: &Private) -> Result<T, Fault> {
     match postcard::take_from_bytes(&body.0) {
         Ok((message, [])) => Ok(message),

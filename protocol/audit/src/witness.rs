@@ -1,5 +1,7 @@
-//! What a patient's computer remembers of one gateway's journal, and how it holds the gateway to that. A round asks for the newest
-//! head, then for the patient's rows under it: the new ones, or all when somebody wants to know or the history is another one.
+//! Lets a patient client detect changes to a gateway's journal by comparing it with stored heads and rows.
+//!
+//! Each audit round requests the newest tree head, then the patient's new rows. All rows are requested if the user asks
+//! for a full check or the head is inconsistent with the previous one.
 
 use std::collections::BTreeMap;
 
@@ -12,79 +14,79 @@ use crate::{
     wire::{Entry, Reply, Request, TEXT},
 };
 
-/// Rows that are kept; the oldest go.
+/// The maximum number of stored rows. The oldest are dropped first.
 pub const MOST_ROWS: usize = 10_000;
-/// Findings that are kept, and breaks.
+/// The maximum number of stored findings.
 const MOST_FINDINGS: usize = 1_000;
 const MOST_BREAKS: usize = 50;
 
-/// Two signed heads, of which the later does not go on from the earlier.
+/// A consistency failure: two signed tree heads, of which the later does not extend the earlier.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Break {
-    /// The one that was kept.
+    /// The previously stored tree head.
     pub before: Head,
-    /// The one that came.
+    /// The newly received tree head.
     pub after: Head,
-    /// What was to prove it.
+    /// The consistency proof that failed verification.
     #[serde(with = "bytes")]
     pub proof: Vec<u8>,
-    /// When, by this computer's clock.
+    /// When the inconsistency was detected, by the client's clock.
     pub found: UnixMillis,
 }
 
 impl Break {
-    /// Whether the gateway says that it was restored from a backup in between.
+    /// Whether the gateway claims to have been restored from a backup between the two tree heads.
     #[must_use]
     pub fn is_restore(&self) -> bool {
         self.after.life > self.before.life
     }
 }
 
-/// What became of a row.
+/// The way in which a journal row was altered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
-    /// It says something else.
+    /// The row's content has changed.
     Changed,
-    /// It is not there.
+    /// The row is missing.
     Removed,
-    /// It has another number.
+    /// The row has a different number.
     Moved,
-    /// It is not there after a restore, and nor is any that was seen after it.
+    /// The row and all later known rows are missing after a restore from a backup.
     Lost,
 }
 
-/// A row that is not what it was.
+/// A journal row that was found to be altered or missing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Its number.
+    /// The row number.
     pub n: u64,
-    /// What became of it.
+    /// How the row was altered.
     pub fate: Fate,
-    /// What it was, if this computer has seen that.
+    /// The original row, if this client had seen it.
     pub was: Option<Row>,
-    /// When, by this computer's clock.
+    /// When the alteration was detected, by the client's clock.
     pub found: UnixMillis,
 }
 
-/// What is kept on the disk.
+/// The audit state that a patient client stores on disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
-    /// The newest head. Its signature was checked when it came.
+    /// The newest tree head. Its signature was verified on receipt.
     pub head: Option<Head>,
-    /// Rows about the patient, each proved.
+    /// Rows about the patient whose inclusion proofs have been verified.
     pub rows: Vec<(u64, Row)>,
-    /// Rows up to this one were forgotten for want of room.
+    /// Rows up to this number were dropped to stay within the storage limit.
     pub forgotten: u64,
-    /// Rows about the patient that went into an archive before this computer saw them.
+    /// The number of rows about the patient that were archived before this client saw them.
     pub archived: u64,
-    /// Oldest first.
+    /// Detected inconsistencies between tree heads, oldest first.
     pub breaks: Vec<Break>,
-    /// Oldest first.
+    /// Altered or missing rows, oldest first.
     pub findings: Vec<Finding>,
-    /// All rows up to this one were asked for.
+    /// All rows up to this number have been requested.
     asked: u64,
-    /// Since a break, not all rows were compared yet; whether all those breaks were restores.
+    /// Set while inconsistent tree heads await a comparison of all rows; `true` if restores explain all of them.
     unchecked: Option<bool>,
 }
 
@@ -96,7 +98,7 @@ impl Memory {
         breaks.chain(self.findings.iter().filter(|one| one.fate != Fate::Lost).map(|one| one.found)).max()
     }
 
-    /// When a restore was last found to have cost it rows.
+    /// When the client last detected that a restore had removed rows from the journal.
     #[must_use]
     pub fn restored(&self) -> Option<UnixMillis> {
         self.breaks.iter().filter(|one| one.is_restore()).map(|one| one.found).max()
@@ -111,7 +113,8 @@ impl Memory {
     }
 }
 
-/// Where there is no room, what a restore explains goes first, then the newest: no flood washes the first evidence away.
+/// Appends to a bounded list. On overflow, drops an item that a restore explains, or else the previous newest item, so
+/// that a flood cannot evict the earliest evidence.
 fn keep<T>(all: &mut Vec<T>, most: usize, new: T, is_explained: fn(&T) -> bool) {
     all.push(new);
     if all.len() > most {
@@ -120,29 +123,29 @@ fn keep<T>(all: &mut Vec<T>, most: usize, new: T, is_explained: fn(&T) -> bool) 
     }
 }
 
-/// What a reply came to.
+/// The outcome of handling an audit reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Heard {
-    /// It was not waited for, or is not the gateway's: as if it had not come.
+    /// The reply was ignored because it was unexpected, invalid or not signed by the gateway.
     Nothing,
-    /// The round goes on: ask [`Witness::question`].
+    /// The audit round continues: send the request from [`Witness::question`].
     More,
-    /// The same after a break: keep the memory now, and show [`Witness::evidence`].
+    /// The tree head is inconsistent: save the state now, send [`Witness::evidence`], and continue the audit round.
     Break,
-    /// The round is over: keep the memory.
+    /// The audit round is complete: save the state.
     Done,
 }
 
-/// The rows of a round, so far.
+/// The rows received so far in an audit round.
 #[derive(Debug, Default)]
 struct Reading {
-    /// Where it began, and how far it is.
+    /// The row number after which the round started. `after` is the last row received.
     from: u64,
     after: u64,
     proved: BTreeMap<u64, Row>,
-    /// Kept rows that have not come again.
+    /// Stored rows that this round has not yet confirmed.
     missed: BTreeMap<u64, Row>,
-    /// The last kept row that has.
+    /// The number of the last stored row that this round has confirmed.
     last_same: u64,
     archived: u64,
     forgotten: u64,
@@ -155,7 +158,7 @@ enum Round {
     Rows(Reading),
 }
 
-/// A memory at work.
+/// The state machine that audits a gateway's journal against stored heads and rows.
 #[derive(Debug)]
 pub struct Witness {
     gateway: GatewayId,
@@ -164,24 +167,25 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// Of this gateway.
+    /// Creates a witness for `gateway` from its stored state.
     #[must_use]
     pub const fn new(gateway: GatewayId, memory: Memory) -> Self {
         Self { gateway, memory, round: Round::None }
     }
 
-    /// What it knows.
+    /// The audit state to store on disk.
     #[must_use]
     pub const fn memory(&self) -> &Memory {
         &self.memory
     }
 
-    /// Begins a round, in the place of any other; `is_whole`: all rows are asked for, not only new ones.
+    /// Starts an audit round, replacing any in progress. With `is_whole`, all rows are requested instead of only new
+    /// ones.
     pub fn begin(&mut self, is_whole: bool) {
         self.round = Round::Head { is_whole };
     }
 
-    /// What it waits to have answered.
+    /// The request that currently awaits a reply, if any.
     #[must_use]
     pub fn question(&self) -> Option<Request> {
         let size = self.memory.head.as_ref().map_or(0, |head| head.size);
@@ -192,13 +196,14 @@ impl Witness {
         }
     }
 
-    /// What the gateway is shown in each session: the last head that it has gone back on, with a restore and without.
+    /// The evidence to send the gateway in each session: the last tree head invalidated by a restore, and the last
+    /// invalidated without one.
     pub fn evidence(&self) -> impl Iterator<Item = Request> {
         let last = |is_restore| self.memory.breaks.iter().rfind(|one| one.is_restore() == is_restore);
         [false, true].into_iter().filter_map(last).map(|one| Request::Show(one.before.clone()))
     }
 
-    /// Takes a reply; `key`: the gateway's alert key, as it is pinned now.
+    /// Handles an audit reply. `key` is the gateway's currently pinned alert key.
     pub fn hear(&mut self, reply: Reply, key: &VerifyingKey, now: UnixMillis) -> Heard {
         let asked = self.question();
         match reply {
@@ -230,7 +235,7 @@ impl Witness {
         let before = memory.head.replace(head.clone()).filter(|kept| !tree::continues(kept, &head, &proof));
         let heard = if before.is_some() { Heard::Break } else { Heard::More };
         if let Some(before) = before {
-            // No proof is longer.
+            // A valid proof has at most 64 hashes.
             proof.truncate(64 * 32);
             let new = Break { before, after: head, proof, found };
             memory.unchecked = Some(memory.unchecked.unwrap_or(true) && new.is_restore());
@@ -258,7 +263,7 @@ impl Witness {
             None if n > archived => Some(Fate::Removed),
             None => None,
         };
-        // What is not handed out as it was, the tree may still have.
+        // Even if the gateway sent a changed row or none, the proof may still confirm the client's stored copy.
         let own = reading.missed.get(&n).filter(|own| is_proved(own)).cloned();
         if own.is_some() {
             reading.missed.remove(&n);
@@ -288,7 +293,7 @@ impl Witness {
             let fate = match salted.get(&was.salt) {
                 Some(now) if *now != n => Fate::Moved,
                 Some(_) => Fate::Changed,
-                // A backup lacks the end, and nothing else.
+                // A restore can lose rows only from the end of the journal.
                 None if is_restore && n > last_same => Fate::Lost,
                 None if proved.contains_key(&n) => Fate::Changed,
                 None => Fate::Removed,

@@ -1,4 +1,4 @@
-//! A witness before a gateway that is honest, restored, or not honest.
+//! Tests of the audit witness against honest, restored and dishonest gateways.
 
 use crypto::{Secret, identity::SigningKey};
 
@@ -15,7 +15,7 @@ fn key(seed: u8) -> SigningKey {
     SigningKey::from_secret(&Secret::new([seed; 32]))
 }
 
-/// Those of an even salt are about the patient.
+/// Builds a test row. Rows with an even salt count as being about the patient.
 fn row(salt: u16) -> Row {
     let mut salted = [0; 16];
     salted[..2].copy_from_slice(&salt.to_le_bytes());
@@ -27,7 +27,7 @@ struct Gateway {
     rows: Vec<Row>,
     tree: Vec<Vec<Hash>>,
     life: u64,
-    /// Not on the disk.
+    /// The numbers of rows that are missing from the gateway's disk.
     gone: Vec<u64>,
     archived: u64,
 }
@@ -90,7 +90,7 @@ fn found(witness: &Witness) -> Vec<(u64, Fate)> {
 }
 
 #[test]
-fn a_journal_that_only_grows_raises_nothing_also_when_its_beginning_is_archived() {
+fn growing_and_archived_journal_produces_no_findings() {
     let (_, mut witness) = seen();
     let gateway = Gateway { archived: 12, ..Gateway::with(15) };
     for is_whole in [false, true, false] {
@@ -101,7 +101,7 @@ fn a_journal_that_only_grows_raises_nothing_also_when_its_beginning_is_archived(
 }
 
 #[test]
-fn rows_that_do_not_fit_the_tree_are_named_once_and_the_true_ones_stay() {
+fn altered_rows_are_reported_once_and_originals_retained() {
     let (mut gateway, mut witness) = seen();
     gateway.rows[3].text = "other".into();
     gateway.gone.push(8);
@@ -112,7 +112,7 @@ fn rows_that_do_not_fit_the_tree_are_named_once_and_the_true_ones_stay() {
 }
 
 #[test]
-fn under_a_rebuilt_tree_a_login_alone_names_what_was_changed_removed_and_moved() {
+fn rebuilt_tree_reveals_changed_removed_and_moved_rows() {
     let (mut gateway, mut witness) = seen();
     let kept = witness.memory.head.clone().unwrap();
     gateway.rows[1].text = "other".into();
@@ -125,7 +125,7 @@ fn under_a_rebuilt_tree_a_login_alone_names_what_was_changed_removed_and_moved()
 }
 
 #[test]
-fn a_shorter_history_is_a_restore_only_in_a_later_life_and_only_for_its_end() {
+fn only_lost_tail_in_new_incarnation_counts_as_restore() {
     for (life, hole, fates) in [
         (0, false, &[(8, Fate::Changed), (10, Fate::Removed)][..]),
         (9, false, &[(8, Fate::Lost), (10, Fate::Lost)]),
@@ -147,7 +147,7 @@ fn a_shorter_history_is_a_restore_only_in_a_later_life_and_only_for_its_end() {
 }
 
 #[test]
-fn a_session_that_ends_after_the_break_spares_no_row() {
+fn interrupted_round_after_inconsistency_rechecks_all_rows() {
     let (mut gateway, mut witness) = seen();
     gateway.rows[1].text = "other".into();
     gateway.rebuild();
@@ -160,7 +160,7 @@ fn a_session_that_ends_after_the_break_spares_no_row() {
 }
 
 #[test]
-fn what_was_not_asked_for_or_not_signed_by_the_gateway_changes_nothing() {
+fn unsolicited_or_wrongly_signed_replies_are_ignored() {
     let (gateway, mut witness) = seen();
     let before = witness.memory.clone();
     witness.begin(true);
