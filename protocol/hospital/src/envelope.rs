@@ -1,5 +1,5 @@
-//! A message on the broker: its topic, and the JSON around the vitals. Nothing outside the ciphertext is authenticated, so all of it has
-//! to agree with the key that opens it.
+//! The topic and JSON envelope of an MQTT monitor's message. Only the ciphertext is authenticated, so the IDs outside
+//! it must match the device whose key decrypts it.
 
 use std::time::Duration;
 
@@ -14,68 +14,68 @@ use thiserror::Error;
 
 use crate::{Key, Vitals, json, key::Nonce};
 
-/// The filter for all devices.
+/// The MQTT topic filter that matches all monitors.
 pub const ALL_TOPICS: &str = "hospital/+/ward/+/patient/+";
-/// Longest message, in bytes: some seven times the usual one.
+/// The maximum message length in bytes, about seven times the typical length.
 pub const MAX_MESSAGE: usize = 4 << 10;
-/// Longest name of a ward, in bytes.
+/// The maximum length of a ward name, in bytes.
 const MAX_WARD: usize = 40;
 
-/// Why a message is dropped.
+/// The reason for dropping an MQTT monitor's message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Error, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
-    #[error("topic or envelope are not in the format, or it is longer than 4 KiB")]
+    #[error("the topic or envelope is malformed, or the message is longer than 4 KiB")]
     Malformed,
     #[error("there is no key for the device")]
     UnknownDevice,
     #[error("device id, topic and patient do not agree")]
     Mismatch,
-    #[error("its key is revoked")]
+    #[error("the device's key is revoked")]
     Revoked,
-    #[error("its tag is wrong: it was altered, or sealed with another key")]
+    #[error("authentication failed: the message was altered or encrypted with another key")]
     AuthFailed,
-    #[error("it has the old key, whose grace is over")]
+    #[error("the message uses an old key whose grace period has ended")]
     ExpiredKey,
-    #[error("it came before, or is dated before all that is remembered of the device")]
+    #[error("the message is a duplicate or older than the device's replay window")]
     Replay,
-    #[error("it holds no vitals")]
+    #[error("the message contains no vitals")]
     NoVitals,
-    #[error("it is not encrypted")]
+    #[error("the message is not encrypted")]
     Plain,
-    #[error("no timestamp is sealed with it")]
+    #[error("the encrypted data has no timestamp")]
     NoTime,
-    #[error("everybody can guess its key")]
+    #[error("the device uses an easily guessed example key")]
     SampleKey,
-    #[error("it is SIMULATED, and the patient is real")]
+    #[error("the reading is SIMULATED, but the patient is real")]
     Simulated,
-    #[error("the device is no patient's")]
+    #[error("the device is not assigned to a patient")]
     NoPatient,
-    #[error("it was shown, but the store failed")]
+    #[error("the reading was displayed but could not be stored")]
     NotStored,
 }
 
 impl Refusal {
-    /// In JSON and in metrics, such as `auth_failed`.
+    /// The reason's name in JSON and metrics, such as `auth_failed`.
     #[must_use]
     pub fn name(self) -> String {
         json::id(json!(self)).unwrap_or_default()
     }
 }
 
-/// Where a device is, as its topic says.
+/// A monitor's location and identity, as given by its MQTT topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bed {
     pub hospital: String,
     pub ward: String,
-    /// The id that the hospital has for who lies there.
+    /// The hospital's ID for the patient in this bed.
     pub patient: PatientId,
-    /// `HOSPITAL_PATIENT`.
+    /// The device name, in the form `HOSPITAL_PATIENT`.
     pub device: WearableName,
 }
 
 impl Bed {
-    /// `None` if these make no ids.
+    /// Creates a bed, or returns `None` if any of the IDs is invalid.
     #[must_use]
     pub fn new(hospital: &str, ward: &str, patient: &str) -> Option<Self> {
         let is_word = |c: char| c.is_alphanumeric() || " -_.".contains(c);
@@ -89,7 +89,7 @@ impl Bed {
         Some(Self { hospital: hospital.into(), ward: ward.into(), patient, device })
     }
 
-    /// Of a topic.
+    /// Parses a bed from an MQTT topic.
     #[must_use]
     pub fn of(topic: &[u8]) -> Option<Self> {
         let (hospital, rest) = str::from_utf8(topic).ok()?.strip_prefix("hospital/")?.split_once("/ward/")?;
@@ -97,7 +97,7 @@ impl Bed {
         Self::new(hospital, ward, patient)
     }
 
-    /// Where its device publishes.
+    /// The MQTT topic on which this bed's monitor publishes.
     #[must_use]
     pub fn topic(&self) -> String {
         format!("hospital/{}/ward/{}/patient/{}", self.hospital, self.ward, self.patient)
@@ -112,7 +112,7 @@ impl Bed {
     }
 }
 
-/// Vitals that only a key opens.
+/// Encrypted vitals and their nonce.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sealed {
     pub nonce: Nonce,
@@ -120,35 +120,36 @@ pub struct Sealed {
 }
 
 impl Sealed {
-    /// Seals them.
+    /// Encrypts the vitals.
     #[must_use]
     pub fn new(vitals: &Vitals, key: &Key, nonce: Nonce) -> Self {
         Self { nonce, ciphertext: key.seal(&nonce, vitals.write().to_string().as_bytes()) }
     }
 
-    /// Opens what came from a bed.
+    /// Decrypts the vitals received from `bed`.
     ///
     /// # Errors
-    /// [`Refusal::AuthFailed`] unless this is its key; [`Refusal::NoVitals`], [`Refusal::Mismatch`].
+    /// [`Refusal::AuthFailed`] for a wrong key or altered data, [`Refusal::NoVitals`] if there are no values, or
+    /// [`Refusal::Mismatch`] if they name another patient.
     pub fn open(&self, key: &Key, bed: &Bed) -> Result<Vitals, Refusal> {
         let clear = key.open(&self.nonce, &self.ciphertext).ok_or(Refusal::AuthFailed)?;
         bed.holds(json::parse(&clear).ok_or(Refusal::NoVitals)?)
     }
 }
 
-/// What is in an envelope.
+/// The vitals in an envelope, encrypted or not.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Content {
     Sealed(Sealed),
-    /// Anybody may have written it.
+    /// Unencrypted vitals, whose sender is not authenticated.
     Plain(Vitals),
 }
 
-/// The payload of a message.
+/// The payload of an MQTT monitor's message.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Envelope {
     pub content: Content,
-    /// When it left the device, if the broker has not changed that.
+    /// When the device sent the message. This is not authenticated, so the broker could alter it.
     pub sent: Option<UnixMillis>,
 }
 
@@ -166,7 +167,7 @@ struct Written {
 }
 
 impl Envelope {
-    /// Reads what came under the topic of a bed.
+    /// Parses a payload received on the topic of `bed`.
     ///
     /// # Errors
     /// [`Refusal::Malformed`], [`Refusal::Mismatch`], [`Refusal::NoVitals`].
@@ -193,7 +194,7 @@ impl Envelope {
         Ok(Self { content, sent: sent.filter(|sent| *sent >= crate::vitals::EARLIEST) })
     }
 
-    /// The payload for the topic of a bed; `sealing`: how long that took.
+    /// Serialises the payload for the topic of `bed`. `sealing` is the time that encryption took.
     #[must_use]
     pub fn write(&self, bed: &Bed, sealing: Duration) -> String {
         let around = [

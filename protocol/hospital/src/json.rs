@@ -1,11 +1,12 @@
-//! Ids and times as devices write them in JSON.
+//! Lenient parsing of the JSON, IDs and timestamps that monitors send.
 
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
 use protocol::time::UnixMillis;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Python writes a number that it lacks as `NaN`, which is no JSON. The other values count all the same.
+/// Parses JSON, reading `NaN` as `null`. Python writes missing numbers as `NaN`, which would otherwise invalidate the
+/// whole message.
 pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let text = str::from_utf8(bytes).ok()?;
     serde_json::from_str(text).ok().or_else(|| {
@@ -14,7 +15,7 @@ pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     })
 }
 
-/// Some write the ward `"3"` as `3`.
+/// Converts an ID to text. Some devices send the ward `"3"` as the number `3`.
 pub(crate) fn id(value: Value) -> Option<String> {
     match value {
         Value::Null => None,
@@ -23,7 +24,7 @@ pub(crate) fn id(value: Value) -> Option<String> {
     }
 }
 
-/// ISO 8601; without a zone it is UTC.
+/// Parses an ISO 8601 timestamp, assuming UTC if it has no time zone.
 pub(crate) fn time(text: &str) -> Option<UnixMillis> {
     let time = text.parse().or_else(|_| Offset::UTC.to_timestamp(text.parse::<DateTime>()?));
     time.ok()?.as_millisecond().try_into().ok().map(UnixMillis)

@@ -1,4 +1,5 @@
-//! `device_keys.json` and `backend_keys.json`, which have one form: `{ID: {key, created_at, status, rotated_at?, revoked_at?}}`.
+//! The key files `device_keys.json` and `backend_keys.json`. Both have the format
+//! `{ID: {key, created_at, status, rotated_at?, revoked_at?}}`.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -12,14 +13,14 @@ use zeroize::Zeroizing;
 
 use crate::{Key, json};
 
-/// Longest file, in bytes: some 18 000 devices.
+/// The maximum size of a key file in bytes, enough for about 18,000 devices.
 pub const MAX_FILE: usize = 3 << 20;
 
-/// What a file says of a device.
+/// One device's entry in a key file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub key: Key,
-    /// Whether its key may be used.
+    /// Whether the key is active rather than revoked.
     pub is_active: bool,
     pub created: Option<UnixMillis>,
     pub rotated: Option<UnixMillis>,
@@ -27,26 +28,26 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Of a key that is made now.
+    /// Creates an active entry for a key generated at `now`.
     #[must_use]
     pub const fn new(key: Key, now: UnixMillis) -> Self {
         Self { key, is_active: true, created: Some(now), rotated: None, revoked: None }
     }
 }
 
-/// A whole file.
+/// The entries of a key file, by device name.
 pub type Keys = BTreeMap<WearableName, Entry>;
 
-/// Why a file is not taken. It never quotes a key.
+/// The reason for rejecting a key file. Messages never include a key.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadKeys {
     #[error(
-        r#"line {0} is not as in {{"hospital_1_patient_1": {{"key": "32 HEX DIGITS", "status": "active"}}}}"#
+        r#"line {0} does not match the format {{"hospital_1_patient_1": {{"key": "32 HEX DIGITS", "status": "active"}}}}"#
     )]
     Form(usize),
     #[error("the id of entry {0} must have 1 to 32 characters of A-Z a-z 0-9 - _ .")]
     Id(usize),
-    #[error("{0} is there twice")]
+    #[error("{0} is listed twice")]
     Twice(WearableName),
     #[error("the key of {0} must have 32 hex digits")]
     Key(WearableName),
@@ -64,12 +65,12 @@ struct Written {
     rotated_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     revoked_at: Option<String>,
-    /// Only of `ID_old`, the key before a rotation.
+    /// Present only in `ID_old` entries, which hold the key from before a rotation.
     #[serde(skip_serializing)]
     archived_at: Option<String>,
 }
 
-/// A map would let the second of two entries for a device win without a word.
+/// Reads a JSON object as a list of entries, because a map would silently overwrite a duplicate device.
 struct InOrder;
 
 impl<'de> Visitor<'de> for InOrder {
@@ -84,10 +85,10 @@ impl<'de> Visitor<'de> for InOrder {
     }
 }
 
-/// Reads a file. Archived keys are left out.
+/// Parses a key file, skipping archived keys.
 ///
 /// # Errors
-/// Its first mistake.
+/// Returns the first error in the file.
 pub fn parse(text: &str) -> Result<Keys, BadKeys> {
     let mut reader = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
     let all = reader.deserialize_map(InOrder).and_then(|all| reader.end().map(|()| all));
@@ -117,7 +118,7 @@ pub fn parse(text: &str) -> Result<Keys, BadKeys> {
     Ok(keys)
 }
 
-/// The text of a file.
+/// Serialises the keys as the text of a key file.
 #[must_use]
 pub fn write(keys: &Keys) -> Zeroizing<String> {
     let written = |entry: &Entry| Written {

@@ -1,6 +1,8 @@
-//! What a hospital's devices publish on MQTT: [`vitals`] as JSON, sealed with Ascon-128 v1.2 under a [`key`] of each device, in an [`envelope`]
-//! that the broker can route and not read. With them go the [`keyfile`], what tells a [`replay`], and the anomaly [`score`].
-//! It knows no socket, no file and no clock.
+//! The message format of MQTT monitors: JSON [`vitals`], encrypted with Ascon-128 v1.2 under a per-device [`key`], in
+//! an [`envelope`] that the broker can route but not decrypt.
+//!
+//! The crate also provides the [`keyfile`] format, [`replay`] detection and the anomaly [`score`]. It does no I/O and
+//! reads no clock.
 
 pub mod envelope;
 mod json;

@@ -1,5 +1,5 @@
-//! What tells a replay. Nonces are random, and nobody can remember all of them. But a time is sealed with each: the latest are remembered,
-//! and what is dated before all of these is refused.
+//! Replay detection. Nonces are random and too many to store, but each message also has an authenticated timestamp. A
+//! window holds the latest messages, and anything older than the window is rejected.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -7,43 +7,45 @@ use protocol::time::UnixMillis;
 
 use crate::key::Nonce;
 
-/// By so many messages one may be overtaken.
+/// The normal size of the replay window: a delayed message is still accepted after this many newer ones.
 pub const REMEMBERED: usize = 64;
-/// Of a clock that is ahead or stands still, up to so many are remembered, so that setting it right does not shut its device out.
+/// The maximum size of the replay window. The window grows while a device's clock is ahead or stopped, so that
+/// correcting the clock does not lock the device out.
 pub const MOST: usize = 4_096;
 
-/// A message: the time that is sealed in it, and its nonce.
+/// Identifies a message by its authenticated timestamp and its nonce.
 pub type Mark = (UnixMillis, Nonce);
 
-/// The latest marks under one key, in order. None that was forgotten is later than the first.
+/// The sorted timestamps and nonces of the latest messages under one key. No evicted entry is later than the first
+/// entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Window(VecDeque<Mark>);
 
 impl Window {
-    /// What stands before every message of a new key, until it is forgotten like one.
+    /// A sentinel that sorts before every message under a new key. It is evicted like any other entry.
     pub const BEGINNING: Mark = (UnixMillis(0), [0xff; 16]);
 
-    /// Of the marks that were kept: [`Self::BEGINNING`] and those that were taken, but for those that were forgotten.
+    /// Restores a window from its stored entries: [`Self::BEGINNING`] and all accepted messages, except those evicted.
     #[must_use]
     pub fn of(mut kept: Vec<Mark>) -> Self {
         kept.sort_unstable();
         Self(kept.into())
     }
 
-    /// Whether any message came under its key.
+    /// Whether any message has been accepted under this window's key.
     #[must_use]
     pub fn is_used(&self) -> bool {
         self.0.back().is_some_and(|last| *last != Self::BEGINNING)
     }
 
-    /// Whether this message cannot have come before.
+    /// Whether the message is certainly not a replay.
     #[must_use]
     pub fn is_new(&self, mark: &Mark) -> bool {
         let is_used = |known: &Mark| known.1 == mark.1 && *known != Self::BEGINNING;
         self.0.front() < Some(mark) && !self.0.iter().any(is_used)
     }
 
-    /// Remembers one that is new; gives those that are forgotten for it.
+    /// Records a new message and returns the entries evicted to make room.
     pub fn take(&mut self, mark: Mark, now: UnixMillis) -> Vec<Mark> {
         self.0.insert(self.0.partition_point(|known| *known < mark), mark);
         let latest = self.0.back().map_or(now, |(time, _)| now.min(*time));
@@ -52,7 +54,7 @@ impl Window {
         self.0.drain(..spare).collect()
     }
 
-    /// Forgets those of this age but the last of them, and gives them.
+    /// Evicts and returns the entries older than `age`, except the newest of them, which remains as the lower bound.
     pub fn forget_older(&mut self, age: Duration, now: UnixMillis) -> Vec<Mark> {
         let old = self.0.partition_point(|(time, _)| now.since(*time) > age);
         let forgotten = self.0.drain(..old.saturating_sub(1)).collect();
@@ -60,7 +62,7 @@ impl Window {
         forgotten
     }
 
-    /// All that it remembers.
+    /// Returns all entries of the window.
     #[must_use]
     pub fn into_marks(self) -> Vec<Mark> {
         self.0.into()

@@ -1,4 +1,4 @@
-//! What a device measured at one moment, and the quantities that the ward makes of it.
+//! An MQTT monitor's reading and its conversion to the ward's quantities.
 
 use protocol::{
     reading::{Measurement, Method, Reason},
@@ -12,7 +12,7 @@ use crate::{
     score::{self, Score},
 };
 
-/// The values of a reading, by their names in JSON.
+/// The JSON field name and quantity of each value in a reading.
 pub const INPUTS: [(&str, KnownQuantity); 11] = [
     ("heart_rate", KnownQuantity::HEART_RATE),
     ("spo2", KnownQuantity::SPO2),
@@ -27,26 +27,26 @@ pub const INPUTS: [(&str, KnownQuantity); 11] = [
     ("blood_glucose", KnownQuantity::GLUCOSE),
 ];
 
-/// No value is so large, and with three decimal places it still fits a [`Decimal`].
+/// An upper bound above any real value that still fits a [`Decimal`] with three decimal places.
 const LARGEST: f64 = 1e6;
-/// 2020: a clock that says an earlier time was never set.
+/// The start of 2020. An earlier timestamp means that the device's clock was never set.
 pub(crate) const EARLIEST: UnixMillis = UnixMillis(1_577_836_800_000);
 
-/// A reading.
+/// The values that a monitor measured at one time.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Vitals {
-    /// In the order of [`INPUTS`].
+    /// The measured values, in the order of [`INPUTS`].
     pub values: [Option<f64>; 11],
-    /// When it was taken, by the device's clock.
+    /// When the reading was taken, by the device's clock.
     pub time: Option<UnixMillis>,
-    /// Whose it is, as in the topic.
+    /// The patient ID, which must match the one in the MQTT topic.
     pub patient: Option<String>,
-    /// Whether it was made up.
+    /// Whether the reading is SIMULATED.
     pub simulated: bool,
 }
 
 impl Vitals {
-    /// Of a JSON object. What is no number is missing, and other fields are left out.
+    /// Parses a reading from a JSON object. Non-numeric values count as missing, and unknown fields are ignored.
     #[must_use]
     pub fn read(mut fields: Map<String, Value>) -> Self {
         let number = |value: &Value| value.as_f64().or_else(|| value.as_str()?.parse().ok());
@@ -59,7 +59,7 @@ impl Vitals {
         }
     }
 
-    /// As a JSON object.
+    /// Serialises the reading as a JSON object.
     #[must_use]
     pub fn write(&self) -> Value {
         let number = |value| match decimal(value, 3) {
@@ -75,7 +75,8 @@ impl Vitals {
         values.chain(others).filter_map(|(name, value)| Some((name, value?))).collect()
     }
 
-    /// Its values as they came by `method`; then the mean pressure, by which the usual limits judge the other two, and its score.
+    /// Converts the values to quantities measured by `method`. Appends the mean arterial pressure, which the default
+    /// blood pressure limits use, and the anomaly score.
     #[must_use]
     pub fn quantities(&self, method: Method, score: Option<Score>) -> Vec<Quantity> {
         let measured = |value, method| Measurement { value, quality: None, method, calibration: 0 };
@@ -101,7 +102,7 @@ fn rounded(value: f64, places: i8) -> Decimal {
     Decimal { mantissa: (value * 10_f64.powi(places.into())).round() as i32, exponent: -places }
 }
 
-/// With at most so many decimal places.
+/// Rounds to at most `places` decimal places, dropping trailing zeros.
 fn decimal(value: f64, places: i8) -> Decimal {
     let mut decimal = rounded(value, places);
     while decimal.exponent < 0 && decimal.mantissa % 10 == 0 {

@@ -1,4 +1,4 @@
-//! The format as devices write it.
+//! Tests of the message and key file formats of MQTT monitors.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ const COUNTING: [u8; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15
 const SECRET: &str = "5d1e9b40c7f2a8036e4bd9215fa07c83";
 
 #[test]
-fn the_cipher_is_ascon_128_as_python_has_it() {
+fn cipher_matches_python_ascon_128() {
     let sealed = Key::new(COUNTING).seal(&COUNTING, br#"{"heart_rate": 72}"#);
     assert_eq!(hex::encode(sealed), "c7a167db92d31144dceac81b0e6f7c806601eff0e685026116ecba533a6b525aff1b");
 }
 
 #[test]
-fn ids_may_be_numbers_a_time_may_lack_its_zone_and_one_nan_costs_no_other_value() {
+fn envelope_accepts_numeric_ids_zoneless_times_and_nan() {
     let payload = r#"{"device_id": "1_7", "hospital": 1, "ward": 3, "encrypted": false, "vitals":
         {"patient_id": 7, "heart_rate": 72, "spo2": NaN, "bp_systolic": "120", "bp_diastolic": 1e99, "timestamp": "2026-01-01T00:00:00.500000"}}"#;
     let bed = Bed::of(b"hospital/1/ward/3/patient/7").unwrap();
@@ -36,7 +36,7 @@ fn ids_may_be_numbers_a_time_may_lack_its_zone_and_one_nan_costs_no_other_value(
 }
 
 #[test]
-fn a_topic_brings_nothing_but_ids() {
+fn topics_with_invalid_ids_are_rejected() {
     for rest in [
         "/ward/1/patient/1",
         "1/ward//patient/1",
@@ -49,7 +49,7 @@ fn a_topic_brings_nothing_but_ids() {
 }
 
 #[test]
-fn a_file_of_keys_is_read_without_its_archive_and_a_mistake_quotes_no_key() {
+fn key_file_skips_archived_keys_and_errors_omit_secrets() {
     let file = format!(
         "\u{feff}{{\"h_1\": {{\"key\": \"{SECRET}\", \"rotated_at\": \"2026-01-01T00:00:00.123456Z\", \"status\": \"active\"}},\r\n\
          \"h_1_old\": {{\"key\": \"00\", \"archived_at\": \"2026-01-01T00:00:00Z\"}}}}"
@@ -71,7 +71,7 @@ fn a_file_of_keys_is_read_without_its_archive_and_a_mistake_quotes_no_key() {
 }
 
 #[test]
-fn keys_from_examples_are_known_as_such() {
+fn example_keys_are_detected() {
     let is_sample = |digits: &str| {
         Key::new(hex::decode(&digits.repeat(32)[..32]).unwrap().try_into().unwrap()).is_sample()
     };
@@ -84,7 +84,7 @@ fn mark(second: u64, n: u64) -> Mark {
 }
 
 #[test]
-fn a_window_stays_small_over_a_year_and_lets_a_message_be_overtaken() {
+fn replay_window_stays_bounded_and_allows_reordering() {
     let (mut right, mut ahead) = (Window::default(), Window::default());
     let year = 365 * 86_400;
     for second in (300..=year).step_by(300) {
@@ -92,7 +92,7 @@ fn a_window_stays_small_over_a_year_and_lets_a_message_be_overtaken() {
         ahead.take(mark(year + second, second), UnixMillis(second * 1_000));
     }
     assert!(right.is_new(&mark(year - 1_000, 1)));
-    assert!(!right.is_new(&mark(year + 1, year)), "a nonce is used once");
+    assert!(!right.is_new(&mark(year + 1, year)), "a reused nonce must be rejected");
     assert_eq!((right.clone().into_marks().len(), ahead.into_marks().len()), (REMEMBERED + 1, MOST));
     right.forget_older(Duration::ZERO, UnixMillis(u64::MAX));
     assert_eq!(right.into_marks(), [mark(year, year)]);
@@ -100,7 +100,7 @@ fn a_window_stays_small_over_a_year_and_lets_a_message_be_overtaken() {
 
 proptest! {
     #[test]
-    fn nothing_is_taken_twice_whatever_the_clocks_do(steps in prop::collection::vec((0..90_u64, 0..600_u64, 0..30_u8), 300)) {
+    fn replays_are_rejected_despite_clock_changes(steps in prop::collection::vec((0..90_u64, 0..600_u64, 0..30_u8), 300)) {
         let (mut window, mut on_disk, mut taken) = (Window::default(), vec![Window::BEGINNING], Vec::new());
         for (n, (off, now, event)) in (1..).zip(steps) {
             let (mark, now) = (mark(n + off, n), UnixMillis(now * 1_000));

@@ -1,6 +1,6 @@
-//! Numbers that follow from a seed, the same on every machine and with every release of any library. Not for secrets.
+//! Seeded pseudo-random numbers that are identical across machines and library versions. Not suitable for secrets.
 
-/// SplitMix64 (Steele, Lea and Flood, 2014).
+/// The SplitMix64 generator (Steele, Lea and Flood, 2014).
 pub(super) struct Dice(pub(super) u64);
 
 impl Dice {
@@ -11,17 +11,18 @@ impl Dice {
         mixed ^ (mixed >> 31)
     }
 
-    /// Evenly from `low` up to `high`.
+    /// Returns a uniformly distributed number from `low` up to `high`.
     pub(super) fn between(&mut self, low: f64, high: f64) -> f64 {
         low + (high - low) * ((self.roll() >> 11) as f64 / (1_u64 << 53) as f64)
     }
 
-    /// Nearly normal. A sum, since logarithms and cosines differ between machines in their last bit.
+    /// Approximates a normal distribution by summing uniform values, because logarithms and cosines differ between
+    /// machines in their last bit.
     pub(super) fn around(&mut self, mean: f64, deviation: f64) -> f64 {
         mean + deviation * (0..12).map(|_| self.between(-0.5, 0.5)).sum::<f64>()
     }
 
-    /// Takes one out, if there is any.
+    /// Removes and returns a random element, or `None` if the list is empty.
     pub(super) fn draw<T>(&mut self, from: &mut Vec<T>) -> Option<T> {
         let place = usize::try_from(self.roll().checked_rem(from.len() as u64)?).ok()?;
         Some(from.swap_remove(place))

@@ -1,18 +1,19 @@
-//! An isolation forest (Liu, Ting and Zhou, 2008): what few random cuts set apart from the rest is unusual.
+//! An isolation forest (Liu, Ting and Zhou, 2008): a reading is anomalous if few random splits separate it from the
+//! rest.
 
 use super::{Row, dice::Dice};
 
 const TREES: usize = 200;
-/// Rows that a tree is grown from, and how deep: the paper's choice, and scikit-learn's.
+/// The number of training rows per tree, which also sets the depth. The paper and scikit-learn use the same value.
 const SAMPLE: usize = 256;
 const DEPTH: u32 = SAMPLE.ilog2();
 
-/// A row goes from node n to 2n, or to 2n + 1 if its value is above the cut; the root is 1. All ways are equally long, so that a
-/// processor has no branch to guess.
+/// An isolation tree with root 1. A row moves from node n to 2n, or to 2n + 1 if its value exceeds the threshold. All
+/// paths have equal length to avoid branch mispredictions.
 struct Tree {
-    /// Of each node: which input, and where.
+    /// Each node's input index and split threshold.
     cuts: [(u8, f64); SAMPLE],
-    /// Of each end: how many cuts it takes to set a row apart there.
+    /// For each leaf, the estimated number of splits needed to isolate a row.
     ends: [f64; SAMPLE],
 }
 
@@ -49,14 +50,14 @@ fn value(row: &Row, input: u8) -> f64 {
     row.get(usize::from(input)).copied().unwrap_or_default()
 }
 
-/// How many cuts set one of so many rows apart, on average: the paper's c(n).
+/// The average number of splits needed to isolate one of `rows` rows: c(n) in the isolation forest paper.
 fn usual_cuts(rows: usize) -> f64 {
     (2..=rows).map(|n| 2.0 / n as f64).sum()
 }
 
 pub(super) struct Forest {
     trees: Vec<Tree>,
-    /// Of all trees together.
+    /// The average path length, summed over all trees.
     usual_cuts: f64,
 }
 
@@ -72,7 +73,7 @@ impl Forest {
         Self { trees: (0..TREES).map(tree).collect(), usual_cuts: TREES as f64 * usual_cuts(SAMPLE) }
     }
 
-    /// The paper's s, between 0 and 1: the higher, the more unusual.
+    /// The anomaly score s of the isolation forest paper, from 0 to 1. Higher is more unusual.
     pub(super) fn isolation(&self, row: &Row) -> f64 {
         let mut nodes = [1; TREES];
         for _ in 0..DEPTH {

@@ -1,4 +1,5 @@
-//! How unusual a reading is, by an isolation forest that is grown from SIMULATED readings at its first use. The card: docs/anomaly-score.md.
+//! Scores how unusual a reading is, using an isolation forest trained on SIMULATED readings at first use. Model card:
+//! docs/anomaly-score.md.
 
 mod dice;
 mod forest;
@@ -9,34 +10,34 @@ use std::sync::LazyLock;
 pub use self::set::simulated;
 use self::{dice::Dice, forest::Forest};
 
-/// Of the model. It is stored with each score, and goes up with whatever changes one.
+/// The model version, stored with each score. Increase it with any change that affects scores.
 pub const VERSION: u16 = 1;
-/// What the training set and the trees follow from.
+/// The random seed for the training set and the trees.
 pub const SEED: u64 = 42;
-/// What goes with a score.
+/// The disclaimer to show with an anomaly score.
 pub const NOTICE: &str =
     "The score replaces neither NEWS2 nor an alarm. Trained on SIMULATED data; not a medical device.";
 
-/// One in so many rows of the training set lies beyond the border: scikit-learn's `contamination` of 0.2.
+/// One in this many training rows exceeds the anomaly threshold, equivalent to scikit-learn's `contamination` of 0.2.
 const UNUSUAL: usize = 5;
 
 /// Values in the order of [`INPUTS`](crate::INPUTS).
 pub type Row = [f64; 11];
 
-/// The higher, the more unusual.
+/// An anomaly score. Higher is more unusual.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Score {
-    /// 1 less what scikit-learn calls `decision_function`: above 1 is unusual.
+    /// 1 minus scikit-learn's `decision_function`. Values above 1 are unusual.
     pub original: f64,
-    /// The same from 0 to 1: above 0.5 is unusual.
+    /// The score scaled to the range 0 to 1. Values above 0.5 are unusual.
     pub normalized: f64,
 }
 
 struct Model {
     forest: Forest,
-    /// The isolation of the most ordinary row of the set.
+    /// The lowest isolation score in the training set.
     floor: f64,
-    /// The isolation above which a row is unusual.
+    /// The isolation score above which a reading is unusual.
     border: f64,
 }
 
@@ -49,7 +50,7 @@ static MODEL: LazyLock<Model> = LazyLock::new(|| {
     Model { forest, floor: at(0), border: at(all.len() - all.len() / UNUSUAL) }
 });
 
-/// Of values in the order of [`INPUTS`](crate::INPUTS); `None` if one is missing or not finite.
+/// Scores values given in the order of [`INPUTS`](crate::INPUTS). Returns `None` if any is missing or not finite.
 #[must_use]
 pub fn of(values: &[Option<f64>; 11]) -> Option<Score> {
     let mut row = Row::default();
@@ -58,7 +59,8 @@ pub fn of(values: &[Option<f64>; 11]) -> Option<Score> {
     }
     let Model { forest, floor, border } = &*MODEL;
     let isolation = forest.isolation(&row);
-    // Isolations lie close together. This spreads them without a ceiling at which the ill would all look alike.
+    // Raw scores lie close together. Spread them without clipping, which would give all very ill patients the same
+    // score.
     let distance = ((isolation - floor) / (border - floor)).max(0.0);
     Some(Score { original: 1.0 + isolation - border, normalized: 1.0 - (-distance).exp2() })
 }
@@ -78,14 +80,14 @@ mod tests {
     }
 
     #[test]
-    fn the_well_score_low_and_the_ill_high_and_no_score_changes_without_the_version() {
+    fn scores_are_fixed_for_the_model_version() {
         let scores = [WELL, RESTLESS, SEPTIC].map(|row| of(&row.map(Some)).unwrap());
         let scores = scores.map(|score| format!("{:.6} {:.4}", score.original, score.normalized)).join(", ");
         assert_eq!((VERSION, scores.as_str()), (1, "0.934437 0.0040, 0.989553 0.4420, 1.391764 0.9919"));
     }
 
     #[test]
-    fn one_value_far_out_raises_the_score_but_not_always_beyond_the_border() {
+    fn single_outlier_raises_score_but_may_stay_below_threshold() {
         let beyond = [
             (0, 180.0),
             (1, 70.0),
@@ -102,14 +104,14 @@ mod tests {
         for (input, value) in beyond {
             assert!(well_but(input, Some(value)).unwrap() > 0.5, "{input}: {value}");
         }
-        // The card warns of these.
+        // These dangerous values score below the threshold; the model card warns about them.
         for (input, value) in [(0, 30.0), (0, 0.0), (2, 60.0), (4, 4.0), (10, 30.0)] {
             assert!((0.35..0.5).contains(&well_but(input, Some(value)).unwrap()), "{input}: {value}");
         }
     }
 
     #[test]
-    fn there_is_no_score_unless_all_inputs_are_numbers() {
+    fn score_requires_all_inputs_to_be_finite() {
         for input in 0..11 {
             for lacking in [None, Some(f64::NAN), Some(f64::INFINITY)] {
                 assert_eq!(well_but(input, lacking), None);

@@ -1,13 +1,14 @@
-//! The SIMULATED readings that the forest is grown from.
+//! The SIMULATED training set for the isolation forest.
 
 use super::{Row, dice::Dice};
 
 const ROWS: usize = 4_096;
-/// The share of values that lie anywhere in their range. A forest cuts only between values that it has seen: grown from the healthy
-/// alone, it finds an SpO2 of 70 no stranger than one of 93.
+/// The fraction of training values drawn uniformly from their whole range. A forest splits only between values that it
+/// has seen, so with healthy data alone an SpO2 of 70 would score the same as 93.
 const ASTRAY: f64 = 0.03;
 
-/// Mean and deviation for a resting adult, then the range, in the order of the inputs. Chosen by hand, not measured.
+/// For each input: the mean and standard deviation for a resting adult, then the minimum and maximum. These are chosen,
+/// not measured.
 const VALUES: [[f64; 4]; 11] = [
     [75.0, 9.0, 25.0, 160.0],
     [97.5, 1.2, 78.0, 100.0],
@@ -22,7 +23,7 @@ const VALUES: [[f64; 4]; 11] = [
     [98.0, 12.0, 30.0, 240.0],
 ];
 
-/// 4 096 SIMULATED readings; those of [`SEED`](super::SEED) are what the model was trained on.
+/// Generates 4,096 SIMULATED readings. [`SEED`](super::SEED) gives the model's training set.
 #[must_use]
 pub fn simulated(seed: u64) -> Vec<Row> {
     let mut dice = Dice(seed);
