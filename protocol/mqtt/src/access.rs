@@ -1,4 +1,4 @@
-//! Where a broker is and how to get in: as somebody wrote it, and once that is checked and its files are read.
+//! MQTT broker addresses and credentials, as configured and after validation.
 
 use std::{
     fmt,
@@ -16,28 +16,28 @@ use rustls::{
 };
 use zeroize::Zeroizing;
 
-/// Longest file of certificates, in bytes: several times a system's whole bundle.
+/// The maximum size of a certificate file in bytes, several times that of a system's CA bundle.
 const MAX_PEM: usize = 1 << 20;
-/// Longest user or password, in bytes: what MQTT can carry.
+/// MQTT's maximum length for a user name or password, in bytes.
 const MAX_TEXT: usize = 65_535;
 
-/// What somebody wrote about a broker.
+/// The unvalidated settings for connecting to a broker.
 #[derive(Debug, Clone, Default)]
 pub struct Login {
-    /// `mqtts://HOST[:PORT]` or `mqtt://HOST[:PORT]`.
+    /// The broker's URL: `mqtts://HOST[:PORT]` or `mqtt://HOST[:PORT]`.
     pub broker: String,
-    /// Who signed its certificate; `None`: an authority of the system.
+    /// The CA certificate file for verifying the broker. `None` uses the system's CA certificates.
     pub ca: Option<PathBuf>,
     pub user: Option<String>,
     pub password_file: Option<PathBuf>,
-    /// The client's own.
+    /// The client certificate file.
     pub certificate: Option<PathBuf>,
     pub certificate_key: Option<PathBuf>,
 }
 
-/// A broker that can be called.
+/// A broker's validated address and loaded credentials.
 pub struct Access {
-    /// In small letters and with its port, however it was written.
+    /// The broker's URL, normalised to lower case with an explicit port.
     pub url: String,
     pub(crate) host: ServerName<'static>,
     pub(crate) port: u16,
@@ -53,7 +53,7 @@ impl fmt::Debug for Access {
 }
 
 impl Access {
-    /// Whether it is called without TLS.
+    /// Whether the connection to the broker is made without TLS.
     #[must_use]
     pub const fn is_plain(&self) -> bool {
         self.tls.is_none()
@@ -61,25 +61,25 @@ impl Access {
 }
 
 impl Login {
-    /// Checks it, and reads its files as they are now.
+    /// Validates the settings and reads the current certificate and password files.
     ///
     /// # Errors
-    /// What to mend.
+    /// Returns a message that names the setting to fix.
     pub fn read(&self) -> Result<Access, String> {
         let Url { whole, is_plain, host, port } = Url::parse(&self.broker)
-            .ok_or("broker is written like \"mqtts://broker.clinic:8883\" or \"mqtt://127.0.0.1:1883\"")?;
+            .ok_or("broker must be a URL like \"mqtts://broker.clinic:8883\" or \"mqtt://127.0.0.1:1883\"")?;
         let is_no_name = |user: &String| user.len() > MAX_TEXT || user.contains(char::is_control);
         let mistakes = [
             (
                 is_plain && (self.ca.is_some() || self.certificate.is_some()),
-                "ca and certificate protect nothing over mqtt://; write mqtts://, or leave them out",
+                "ca and certificate have no effect over mqtt://; use mqtts:// or remove them",
             ),
             (
                 self.certificate.is_some() != self.certificate_key.is_some(),
-                "certificate and certificate_key go together; set both",
+                "certificate and certificate_key must be used together; set both",
             ),
             (self.password_file.is_some() && self.user.is_none(), "password_file needs a user; set it"),
-            (self.user.as_ref().is_some_and(is_no_name), "user is a name on one line"),
+            (self.user.as_ref().is_some_and(is_no_name), "user must have at most 65535 bytes and no line breaks or control characters"),
         ];
         if let Some((_, mend)) = mistakes.into_iter().find(|(is_made, _)| *is_made) {
             return Err(mend.into());
@@ -94,10 +94,10 @@ impl Login {
         })
     }
 
-    /// Its authority and certificate alone.
+    /// Builds the TLS configuration from the CA and client certificate settings.
     ///
     /// # Errors
-    /// What to mend.
+    /// Returns a message that names the setting to fix.
     pub fn tls(&self) -> Result<ClientConfig, String> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(match &self.ca {
@@ -105,7 +105,7 @@ impl Login {
             None => rustls_native_certs::load_native_certs().certs,
         });
         if roots.is_empty() {
-            return Err("no authority is known; set ca to the certificate of who signed the broker's".into());
+            return Err("no trusted CA certificates found; set ca to the broker's CA certificate".into());
         }
         let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_protocol_versions(&[&TLS13, &TLS12])
@@ -123,7 +123,7 @@ impl Login {
             },
         )?;
         builder.with_client_auth_cert(certificates("certificate", chain)?, key).map_err(|error| {
-            format!("certificate must be X.509 version 3, and certificate_key its key ({error})")
+            format!("certificate must be X.509 version 3, and certificate_key must match it ({error})")
         })
     }
 }
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_is_the_same_however_it_is_written() {
+    fn broker_urls_are_validated_and_normalised() {
         for (typed, means) in [
             ("MQTTS://Broker.Clinic/", "mqtts://broker.clinic:8883"),
             ("mqtt://[::1]", "mqtt://[::1]:1883"),

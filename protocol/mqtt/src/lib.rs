@@ -1,5 +1,5 @@
-//! A connection to a broker of MQTT 3.1.1. It queues nothing and acknowledges nothing by itself: its owner decides when a message counts as
-//! delivered. It knows no topic and no payload.
+//! A client connection to an MQTT 3.1.1 broker, independent of topics and payload formats. Nothing is queued or
+//! acknowledged automatically: the caller decides when a message counts as delivered.
 
 mod access;
 mod link;

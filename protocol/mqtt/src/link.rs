@@ -1,5 +1,5 @@
-//! One connection to a broker: messages are gathered, written at once, and confirmed together; or they come, and are acknowledged when
-//! their reader says so.
+//! A connection to a broker. Outgoing messages are sent and confirmed in batches. Incoming messages are acknowledged
+//! only at the caller's request.
 
 use std::{fmt::Debug, pin::pin, sync::Arc, time::Duration};
 
@@ -17,21 +17,23 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::{Access, Login, Trouble};
 
-/// Seconds. After half as many again without a word, a broker publishes the will.
+/// The MQTT keep-alive interval in seconds. After 1.5 intervals of silence, the broker publishes the client's last
+/// will.
 const KEEP_ALIVE: u16 = 30;
-/// After so long without a word the broker is asked whether it is there.
+/// The idle time after which the client pings the broker.
 const QUIET: Duration = Duration::from_secs(10);
-/// Longest wait for a login or a confirmation.
+/// The timeout for a login or a confirmation from the broker.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Bytes that are enough for one write: 64 kbit/s carry them within [`PATIENCE`].
+/// The batch size in bytes, small enough to send at 64 kbit/s within [`PATIENCE`].
 const ENOUGH: usize = 128 << 10;
-/// Longest confirmation.
+/// The maximum length of an acknowledgement packet, in bytes.
 const MAX_ANSWER: usize = 16;
-/// Longest message that is read whole. It has room for any topic, and the number behind it.
+/// The largest packet that is read in full, in bytes. Any topic and its packet ID fit within this size.
 const MAX_PACKET: usize = 66 << 10;
 
 trait Wire: AsyncRead + AsyncWrite + Unpin + Send + Debug {
-    /// A broker may hold its further PUBACKs back until TCP has acknowledged the first, which would take 40 ms for each stretch.
+    /// Sends the TCP ACK immediately. A broker may hold further PUBACKs until the first is acknowledged, so a delayed
+    /// ACK would add 40 ms per batch.
     fn acknowledge(&self);
 }
 
@@ -48,48 +50,50 @@ impl Wire for TlsStream<TcpStream> {
     }
 }
 
-/// How a message is published.
+/// The delivery guarantee for an MQTT message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Delivery {
-    /// To who listens now: quality of service 0.
+    /// Delivered only to connected subscribers (quality of service 0).
     Passing,
-    /// Also to sessions that the broker keeps for those who are away: 1.
+    /// Also queued for disconnected subscribers with persistent sessions (quality of service 1).
     Queued,
-    /// Like that, and to whoever subscribes later.
+    /// Published with quality of service 1 and retained for future subscribers.
     Retained,
 }
 
-/// A connection that is logged in.
+/// A logged-in connection to an MQTT broker.
 #[derive(Debug)]
 pub struct Link {
     wire: Box<dyn Wire>,
     unsent: BytesMut,
     unread: BytesMut,
-    /// Messages since the last confirmation that the broker acknowledges one by one.
+    /// The number of messages in the current batch that await a PUBACK.
     numbered: u16,
     confirmed: Instant,
-    /// When a subscriber last said something, and since when it waits for a sign of life.
+    /// When this subscriber last pinged the broker. `asked` is the time of the oldest unanswered ping.
     said: Instant,
     asked: Option<Instant>,
-    /// The quality of service that was asked for, until it is granted.
+    /// The requested quality of service, until the broker answers the subscription.
     wanted: Option<QoS>,
-    /// Bytes of a message that was too long, which are yet to come.
+    /// The remaining bytes of an oversized message, to be discarded.
     skipping: usize,
 }
 
 impl Link {
-    /// Connects and logs in, to publish. The files of `login` are read for each call, so a renewed certificate needs no restart.
+    /// Connects and logs in as a publisher. The files in `login` are read on each call, so a renewed certificate needs
+    /// no restart.
     ///
     /// # Errors
-    /// What to mend.
+    /// Fails if the settings are invalid, or the connection or login fails.
     pub async fn open(login: &Login, id: &str, will: Option<LastWill>) -> Result<Self, Trouble> {
         Self::call(login, Connect { last_will: will, ..Connect::new(id) }).await
     }
 
-    /// The same, to read. With [`Delivery::Queued`] the broker keeps for this `id` what is not acknowledged, also while it is away.
+    /// Connects, logs in and subscribes. With [`Delivery::Queued`], the broker retains unacknowledged messages for `id`
+    /// even while it is disconnected.
     ///
     /// # Errors
-    /// What to mend.
+    /// Fails if the settings are invalid, or the connection or login fails.
     pub async fn subscribe(
         login: &Login,
         id: &str,
@@ -141,7 +145,7 @@ impl Link {
             wanted: None,
             skipping: 0,
         };
-        // A broker that has hung up may have said why before.
+        // Ignore a write error: the broker may have sent its reason before closing the connection.
         link.send(&Packet::Connect(connect)).await.ok();
         let Packet::ConnAck(answer) = link.receive().await? else { return Err(Trouble::NoMqtt) };
         match answer.code {
@@ -151,7 +155,7 @@ impl Link {
         }
     }
 
-    /// Gathers a message for the next [`Self::confirm`].
+    /// Buffers a message until the next [`Self::confirm`].
     pub fn publish(&mut self, topic: String, payload: impl Into<Vec<u8>>, delivery: Delivery) {
         let mut message = Publish::new(topic, QoS::AtMostOnce, payload);
         if delivery != Delivery::Passing {
@@ -162,21 +166,22 @@ impl Link {
         self.gather(&Packet::Publish(message));
     }
 
-    /// Whether it is time to confirm what is gathered.
+    /// Whether the batch of buffered messages is large enough to send.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.unsent.len() >= ENOUGH
     }
 
-    /// Sends what is gathered, and waits until the broker has it.
+    /// Sends the buffered messages and waits until the broker has received them.
     ///
     /// # Errors
-    /// The connection is over.
+    /// Fails if the connection is lost.
     pub async fn confirm(&mut self) -> Result<(), Trouble> {
         if self.unsent.is_empty() { Ok(()) } else { self.fence().await }
     }
 
-    /// A broker that answers a ping has read all that came before it.
+    /// Sends a ping and waits for its response and all PUBACKs. The response proves that the broker has read every
+    /// earlier packet.
     async fn fence(&mut self) -> Result<(), Trouble> {
         let exchange = async {
             self.send(&Packet::PingReq).await?;
@@ -194,10 +199,10 @@ impl Link {
         timeout(PATIENCE, exchange).await.map_err(|_| Trouble::Silent)?
     }
 
-    /// Keeps the connection alive, and notices its end, while something else is waited for.
+    /// Awaits `wait` while keeping the connection alive and watching for disconnection.
     ///
     /// # Errors
-    /// The connection is over.
+    /// Fails if the connection is lost.
     pub async fn during<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, Trouble> {
         let mut wait = pin!(wait);
         loop {
@@ -211,11 +216,11 @@ impl Link {
         }
     }
 
-    /// The next message of a subscription; `None`, once: the broker has granted that. One that is too long comes without its payload.
-    /// Loses nothing if it is given up.
+    /// Returns the next subscribed message, or `None` once, when the broker grants the subscription. An oversized
+    /// message has its payload removed. This method is cancellation safe.
     ///
     /// # Errors
-    /// The connection is over.
+    /// Fails if the connection is lost or the subscription is rejected.
     pub async fn next(&mut self) -> Result<Option<Publish>, Trouble> {
         loop {
             let Some(packet) = self.buffered()? else {
@@ -247,10 +252,10 @@ impl Link {
         }
     }
 
-    /// Tells the broker that it may forget these.
+    /// Acknowledges the messages so that the broker can discard them.
     ///
     /// # Errors
-    /// The connection is over.
+    /// Fails if the connection is lost.
     pub async fn acknowledge(&mut self, messages: impl IntoIterator<Item = &Publish>) -> Result<(), Trouble> {
         for message in messages.into_iter().filter(|message| message.qos == QoS::AtLeastOnce) {
             self.gather(&Packet::PubAck(PubAck::new(message.pkid)));
@@ -258,20 +263,20 @@ impl Link {
         self.flush().await
     }
 
-    /// Tells the broker that a subscriber is there, also one that does not read now.
+    /// Pings the broker, which keeps a subscriber connected even while it is not reading.
     ///
     /// # Errors
-    /// The connection is over.
+    /// Fails if the connection is lost.
     pub async fn keep_alive(&mut self) -> Result<(), Trouble> {
         self.said = Instant::now();
         self.asked.get_or_insert(self.said);
         self.send(&Packet::PingReq).await
     }
 
-    /// Leaves so that the broker forgets the will.
+    /// Disconnects cleanly, so that the broker does not publish the last will.
     ///
     /// # Errors
-    /// The connection is over.
+    /// Fails if the connection is lost.
     pub async fn close(mut self) -> Result<(), Trouble> {
         self.confirm().await?;
         self.send(&Packet::Disconnect).await?;
@@ -280,9 +285,9 @@ impl Link {
 
     fn gather(&mut self, packet: &Packet) {
         let before = self.unsent.len();
-        // Topics are made of ids and constants, so only a bug comes here.
+        // Topics consist of validated IDs and constants, so an encoding failure is a bug.
         if let Err(error) = packet.write(&mut self.unsent, usize::MAX) {
-            tracing::error!(%error, "an MQTT packet could not be made");
+            tracing::error!(%error, "cannot encode an MQTT packet");
             self.unsent.truncate(before);
         }
     }
@@ -300,7 +305,7 @@ impl Link {
         Ok(timeout(PATIENCE, written).await.map_err(|_| Trouble::Silent)??)
     }
 
-    /// Loses nothing if it is given up.
+    /// Reads the next acknowledgement packet. This method is cancellation safe.
     async fn receive(&mut self) -> Result<Packet, Trouble> {
         loop {
             match Packet::read(&mut self.unread, MAX_ANSWER) {
@@ -320,7 +325,8 @@ impl Link {
         Ok(())
     }
 
-    /// A packet that has come already. Hanging up on a long one would bring it again with each call, and nothing after it.
+    /// Parses the next packet in the read buffer. An oversized payload is skipped: disconnecting instead would make the
+    /// broker resend it forever, blocking later messages.
     fn buffered(&mut self) -> Result<Option<Packet>, Trouble> {
         let skipped = self.skipping.min(self.unread.len());
         self.unread.advance(skipped);

@@ -1,44 +1,44 @@
-//! Why nothing passes a broker, in words that somebody can act on.
+//! Errors of the broker connection, with advice for the administrator.
 
 use std::io::{self, ErrorKind};
 
 use rustls::{AlertDescription as Alert, CertificateError, Error as Tls};
 use thiserror::Error;
 
-/// Each speaks of the broker as "it".
+/// The reason why a connection to an MQTT broker failed.
 #[derive(Debug, Error)]
 pub enum Trouble {
-    #[error("it cannot be reached ({0}); does it run, and are its name and port right?")]
+    #[error("the broker cannot be reached ({0}); check that it is running and that its name and port are correct")]
     Unreachable(io::Error),
-    #[error("it does not answer; see to the broker and the network")]
+    #[error("the broker does not answer; check the broker and the network")]
     Silent,
-    #[error("it hung up; if it runs, its log says why")]
+    #[error("the broker closed the connection; check that it is running, and see its log")]
     HungUp,
     #[error(
-        "it hangs up before the login; is this its port for mqtt:// or for mqtts://, and does it want a certificate?"
+        "the broker closed the connection before the login; check whether the port uses mqtt:// or mqtts://, and whether it requires a client certificate"
     )]
     NoWelcome,
-    #[error("what answers there is not as expected; check the port, and mqtt:// or mqtts://")]
+    #[error("the server sent an unexpected response; check the port, and whether it uses mqtt:// or mqtts://")]
     NoMqtt,
-    #[error("it refuses the login; mend user and password_file")]
+    #[error("the broker refuses the login; check user and password_file")]
     Login,
-    #[error("it refuses this client of MQTT 3.1.1 ({0:?}); its log says why")]
+    #[error("the broker refuses this MQTT 3.1.1 client ({0:?}); see the broker's log")]
     Refused(rumqttc::ConnectReturnCode),
-    #[error("its certificate is signed by nobody known here; set ca to the certificate of who signed it")]
+    #[error("the broker's certificate is not signed by a trusted CA; set ca to the broker's CA certificate")]
     UnknownIssuer,
     #[error(
-        "its certificate is not taken ({0}); it must be valid now, no authority's own, and have the broker's name as subjectAltName"
+        "the broker's certificate was rejected ({0}); it must be valid now, not be a CA certificate, and have the broker's name as subjectAltName"
     )]
     ItsCertificate(CertificateError),
-    #[error("it wants a client certificate that it trusts; see to certificate and certificate_key")]
+    #[error("the broker requires a client certificate that it trusts; check certificate and certificate_key")]
     OwnCertificate,
     #[error("TLS fails ({0}); allow TLS 1.2 or 1.3 at the broker")]
     Tls(Tls),
     #[error(
-        "it refuses the subscription, or its quality of service; let this client read these topics with QoS 1"
+        "the broker refuses the subscription or its quality of service; allow this client to read these topics with QoS 1"
     )]
     Subscription,
-    /// The cause is on this side.
+    /// A failure on the client's side, such as an invalid setting.
     #[error("{0}")]
     Local(String),
 }
