@@ -1,4 +1,4 @@
-//! A box's key, and the file in which a server has those of all boxes.
+//! The keys of legacy devices, and the server's key file.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -13,10 +13,10 @@ use zeroize::Zeroizing;
 
 use crate::{Block, record};
 
-/// Longest file of keys, in bytes: some ten thousand boxes.
+/// The maximum size of a key file in bytes, enough for about 10,000 devices.
 pub const MAX_FILE: usize = 1 << 20;
 
-/// An AES-128 key with the IV that all its records have.
+/// A legacy device's AES-128 key and the fixed IV used for all its records.
 #[derive(Clone)]
 pub struct Key {
     secret: Zeroizing<Block>,
@@ -37,45 +37,46 @@ impl PartialEq for Key {
 }
 
 impl Key {
-    /// Of these bytes.
+    /// Creates a key from the raw key and IV bytes.
     #[must_use]
     pub fn new(secret: Block, iv: Block) -> Self {
         Self { cipher: Aes128::new(&secret.into()), secret: Zeroizing::new(secret), iv }
     }
 
-    /// As files have it; `None` unless both are 16 ASCII characters.
+    /// Parses a key and IV as written in key files. Returns `None` unless both are 16 ASCII characters.
     #[must_use]
     pub fn of_text(secret: &str, iv: &str) -> Option<Self> {
         let bytes = |text: &str| text.as_bytes().try_into().ok().filter(|_| text.is_ascii());
         Some(Self::new(bytes(secret)?, bytes(iv)?))
     }
 
-    /// Key and IV, to be kept.
+    /// Exposes the secret key and IV for storage.
     #[must_use]
     pub fn expose(&self) -> (&Block, &Block) {
         (&self.secret, &self.iv)
     }
 
-    /// What stands before the first block.
+    /// The CBC initialisation vector.
     #[must_use]
     pub const fn iv(&self) -> &Block {
         &self.iv
     }
 
-    /// Whether it is one that boxes come with, or like them one character throughout: everybody knows it.
+    /// Whether the key is easily guessed: the factory default, or one repeated character.
     #[must_use]
     pub fn is_sample(&self) -> bool {
         let [first, ..] = *self.secret;
         [*b"1234567890123456", [first; 16]].contains(&self.secret)
     }
 
-    /// Whether a record that begins with this block is under this key.
+    /// Whether this key decrypts `first` to the start of a record.
     #[must_use]
     pub fn opens(&self, first: &Block) -> bool {
         record::begins(&self.decrypt(first, &self.iv))
     }
 
-    /// What [`Self::opens`] goes by. Two boxes that have the same cannot be told apart.
+    /// A fingerprint of the key and the IV bytes that [`Self::opens`] depends on. Devices with the same fingerprint
+    /// cannot be distinguished.
     #[must_use]
     pub fn telltale(&self) -> Block {
         let mut known = self.iv;
@@ -83,7 +84,7 @@ impl Key {
         self.encrypt(&known, &[0; 16])
     }
 
-    /// One step of CBC; `before`: the IV, or the encrypted block before this one.
+    /// Encrypts one block in CBC mode. `before` is the IV or the previous ciphertext block.
     #[must_use]
     pub fn encrypt(&self, plain: &Block, before: &Block) -> Block {
         let mut block = xor(plain, before).into();
@@ -91,7 +92,7 @@ impl Key {
         block.into()
     }
 
-    /// The same step back.
+    /// Decrypts one block in CBC mode. `before` is the IV or the previous ciphertext block.
     #[must_use]
     pub fn decrypt(&self, encrypted: &Block, before: &Block) -> Block {
         let mut block = (*encrypted).into();
@@ -104,30 +105,30 @@ const fn xor(one: &Block, other: &Block) -> Block {
     (u128::from_ne_bytes(*one) ^ u128::from_ne_bytes(*other)).to_ne_bytes()
 }
 
-/// Why a file of keys is not taken. It quotes nothing of the file but ids.
+/// The reason for rejecting a key file. Messages quote only device IDs, never keys.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadKeys {
-    /// A line is something else.
-    #[error(r#"line {0} is not like {{"id":"iot_med_dev_01", "key":"16 characters", "iv":"16 characters"}}"#)]
+    /// A line is not a JSON object with `id`, `key` and `iv`.
+    #[error(r#"line {0} must look like {{"id":"iot_med_dev_01", "key":"16 characters", "iv":"16 characters"}}"#)]
     Line(usize),
-    /// An id cannot be a name.
-    #[error("line {0}: an id has 1 to 32 characters of A-Z a-z 0-9 - _ .")]
+    /// An ID is not a valid device name.
+    #[error("line {0}: the id must have 1 to 32 characters of A-Z a-z 0-9 - _ .")]
     Id(usize),
-    /// A key or IV is none.
-    #[error("line {0}: key and iv have 16 ASCII characters each")]
+    /// A key or IV is not 16 ASCII characters.
+    #[error("line {0}: key and iv must have 16 ASCII characters each")]
     Length(usize),
-    /// An id has two keys.
+    /// A device ID is listed with two different keys.
     #[error("line {0}: {1} has another key in an earlier line")]
     Twice(usize, WearableName),
-    /// No line has one.
-    #[error("there is no key in it")]
+    /// The file contains no keys.
+    #[error("the file contains no keys")]
     Empty,
 }
 
-/// The keys of a `DEVICES_KEYS.txt`: a JSON object in each line.
+/// Parses a `DEVICES_KEYS.txt` file, which has one JSON object per line.
 ///
 /// # Errors
-/// The first line that is wrong.
+/// Fails at the first invalid line, or if there are no keys.
 pub fn parse_file(text: &str) -> Result<BTreeMap<WearableName, Key>, BadKeys> {
     #[derive(Deserialize)]
     struct Line {

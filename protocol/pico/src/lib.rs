@@ -1,7 +1,8 @@
-//! The format of the old Pico boxes, as values: bytes in, records out, and back. It knows no socket, file or clock.
+//! Encodes and decodes the wire format of legacy Pico devices. This crate does no I/O and reads no clock.
 //!
-//! A box sends some 19 [`Record`]s a second over plain TCP and never hears an answer. They are encrypted under its [`Key`], but not
-//! authenticated and not numbered: nothing that comes out of a [`Decoder`] is proof of anything. [`Replays`] finds what can be found.
+//! A device sends about 19 [`Record`]s per second over plain TCP and reads no replies. Records are encrypted under its
+//! [`Key`] but neither authenticated nor numbered, so the output of a [`Decoder`] may be forged. [`Replays`] offers
+//! best-effort replay detection.
 
 pub mod key;
 pub mod record;
@@ -17,12 +18,12 @@ pub use self::{
     stream::{Decoder, Encoding},
 };
 
-/// Where boxes send, unless they were told another port.
+/// The default TCP port to which legacy devices send.
 pub const PORT: u16 = 9_998;
-/// From one record to the next: 19.3 a second.
+/// The interval between records, which gives 19.3 per second.
 pub const PERIOD: Duration = Duration::from_micros(51_813);
-/// After so many records the ECG of a simulator begins again.
+/// The number of records after which a simulator's ECG repeats.
 pub const SIMULATOR_CYCLE: u64 = 400;
 
-/// What the cipher takes at once.
+/// One AES block.
 pub type Block = [u8; 16];

@@ -1,4 +1,4 @@
-//! What a box measures at one moment: seven numbers, as flat JSON whose values are all strings.
+//! A legacy device's record: seven measurements, sent as a flat JSON object of strings.
 
 use protocol::{
     reading::{Measurement, Method},
@@ -9,7 +9,7 @@ use thiserror::Error;
 
 use crate::Block;
 
-/// The fields in the order in which they are sent, and what each measures.
+/// The JSON field names in transmission order, with the quantity that each measures.
 pub const FIELDS: [(&str, KnownQuantity); 7] = [
     ("Temp", KnownQuantity::BODY_TEMPERATURE),
     ("TempMcu", KnownQuantity::MCU_TEMPERATURE),
@@ -20,44 +20,44 @@ pub const FIELDS: [(&str, KnownQuantity); 7] = [
     ("TempMpu", KnownQuantity::IMU_TEMPERATURE),
 ];
 
-/// So much of a record's beginning is known before it is read.
+/// The length of the fixed plaintext prefix of a record.
 pub(crate) const KNOWN_BYTES: usize = r#"{"Temp":"#.len();
 
-/// The values of [`FIELDS`], each with the decimal places that it came with.
+/// The values of [`FIELDS`], each with its original number of decimal places.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Record(pub [Decimal; 7]);
 
-/// Why a record is refused.
+/// The reason for rejecting a legacy device's record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadRecord {
-    /// A field is not there.
+    /// A required field is missing.
     #[error("{0} is missing")]
     Missing(&'static str),
-    /// A field is something else.
-    #[error("{0} is no decimal number")]
+    /// A field is not a decimal number.
+    #[error("{0} is not a decimal number")]
     NoNumber(&'static str),
-    /// It was decrypted, and is no such JSON.
-    #[error("it is no JSON object of strings")]
+    /// The decrypted record is not a JSON object of strings.
+    #[error("the record is not a JSON object of strings")]
     NoJson,
-    /// It has no end.
-    #[error("it is cut off")]
+    /// The record is truncated.
+    #[error("the record is cut off")]
     CutOff,
-    /// Its reader takes none of a simulator.
-    #[error("it is SIMULATED, which the profile production refuses")]
+    /// The record comes from a simulator, which the receiver does not allow.
+    #[error("the record is SIMULATED, which the production profile does not allow")]
     Simulated,
-    /// It cannot be decrypted.
-    #[error("it is garbled, or under another key")]
+    /// The record cannot be decrypted.
+    #[error("the record is garbled or encrypted with another key")]
     Garbled,
 }
 
 impl Record {
-    /// Reads its JSON. Fields that nobody knows are left out.
+    /// Parses a record's JSON, ignoring unknown fields.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Fails if the JSON is invalid, or a field is missing or not a decimal number.
     pub fn parse(json: &[u8]) -> Result<Self, BadRecord> {
         #[derive(Deserialize)]
-        #[expect(non_snake_case, reason = "the names on the wire")]
+        #[expect(non_snake_case, reason = "field names match the wire format")]
         struct Texts<'a> {
             Temp: Option<&'a str>,
             TempMcu: Option<&'a str>,
@@ -77,7 +77,7 @@ impl Record {
         Ok(Self(values))
     }
 
-    /// As a box writes it.
+    /// Serialises the record exactly as a legacy device does.
     #[must_use]
     pub fn json(&self) -> String {
         let fields = FIELDS.iter().zip(self.0).map(|((name, _), value)| format!(r#""{name}":"{value}""#));
@@ -90,7 +90,8 @@ impl Record {
         self.0[2]
     }
 
-    /// As the quantities of a sample. Each says that it came over an insecure link, wherever it goes from here.
+    /// Converts the record to quantities. Each is marked as received over an insecure link, so the warning stays with
+    /// the value.
     #[must_use]
     pub fn quantities(&self, is_replayed: bool) -> Vec<Quantity> {
         let method = if is_replayed { Method::REPLAYED } else { Method::INSECURE_LINK };
@@ -99,7 +100,8 @@ impl Record {
     }
 }
 
-/// Whether a record begins so. Any field will do: a box whose first one is missing is no stranger.
+/// Whether a plaintext block starts a record. Any known field may come first, so a device that omits the first field is
+/// still recognised.
 pub(crate) fn begins(plain: &Block) -> bool {
     let Some(rest) = plain.strip_prefix(b"{\"") else { return false };
     FIELDS
@@ -107,7 +109,7 @@ pub(crate) fn begins(plain: &Block) -> bool {
         .any(|(name, _)| rest.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.starts_with(b"\":")))
 }
 
-/// `-0.25`, `36.600`, `7`.
+/// Parses a decimal number such as `-0.25`, `36.600` or `7`.
 fn decimal(text: &str) -> Option<Decimal> {
     let (sign, digits) = text.strip_prefix('-').map_or((1, text), |digits| (-1, digits));
     let (whole, places) = digits.split_once('.').unwrap_or((digits, ""));

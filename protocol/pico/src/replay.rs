@@ -1,6 +1,8 @@
-//! Finds records that are played again. One record proves nothing: equal values give equal bytes, and a patient at rest has many. But
-//! no sensor gives a whole run of them twice. Every [`RUN`]th run is remembered and every run is looked up, so that a replay is found
-//! wherever it begins, within twice as many records.
+//! Replay detection for legacy devices.
+//!
+//! Single records often repeat for a patient at rest, but a real sensor never repeats a whole run of them. Every
+//! [`RUN`]th run is stored and every run is looked up, so a replay is detected within two run lengths wherever it
+//! starts.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -9,46 +11,46 @@ use std::{
 
 use crate::{Encoding, Record, SIMULATOR_CYCLE};
 
-/// Records in a run: 1.7 s.
+/// The number of consecutive records compared as one run (1.7 s).
 const RUN: u64 = 32;
-/// Runs that are remembered: an hour.
+/// The number of stored runs of records, covering about an hour.
 const REMEMBERED: usize = 2_200;
 
-/// What one box has sent lately, over all its connections.
+/// Detects replays among one legacy device's recent records, across all its connections.
 #[derive(Debug, Default)]
 pub struct Replays {
-    /// A hash of the last run: each record shifts out two bits of those before it.
+    /// A rolling hash of the latest run of records. Each new record shifts out two bits of the earlier ones.
     run: u64,
-    /// Records so far, and before this connection.
+    /// The total number of records received. `connected` is that number at the start of the current connection.
     count: u64,
     connected: u64,
-    /// Runs, and with which record they ended.
+    /// Maps each stored run's hash to the number of its last record.
     known: BTreeMap<u64, u64>,
     oldest_first: VecDeque<u64>,
-    /// Up to which record the last finding holds.
+    /// Records up to this number count as part of the last detected replay.
     found_until: u64,
 }
 
 impl Replays {
-    /// A new connection begins.
+    /// Marks the start of a new connection.
     pub const fn connect(&mut self) {
         (self.connected, self.found_until) = (self.count, 0);
     }
 
-    /// Takes the next record; whether it is part of a replay.
+    /// Adds the next record and returns whether it is part of a replay.
     pub fn hear(&mut self, record: &Record, encoding: Encoding) -> bool {
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(record);
         self.run = (self.run << (64 / RUN)).wrapping_add(hash);
         self.count += 1;
         if let Some(&before) = self.known.get(&self.run) {
-            // The old simulator leaves out the first of its samples.
+            // The legacy simulator skips its first sample, so its cycle is one record shorter.
             let cycles = [SIMULATOR_CYCLE, SIMULATOR_CYCLE - 1];
             let is_cycle = before > self.connected
                 && cycles.iter().any(|cycle| (self.count - before).is_multiple_of(*cycle));
             if !(is_cycle && encoding == Encoding::Simulator) {
                 self.found_until = self.count + 2 * RUN;
                 if encoding == Encoding::Simulator {
-                    // One that was started again is in its own cycle after one round.
+                    // Move the run to this connection, so that a restarted simulator is flagged for only one cycle.
                     self.known.insert(self.run, self.count);
                 }
             }

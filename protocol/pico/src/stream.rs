@@ -1,27 +1,29 @@
-//! Records on a connection. Each is blocks of 32 hexadecimal digits joined by `+`, its JSON filled up with `&`. Nothing says how long
-//! it is and nothing stands between two, so a block is decrypted as it comes, and a record is over where its JSON is.
+//! The stream encoding of legacy devices. A record's JSON is padded with `&`, encrypted, and sent as blocks of 32
+//! hexadecimal digits joined by `+`.
+//!
+//! Records have no length or delimiter, so each block is decrypted on arrival and a record ends where its JSON ends.
 
 use crate::{
     Block, Key, Record,
     record::{self, BadRecord},
 };
 
-/// Characters of a block.
+/// The number of hexadecimal digits in a block.
 pub const DIGITS: usize = 32;
-/// Longest JSON of a record, in bytes; a box sends at most 144.
+/// The maximum length of a record's JSON, in bytes. Real devices send at most 144.
 const LONGEST: usize = 512;
 const FILL: u8 = b'&';
 
-/// How the blocks of a record hang together. The first one is the same in both.
+/// How the cipher blocks of a record are chained. The first block is identical in both modes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
-    /// One CBC chain, as a box makes it.
+    /// One CBC chain per record, as real devices send.
     Device,
-    /// Each block from the IV anew, as only simulators make it.
+    /// Each block is encrypted separately with the IV. Only simulators do this.
     Simulator,
 }
 
-/// A record's JSON as it travels.
+/// Pads, encrypts and hex-encodes a record's JSON for transmission.
 #[must_use]
 pub fn encode(json: &str, key: &Key, encoding: Encoding) -> String {
     let mut plain = json.as_bytes().to_vec();
@@ -37,32 +39,34 @@ pub fn encode(json: &str, key: &Key, encoding: Encoding) -> String {
     blocks.collect::<Vec<_>>().join("+")
 }
 
-/// The block with which a connection begins, for [`Key::opens`]; `None`: it speaks something else.
+/// Decodes a connection's first block, for [`Key::opens`]. Returns `None` if it is not hexadecimal, which indicates
+/// another protocol.
 #[must_use]
 pub fn first_block(digits: &[u8; DIGITS]) -> Option<Block> {
     let mut block = [0; 16];
     hex::decode_to_slice(digits, &mut block).ok().map(|()| block)
 }
 
-/// What a stream gave.
+/// A decoded record and its encoding, or the reason for rejecting it.
 pub type Decoded = Result<(Record, Encoding), BadRecord>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     Within,
-    /// After a record, which was told. A block of filling may follow.
+    /// A complete record has been returned. A padding block may follow.
     After,
-    /// In what cannot be read, which was told.
+    /// Skipping unreadable data, for which an error has already been returned.
     Lost,
 }
 
-/// Reads the records of one box, however the stream is cut. After bytes that were lost or garbled it finds the next record.
+/// Decodes one device's records from arbitrarily split input. After lost or garbled bytes, it resynchronises at the
+/// next record.
 #[derive(Debug)]
 pub struct Decoder {
     key: Key,
-    /// The last 32 digits, and how many of them came since the last block.
+    /// The last 32 hexadecimal digits, and the number received since the last block.
     digits: (u128, usize),
-    /// Whether a `+` came since the last block.
+    /// Whether a `+` has been received since the last block.
     is_joined: bool,
     last: Block,
     encoding: Encoding,
@@ -71,14 +75,14 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// For a stream from its first byte.
+    /// Creates a decoder for the start of a stream.
     #[must_use]
     pub const fn new(key: Key) -> Self {
         let (encoding, place) = (Encoding::Device, Place::After);
         Self { key, digits: (0, 0), is_joined: false, last: [0; 16], encoding, json: Vec::new(), place }
     }
 
-    /// The records that these bytes end.
+    /// Consumes `bytes` and returns the records that they complete.
     pub fn read(&mut self, bytes: &[u8]) -> Vec<Decoded> {
         let mut decoded = Vec::new();
         for byte in bytes {
@@ -88,7 +92,7 @@ impl Decoder {
                     self.take_block(&mut decoded);
                 }
             } else if *byte == b'+' {
-                // Digits were lost. Those before a `+` are a block all the same, and it may begin a record.
+                // Some digits were lost. The 32 digits before a `+` still form a block, which may start a record.
                 if self.digits.1 > 0 {
                     self.is_joined = false;
                     self.take_block(&mut decoded);
@@ -101,7 +105,7 @@ impl Decoder {
         decoded
     }
 
-    /// Whether a record is cut off if the stream ends here.
+    /// Whether ending the stream now would truncate a record.
     #[must_use]
     pub fn is_within_record(&self) -> bool {
         self.place == Place::Within || (self.place == Place::After && !self.is_joined && self.digits.1 > 0)
@@ -129,7 +133,7 @@ impl Decoder {
             Encoding::Simulator => alone,
         };
         let other = if self.encoding == Encoding::Device { Encoding::Simulator } else { Encoding::Device };
-        // The second block decides: under the wrong rule it is noise.
+        // The second block reveals the chaining mode, because the wrong mode decrypts it to noise.
         let possible = [self.encoding, other].into_iter().take(if self.json.len() == 16 { 2 } else { 1 });
         let is_text = |plain: &Block| plain.iter().all(|byte| (b' '..=b'~').contains(byte));
         match possible.map(|encoding| (encoding, plain(encoding))).find(|(_, plain)| is_text(plain)) {

@@ -1,9 +1,9 @@
-//! The format against a standard's vectors, captures of the old simulator, and what a bad link makes of them.
+//! Tests of the legacy format with NIST vectors, captures from the legacy simulator, and corrupted streams.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     clippy::print_stderr,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 use std::path::Path;
@@ -23,7 +23,7 @@ fn key() -> Key {
     Key::of_text("kT7#pq0Zr2vLx9wB", "h3Nc8sYd1mQe5uJa").unwrap()
 }
 
-/// Every third has nine blocks.
+/// Builds a test record. Every third has negative axes, which lengthen it to nine blocks.
 fn record(n: i32) -> Record {
     let axis = if n % 3 == 0 { -100 } else { 100 };
     Record(
@@ -37,7 +37,7 @@ fn sent(n: i32, encoding: Encoding) -> String {
 }
 
 #[test]
-fn the_cipher_is_the_cbc_of_sp_800_38a() {
+fn cipher_matches_sp_800_38a_cbc_vectors() {
     let block = |digits: &[u8; 32]| first_block(digits).unwrap();
     let key =
         Key::new(block(b"2b7e151628aed2a6abf7158809cf4f3c"), block(b"000102030405060708090a0b0c0d0e0f"));
@@ -48,7 +48,7 @@ fn the_cipher_is_the_cbc_of_sp_800_38a() {
 }
 
 #[test]
-fn the_captures_are_read_and_written_again_byte_for_byte() {
+fn captures_round_trip_byte_for_byte() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/pico");
     let Ok(keys) = std::fs::read_to_string(folder.join("DEVICES_KEYS.txt")) else {
         return eprintln!("SKIP: there are no captures in {}", folder.display());
@@ -71,13 +71,13 @@ fn the_captures_are_read_and_written_again_byte_for_byte() {
         let mut replays = Replays::default();
         let mut flagged =
             || records.iter().filter(|(record, encoding)| replays.hear(record, *encoding)).count();
-        assert_eq!((flagged(), flagged()), (0, count - 31), "though many of its records are equal");
+        assert_eq!((flagged(), flagged()), (0, count - 31), "only the second pass is a replay, despite many equal records");
     }
 }
 
 proptest! {
     #[test]
-    fn any_cut_of_the_stream_gives_the_same_records(size in 1..700usize, encoding in 0..2usize) {
+    fn any_stream_split_decodes_the_same_records(size in 1..700usize, encoding in 0..2usize) {
         let encoding = ENCODINGS[encoding];
         let stream: String = (0..9).map(|n| sent(n, encoding)).collect();
         let mut decoder = Decoder::new(key());
@@ -88,7 +88,7 @@ proptest! {
 }
 
 #[test]
-fn a_record_that_is_cut_off_anywhere_is_refused_once_and_the_next_is_read() {
+fn truncated_record_fails_once_and_next_record_decodes() {
     assert_eq!((sent(1, Encoding::Device).len(), sent(3, Encoding::Device).len()), (263, 296));
     for encoding in ENCODINGS {
         for length in 1..260 {
@@ -102,7 +102,7 @@ fn a_record_that_is_cut_off_anywhere_is_refused_once_and_the_next_is_read() {
 }
 
 #[test]
-fn a_bad_record_is_refused_with_its_cause_and_the_stream_goes_on() {
+fn invalid_record_reports_cause_and_decoding_continues() {
     let good = record(1).json();
     let no_numbers = ["nan", "inf", "", "-", "1e3", "36,6", "1.2.3", "99999999999", "0.0000000001"];
     let no_numbers = no_numbers.map(|text| (good.replace("1.001", text), BadRecord::NoNumber("PulseSig")));
@@ -122,34 +122,34 @@ fn a_bad_record_is_refused_with_its_cause_and_the_stream_goes_on() {
 }
 
 #[test]
-fn a_replay_is_found_wherever_it_begins_and_is_over_when_new_records_come() {
+fn replay_is_detected_at_any_offset_and_ends_with_new_records() {
     for begin in 0..40 {
         let mut replays = Replays::default();
         let mut hear = |n| replays.hear(&record(n), Encoding::Device);
         assert!(!(0..1_000).any(&mut hear));
         assert!((begin..begin + 200).all(|n| hear(n) || n < begin + 63));
         assert!((1_000..1_200).all(|n| !hear(n) || n < 1_064));
-        assert!((0..200).all(|n| hear(7) || n < 64), "one record over and over");
+        assert!((0..200).all(|n| hear(7) || n < 64), "a constantly repeated record is a replay");
     }
 }
 
 #[test]
-fn a_simulator_s_own_cycle_is_no_replay_and_a_box_has_none() {
+fn repeating_cycle_is_allowed_only_for_simulators() {
     for (encoding, cycle) in [(Encoding::Device, 400), (Encoding::Simulator, 400), (Encoding::Simulator, 399)]
     {
         let mut replays = Replays::default();
         let is_found = (0..20_000).any(|n| replays.hear(&record(n % cycle), encoding));
         assert_eq!(is_found, encoding == Encoding::Device);
         replays.connect();
-        assert!((0..64).any(|n| replays.hear(&record(n), encoding)), "on another connection it is one");
+        assert!((0..64).any(|n| replays.hear(&record(n), encoding)), "the same records on a new connection are a replay");
         replays.connect();
         let later = (0..2_000).filter(|n| replays.hear(&record(n % cycle), encoding) && *n > 500).count();
-        assert_eq!(later > 0, encoding == Encoding::Device, "for one round");
+        assert_eq!(later > 0, encoding == Encoding::Device, "a restarted simulator is flagged for only one cycle");
     }
 }
 
 #[test]
-fn a_file_of_keys_is_read_as_people_save_it_and_a_wrong_line_is_named() {
+fn key_file_accepts_bom_and_crlf_and_names_invalid_line() {
     let line = r#"{ "id":"a", "key":"kT7#pq0Zr2vLx9wB", "iv":"h3Nc8sYd1mQe5uJa"}"#;
     let keys = parse_file(&format!("\u{feff}{line} \r\n\r\n{line}")).unwrap();
     assert_eq!(format!("{keys:?}"), "{WearableName(a): Key(..)}");
