@@ -1,4 +1,5 @@
-//! A stretch of a gateway's two streams. In postcard, so a change of these types is a new form.
+//! Batches of a gateway's samples and journal rows. They are encoded with postcard, so changing these types requires a
+//! new format version.
 
 use protocol::{
     id::{DeviceId, GatewayId, PatientId},
@@ -9,43 +10,45 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Both, HIGHEST, MOST_BYTES, pack, unpack};
 
-/// Samples in a batch. With all its rows, the longest of them fit into a message.
+/// The maximum number of samples in a batch. A full batch of the longest samples and rows still fits in one message.
 pub const MOST_SAMPLES: usize = 250;
-/// Rows of the journal in a batch.
+/// The maximum number of journal rows in a batch.
 pub const MOST_ROWS: usize = 100;
-/// Bytes of a row's JSON.
+/// The maximum length of a journal row's JSON, in bytes.
 pub const MOST_TEXT: usize = 4_096;
 
-/// All that a gateway has after one pair of cursors and up to another. An empty one says how far the gateway believes the stream to be.
+/// A gateway's samples and journal rows between two pairs of cursors. An empty batch reports how far the gateway
+/// believes it has sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
-    /// The installation.
+    /// The sending gateway's ID.
     pub gateway: GatewayId,
-    /// Its life: each has numbers of its own.
+    /// The gateway's incarnation. Each incarnation has its own cursor numbering.
     pub life: u64,
-    /// The life out of whose copy this one began, and up to where both are the same, if the gateway knows. What the centre has of
-    /// that need not come again.
+    /// The incarnation from which this one was restored, and the cursors up to which they match, if known. Shared
+    /// records that the central server already has need not be resent.
     pub parent: Option<(u64, Both)>,
-    /// Drawn anew whenever the gateway starts or goes back, so that it goes back once for a hole, however many batches lie behind that.
+    /// A random number that changes whenever the gateway starts or rewinds. It lets the gateway rewind only once per
+    /// gap, however many batches follow the gap.
     pub round: u32,
-    /// The gateway's clock.
+    /// When the batch was created, by the gateway's clock.
     pub made: UnixMillis,
     pub after: Both,
     pub until: Both,
-    /// About how many of this stretch the gateway had deleted before it could send them.
+    /// The approximate number of records in this range that the gateway deleted before it could send them.
     pub gone: Both,
     pub samples: Vec<Record>,
     pub rows: Vec<Row>,
 }
 
-/// A sample as a gateway stores it.
+/// A sample with the metadata that the gateway stores for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub cursor: u64,
     pub patient: PatientId,
     pub device: DeviceId,
     pub received: UnixMillis,
-    /// When it was taken as the gateway reckons, if the device had no time.
+    /// The gateway's estimate of when the sample was taken, if the device's clock was not set.
     pub dated: Option<UnixMillis>,
     pub sample: Sample,
 }
@@ -55,37 +58,41 @@ pub struct Record {
 pub struct Row {
     pub n: u64,
     pub time: UnixMillis,
-    /// A JSON object with an `event`.
+    /// The journal event, as a JSON object with an `event` key.
     pub happening: String,
 }
 
 impl Batch {
+    /// Encodes and compresses the batch.
+    ///
     /// # Errors
-    /// There was no memory to compress it.
+    /// Fails if compression runs out of memory.
     pub fn encode(&self) -> Result<Vec<u8>, String> {
         pack(&postcard::to_allocvec(self).map_err(|error| error.to_string())?)
     }
 
+    /// Decodes and validates a batch.
+    ///
     /// # Errors
-    /// Why it is none, or which limit it breaks.
+    /// Fails if the message is malformed or exceeds a limit.
     pub fn decode(message: &[u8]) -> Result<Self, String> {
         let plain = unpack(message, MOST_BYTES)?;
         let Ok((batch, [])) = postcard::take_from_bytes::<Self>(&plain) else {
-            return Err("a message is no batch".into());
+            return Err("the message is not a valid batch".into());
         };
         let Self { life, after, until, gone, samples, rows, .. } = &batch;
         let highest = Both { samples: HIGHEST, journal: HIGHEST };
         let limits = [
             (samples.len() <= MOST_SAMPLES && rows.len() <= MOST_ROWS, "has too many records"),
-            (*life <= HIGHEST && !until.passes(highest), "has too high a number"),
-            (!gone.passes(until.each(*after, u64::saturating_sub)), "misses more than it had"),
+            (*life <= HIGHEST && !until.passes(highest), "has an incarnation or cursor that is too high"),
+            (!gone.passes(until.each(*after, u64::saturating_sub)), "reports more deleted records than its range contains"),
             (
                 grow(after.samples, samples.iter().map(|record| record.cursor), until.samples)
                     && grow(after.journal, rows.iter().map(|row| row.n), until.journal),
-                "has numbers that do not grow between its cursors",
+                "has record numbers that are out of order or out of range",
             ),
-            (samples.iter().all(|record| fits(&record.sample)), "has too long a sample"),
-            (rows.iter().all(|row| row.happening.len() <= MOST_TEXT), "has too long a row"),
+            (samples.iter().all(|record| fits(&record.sample)), "has an oversized sample"),
+            (rows.iter().all(|row| row.happening.len() <= MOST_TEXT), "has an oversized journal row"),
         ];
         match limits.into_iter().find(|(is_kept, _)| !is_kept) {
             Some((_, broken)) => Err(format!("a batch {broken}")),
@@ -158,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_batch_passes_and_one_beyond_a_limit_is_refused_with_its_cause() {
+    fn batch_limits_are_enforced_with_specific_errors() {
         assert_eq!(Batch::decode(&longest().encode().unwrap()), Ok(longest()));
         let refused = |change: fn(&mut Batch), cause| {
             let mut batch = longest();
@@ -168,10 +175,10 @@ mod tests {
         };
         refused(|batch| batch.rows.push(batch.rows[0].clone()), "too many");
         refused(|batch| batch.life = u64::MAX, "too high");
-        refused(|batch| batch.gone.journal = 101, "misses more");
-        refused(|batch| batch.samples.swap(0, 1), "do not grow");
-        refused(|batch| batch.until.journal -= 1, "do not grow");
-        refused(|batch| batch.samples[0].sample.quantities[0].unit.push('x'), "too long a sample");
-        refused(|batch| batch.rows[0].happening.push('x'), "too long a row");
+        refused(|batch| batch.gone.journal = 101, "more deleted records");
+        refused(|batch| batch.samples.swap(0, 1), "out of order or out of range");
+        refused(|batch| batch.until.journal -= 1, "out of order or out of range");
+        refused(|batch| batch.samples[0].sample.quantities[0].unit.push('x'), "oversized sample");
+        refused(|batch| batch.rows[0].happening.push('x'), "oversized journal row");
     }
 }

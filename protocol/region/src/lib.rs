@@ -1,10 +1,11 @@
-//! What gateways and their region's centre say to each other, and how both get into NATS. It knows neither's database.
+//! The messages between gateways and the central server, and their NATS connection. This crate uses neither side's
+//! database.
 //!
-//! | subject | carries | way |
+//! | subject | message | delivery |
 //! |---|---|---|
-//! | `vitalward.from.NAME.records` | a [`Batch`] | through the stream, which acknowledges it |
-//! | `vitalward.from.NAME.now` | a [`Picture`] | past the stream: no backlog makes it old |
-//! | `vitalward.to.NAME` | an [`Answer`] to that | likewise |
+//! | `vitalward.from.NAME.records` | a [`Batch`] | stored and acknowledged by the NATS stream |
+//! | `vitalward.from.NAME.now` | a [`Picture`] | bypasses the stream, so a backlog cannot delay it |
+//! | `vitalward.to.NAME` | the server's [`Answer`] | also bypasses the stream |
 
 mod batch;
 mod login;
@@ -20,22 +21,23 @@ pub use self::{
     picture::{Alarm, Answer, Bed, MOST_ALARMS, MOST_BEDS, Picture, Priority},
 };
 
-/// All clinics' batches.
+/// The NATS wildcard subject for all clinics' batches.
 pub const ALL_RECORDS: &str = "vitalward.from.*.records";
-/// All clinics' pictures.
+/// The NATS wildcard subject for all clinics' ward snapshots.
 pub const ALL_PICTURES: &str = "vitalward.from.*.now";
-/// Longest message, in bytes: what NATS takes unless it is told otherwise.
+/// The maximum message size in bytes, which is the default limit of NATS.
 pub const MOST_BYTES: usize = 1 << 20;
-/// The first byte of every message.
+/// The format version, sent as the first byte of every message.
 const FORM: u8 = 1;
 
-/// What the centre calls a gateway. NATS lets nobody else use its subjects, so this alone says whose a message is.
+/// A gateway's name at the central server. NATS permissions reserve each name's subjects for that gateway, so the
+/// subject identifies a message's sender.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Name(String);
 
 impl Name {
-    /// Whose subject this is.
+    /// Extracts the sending gateway's name from a NATS subject.
     #[must_use]
     pub fn of_subject(subject: &str) -> Option<Self> {
         subject.strip_prefix("vitalward.from.")?.split_once('.')?.0.parse().ok()
@@ -46,19 +48,19 @@ impl Name {
         &self.0
     }
 
-    /// The subject of its batches.
+    /// The NATS subject for this gateway's batches.
     #[must_use]
     pub fn records(&self) -> String {
         ALL_RECORDS.replace('*', &self.0)
     }
 
-    /// The subject of its pictures.
+    /// The NATS subject for this gateway's ward snapshots.
     #[must_use]
     pub fn pictures(&self) -> String {
         ALL_PICTURES.replace('*', &self.0)
     }
 
-    /// The subject of the answers to these.
+    /// The NATS subject for the central server's replies to this gateway's snapshots.
     #[must_use]
     pub fn answers(&self) -> String {
         format!("vitalward.to.{self}")
@@ -72,7 +74,7 @@ impl FromStr for Name {
         let fits = (1..=32).contains(&text.len())
             && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
         fits.then(|| Self(text.into()))
-            .ok_or("a clinic's name has 1 to 32 small letters, digits and hyphens, such as \"north-2\"")
+            .ok_or("a clinic's name must have 1 to 32 lower-case letters, digits and hyphens, such as \"north-2\"")
     }
 }
 
@@ -90,7 +92,7 @@ impl fmt::Display for Name {
     }
 }
 
-/// A number for each of a gateway's two streams: how far, or how many.
+/// A cursor or count for each of a gateway's two streams: samples and journal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Both {
     pub samples: u64,
@@ -98,20 +100,21 @@ pub struct Both {
 }
 
 impl Both {
-    /// Stream by stream.
+    /// Combines two values by applying `with` to each stream separately.
     #[must_use]
     pub fn each(self, other: Self, with: fn(u64, u64) -> u64) -> Self {
         Self { samples: with(self.samples, other.samples), journal: with(self.journal, other.journal) }
     }
 
-    /// Whether it is further than the other in any stream.
+    /// Whether `self` exceeds `other` in either stream.
     #[must_use]
     pub const fn passes(self, other: Self) -> bool {
         self.samples > other.samples || self.journal > other.journal
     }
 }
 
-/// Higher than any number of a gateway, and low enough for sums in a database and for numbers in JSON.
+/// An upper bound for cursors and incarnations. No gateway reaches it, and it is safe for database sums and JSON
+/// numbers.
 const HIGHEST: u64 = 1 << 52;
 
 fn pack(plain: &[u8]) -> Result<Vec<u8>, String> {
@@ -124,7 +127,7 @@ fn unpack(message: &[u8], limit: usize) -> Result<Vec<u8>, String> {
         Some((&FORM, packed)) => zstd::bulk::decompress(packed, limit)
             .map_err(|_| format!("a message is damaged, or has more than {limit} bytes")),
         _ => {
-            Err("a message has a form that this version does not know; if a gateway sent it, update central"
+            Err("a message has an unsupported format; if a gateway sent it, update central"
                 .into())
         }
     }
@@ -135,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_one_token_of_a_subject_and_no_wildcard() {
+    fn name_must_be_one_subject_token_without_wildcards() {
         let name: Name = "north-2".parse().unwrap();
         assert_eq!(Name::of_subject(&name.records()), Some(name));
         for bad in ["", "*", ">", "a.b", "a b", "North", &"n".repeat(33)] {
@@ -144,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_message_does_not_unpack_into_a_large_one() {
+    fn decompression_bombs_and_unknown_formats_are_rejected() {
         let bomb = pack(&vec![0; 8 * MOST_BYTES]).unwrap();
         assert!(bomb.len() < 1_000 && unpack(&bomb, MOST_BYTES).unwrap_err().contains("more than"));
         assert!(unpack(&[2, 0], MOST_BYTES).unwrap_err().contains("update central"));

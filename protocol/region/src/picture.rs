@@ -1,40 +1,40 @@
-//! How a ward stands now, and the centre's answer. In JSON, so that either may learn more. It has ages and no times: nobody's clock has to
-//! be right.
+//! A snapshot of a ward's current state, and the central server's reply. Both use JSON so that fields can be added.
+//! Values carry ages instead of timestamps, so clocks need not agree.
 
 use protocol::{id::GatewayId, time::UnixMillis};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{Both, HIGHEST, pack, unpack};
 
-/// Beds in a picture.
+/// The maximum number of beds in a ward snapshot.
 pub const MOST_BEDS: usize = 500;
-/// Alarms in a picture.
+/// The maximum number of alarms in a ward snapshot.
 pub const MOST_ALARMS: usize = 200;
-/// Bytes of its JSON.
+/// The maximum length of a snapshot's or reply's JSON, in bytes.
 const LONGEST: usize = 256 << 10;
 
-/// A ward, without the names and rooms of its patients.
+/// A snapshot of a ward, without patients' names or rooms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Picture {
     pub gateway: GatewayId,
     pub life: u64,
-    /// Whether another copy is the gateway now.
+    /// Whether this gateway has been superseded by a newer incarnation.
     pub is_replaced: bool,
-    /// The gateway's clock.
+    /// The current time by the gateway's clock.
     pub clock: UnixMillis,
-    /// What the clinic calls itself.
+    /// The clinic's display name.
     pub title: Option<String>,
-    /// About how many records the centre's database lacks, by its last answer.
+    /// The approximate number of records not yet stored by the central server, according to its last reply.
     pub behind: Both,
-    /// Why they do not go out.
+    /// The error that prevents the gateway from sending records, if any.
     pub trouble: Option<String>,
-    /// How many beds there are.
+    /// The total number of beds in the ward.
     pub patients: usize,
-    /// The first of them.
+    /// The ward's beds, truncated to the snapshot's limit.
     pub beds: Vec<Bed>,
-    /// How many alarms there are.
+    /// The total number of open alarms.
     pub open_alarms: usize,
-    /// The most urgent of them.
+    /// The most urgent open alarms.
     pub alarms: Vec<Alarm>,
 }
 
@@ -42,29 +42,29 @@ pub struct Picture {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bed {
     pub patient: String,
-    /// Heart rate, SpO2, respiration and temperature as screens show them; `None`: there is none that is current.
+    /// Heart rate, SpO2, respiration and temperature, formatted for display. `None` means no current value.
     pub signs: [Option<String>; 4],
-    /// Of the oldest of these, or of the last sample that there was.
+    /// The age of the oldest displayed vital sign, or of the last sample if none is current.
     pub age_ms: Option<u64>,
-    /// Why values are missing, and what must be known of those that are there: `SIMULATED`, `SpO2 -- finger off`.
+    /// Reasons for missing values and caveats about the others, such as `SIMULATED` or `SpO2 -- finger off`.
     pub notes: Vec<String>,
 }
 
-/// An alarm that is not over.
+/// An unresolved alarm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
-    /// `None`: the gateway's own.
+    /// The patient concerned, or `None` for an alarm about the gateway itself.
     pub patient: Option<String>,
     pub priority: Priority,
     pub text: String,
-    /// Who has taken it.
+    /// The staff member who accepted the alarm.
     pub owner: Option<String>,
-    /// `asking Ann`, `Ann has it`; `None`: nobody has to answer it.
+    /// Display text naming who is being notified or has accepted the alarm. `None` if the alarm needs no response.
     pub with: Option<String>,
     pub for_ms: u64,
 }
 
-/// How soon somebody must come; the most urgent is the least.
+/// An alarm's urgency. The most urgent sorts first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Priority {
@@ -73,46 +73,55 @@ pub enum Priority {
     Low,
 }
 
-/// What the centre's database has of the gateway that sent a picture.
+/// The central server's reply to a snapshot, stating which of the gateway's records it has stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     pub gateway: GatewayId,
     pub life: u64,
-    /// All up to these cursors; `None`: no batch of this life has come yet.
+    /// The cursors up to which all records are stored. `None` if no batch of this incarnation has arrived.
     pub has: Option<Both>,
-    /// The round whose batches begin beyond that: what lies between was lost on the way.
+    /// The `round` of batches that start beyond the stored cursors, meaning that the records in between were lost in
+    /// transit.
     pub hole: Option<u32>,
-    /// Why its batches are refused.
+    /// The reason why the central server rejects this gateway's batches, if it does.
     pub refusal: Option<String>,
 }
 
 impl Picture {
+    /// Encodes and compresses the snapshot.
+    ///
     /// # Errors
-    /// There was no memory to compress it.
+    /// Fails if compression runs out of memory.
     pub fn encode(&self) -> Result<Vec<u8>, String> {
         encode(self)
     }
 
+    /// Decodes and validates a snapshot.
+    ///
     /// # Errors
-    /// Why it is none.
+    /// Fails if the message is malformed or exceeds a limit.
     pub fn decode(message: &[u8]) -> Result<Self, String> {
         let picture: Self = decode(message)?;
         let fits =
             picture.beds.len() <= MOST_BEDS && picture.alarms.len() <= MOST_ALARMS && picture.life <= HIGHEST;
         fits.then_some(picture)
-            .ok_or_else(|| "a picture has too many beds or alarms, or too high a number".into())
+            .ok_or_else(|| "a ward snapshot has too many beds or alarms, or an invalid incarnation".into())
     }
 }
 
 impl Answer {
+    /// Encodes and compresses the reply.
+    ///
     /// # Errors
-    /// There was no memory to compress it.
+    /// Fails if compression runs out of memory.
     pub fn encode(&self) -> Result<Vec<u8>, String> {
         encode(self)
     }
 
+    /// Decodes a reply to a snapshot.
+    ///
     /// # Errors
-    /// Why it is none.
+    /// Fails if the message is malformed.
     pub fn decode(message: &[u8]) -> Result<Self, String> {
         decode(message)
     }
@@ -124,5 +133,5 @@ fn encode(value: &impl Serialize) -> Result<Vec<u8>, String> {
 
 fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
     serde_json::from_slice(&unpack(message, LONGEST)?)
-        .map_err(|_| "a message is no picture and no answer".into())
+        .map_err(|_| "the message is not a valid ward snapshot or reply".into())
 }
