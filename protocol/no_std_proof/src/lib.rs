@@ -1,4 +1,5 @@
-//! Logs in as a wearable, without std: the endpoint is really used, so it is really linked.
+//! Proves that the protocol links without `std`. The code logs in as a wearable so that the linker cannot discard the
+//! client endpoint.
 #![no_std]
 extern crate alloc;
 
@@ -13,7 +14,7 @@ use vitalward_protocol::{
     time::{ClockFlag, Now},
 };
 
-/// Gives nothing; the proof is built, not run.
+/// An allocator that always fails, which suffices because this crate is built but never run.
 struct NoMemory;
 
 // SAFETY: `alloc` always reports failure, so no block is ever handed out that `dealloc` could be given.
@@ -27,13 +28,13 @@ unsafe impl GlobalAlloc for NoMemory {
 #[global_allocator]
 static MEMORY: NoMemory = NoMemory;
 
-// If any dependency brought std, this would be the second panic handler, and the build would fail.
+// If any dependency pulled in `std`, this would be a duplicate panic handler and the build would fail.
 #[panic_handler]
 fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
     loop {}
 }
 
-/// One exchange of a wearable with its gateway.
+/// Starts a wearable's login, handles the received bytes, and returns the number of bytes to send.
 pub fn exchange(
     identity: Arc<ClientIdentity>,
     pinned: PinnedGateway,
