@@ -1,20 +1,20 @@
-//! What an end of a conversation can take beyond the first release. Each side announces it, and is sent nothing else: a program
-//! of any age understands all that it hears.
+//! Negotiation of message types added after the first release. Each peer announces those that it supports and is sent
+//! no others, so old and new versions interoperate.
 
 use alloc::vec::Vec;
 
 use crate::{credential::ClientKind, error::Fault, opcode::Opcode};
 
-/// Most messages that can be announced.
+/// The maximum number of opcodes that a peer may announce.
 pub const MAX_ABILITIES: usize = 64;
 
-/// Messages that are taken although the first release does not know them, each by the number of its opcode. Unknown numbers are
-/// kept: a later version of this program may know them.
+/// The opcodes that a peer supports beyond those of the first release. Unknown numbers are preserved, because a later
+/// version may understand them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Abilities(Vec<u8>);
 
 impl Abilities {
-    /// What this build's clients take.
+    /// The optional messages that this build's clients of `kind` can receive.
     #[must_use]
     pub fn of(kind: ClientKind) -> Self {
         let taken: &[Opcode] = match kind {
@@ -35,7 +35,7 @@ impl Abilities {
         taken.iter().copied().collect()
     }
 
-    /// What this build's gateway takes.
+    /// The optional messages that this build's gateway can receive from clients of `kind`.
     pub(crate) fn of_gateway(kind: ClientKind) -> Self {
         let taken: &[Opcode] = match kind {
             ClientKind::Patient => {
@@ -46,17 +46,17 @@ impl Abilities {
         taken.iter().copied().collect()
     }
 
-    /// These, and one more message.
+    /// Adds `opcode` to the supported messages.
     #[must_use]
     pub fn and(mut self, opcode: Opcode) -> Self {
         self.0.push(opcode as u8);
         self
     }
 
-    /// Reads what a peer announces, or what was kept of it.
+    /// Decodes an announced or stored list of supported opcodes.
     ///
     /// # Errors
-    /// [`Fault::PeerLimit`].
+    /// [`Fault::PeerLimit`] if the list is too long.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, Fault> {
         if bytes.len() > MAX_ABILITIES {
             return Err(Fault::PeerLimit("at most 64 messages are announced"));
@@ -64,13 +64,13 @@ impl Abilities {
         Ok(Self(bytes.to_vec()))
     }
 
-    /// One byte for each message.
+    /// The encoded list, with one byte per opcode.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Whether a message may be sent to whoever announced this.
+    /// Whether the peer that announced these abilities supports `opcode`.
     #[must_use]
     pub fn takes(&self, opcode: Opcode) -> bool {
         !opcode.is_announced() || self.0.contains(&(opcode as u8))

@@ -1,5 +1,5 @@
-//! Alerts and receipts. The gateway signs an alert's content once; whoever carries it, in whatever envelope, a
-//! patient believes only the signature. A receipt is the patient's signature that it was opened, or read.
+//! Alerts and receipts. The gateway signs an alert's content once, and patient clients trust only that signature,
+//! however the alert arrives. A receipt is the patient's signed confirmation that an alert was decrypted or read.
 
 use alloc::{borrow::Cow, string::String, vec::Vec};
 use core::{fmt, str::FromStr};
@@ -19,43 +19,44 @@ use crate::{
     time::UnixMillis,
 };
 
-/// Longest text of an alert, in bytes of UTF-8.
+/// The maximum length of an alert's text, in UTF-8 bytes.
 pub const MAX_ALERT_TEXT: usize = 4096;
 
 /// How urgent an alert is (IEC 60601-1-8 priorities).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Priority {
-    /// Awareness.
+    /// The alert requires awareness.
     Low,
-    /// Prompt response.
+    /// The alert requires a prompt response.
     Medium,
-    /// Immediate response.
+    /// The alert requires an immediate response.
     High,
 }
 
 open_set! {
-    /// Why a patient's program gives no receipt of an alert.
+    /// The reason why a patient client sends no receipt for an alert.
     NoReceipt, "reason":
-    /// It is shown, but was not kept.
+    /// The alert was shown but could not be stored.
     NOT_KEPT = 0, "shown, but the patient's computer cannot store anything; its disk is full or read-only";
-    /// It had expired by the gateway's own time.
+    /// The alert had already expired by the gateway's clock.
     EXPIRED = 1, "not shown: it had expired";
-    /// It may have been seen and forgotten.
+    /// The alert is too old for the client to know whether it was already shown.
     OLD = 2, "not shown: it is older than 30 days";
 }
 
-/// Whom an alert is for. The list of a selection is not part of it: patients do not learn of each other.
+/// The kind of recipients of an alert. The recipient list is omitted so that patients cannot identify each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Audience {
-    /// Every enrolled patient; travels under the group key.
+    /// All enrolled patients. The alert is encrypted with the group key.
     Ward,
-    /// Chosen patients; travels only in each one's own session, and is refused under the group key.
+    /// Selected patients. The alert is sent in each patient's own session, and is rejected if it arrives under the
+    /// group key.
     Selected,
-    /// Nobody's eyes: patients' programs open and receipt it. Travels only as PROBE.
+    /// A test broadcast, which patient clients decrypt and confirm without showing it. Sent only as PROBE.
     Drill,
 }
 
-/// What an alert says.
+/// The signed fields of an alert.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Content {
     id: AlertId,
@@ -68,28 +69,28 @@ pub(crate) struct Content {
     text: String,
 }
 
-/// The parts of a new alert.
+/// A new alert that has not been signed yet.
 #[derive(Debug, Clone)]
 pub struct Draft {
-    /// Its id.
+    /// The alert's ID.
     pub id: AlertId,
-    /// Grows by one with each alert of this gateway; shows gaps.
+    /// A number that increases by one with each of the gateway's alerts, so that gaps can be detected.
     pub sequence: u64,
-    /// When it was raised.
+    /// When the alert was created.
     pub created: UnixMillis,
-    /// When it ceases to matter; it is not delivered afterwards.
+    /// When the alert expires. It is not delivered after that.
     pub expires: UnixMillis,
-    /// How urgent it is.
+    /// The alert's urgency.
     pub priority: Priority,
-    /// Whom it is for.
+    /// The kind of recipients of the alert.
     pub audience: Audience,
-    /// The alert that this one calls off.
+    /// The earlier alert that this one cancels.
     pub cancels: Option<AlertId>,
-    /// What people read; 1 to [`MAX_ALERT_TEXT`] bytes.
+    /// The text shown to patients, 1 to [`MAX_ALERT_TEXT`] bytes long.
     pub text: String,
 }
 
-/// An alert whose signature this process made or checked.
+/// An alert whose signature this process has created or verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alert {
     content: Content,
@@ -98,7 +99,7 @@ pub struct Alert {
 }
 
 impl Draft {
-    /// Signs the alert as the gateway whose key this is.
+    /// Signs the alert with the gateway's alert key.
     ///
     /// # Errors
     /// [`Fault::PeerLimit`] if the text is empty or too long.
@@ -111,74 +112,75 @@ impl Draft {
 }
 
 impl Alert {
-    /// The key that has signed it.
+    /// The ID of the key that signed the alert.
     #[must_use]
     pub const fn signer(&self) -> KeyId {
         self.signer
     }
 
-    /// The same for a patient who has pinned this key of the gateway. Receipts name the content, whichever key has signed it.
+    /// Returns the alert signed with `key`, for a patient who has pinned that key. Receipts refer to the content, so
+    /// they match whichever key signed.
     #[must_use]
     pub fn signed_by(&self, key: &SigningKey) -> Cow<'_, Self> {
         let is_so = key_id(&key.verifying_key()) == self.signer;
         if is_so { Cow::Borrowed(self) } else { Cow::Owned(self.content.clone().sign(key)) }
     }
 
-    /// Its id.
+    /// The alert's ID.
     #[must_use]
     pub const fn id(&self) -> AlertId {
         self.content.id
     }
 
-    /// Its number among the gateway's alerts.
+    /// The alert's sequence number at its gateway.
     #[must_use]
     pub const fn sequence(&self) -> u64 {
         self.content.sequence
     }
 
-    /// When it was raised.
+    /// When the alert was created.
     #[must_use]
     pub const fn created(&self) -> UnixMillis {
         self.content.created
     }
 
-    /// When it ceases to matter.
+    /// When the alert expires.
     #[must_use]
     pub const fn expires(&self) -> UnixMillis {
         self.content.expires
     }
 
-    /// How urgent it is.
+    /// The alert's urgency.
     #[must_use]
     pub const fn priority(&self) -> Priority {
         self.content.priority
     }
 
-    /// Whom it is for.
+    /// The kind of recipients of the alert.
     #[must_use]
     pub const fn audience(&self) -> Audience {
         self.content.audience
     }
 
-    /// The alert that this one calls off.
+    /// The earlier alert that this one cancels.
     #[must_use]
     pub const fn cancels(&self) -> Option<AlertId> {
         self.content.cancels
     }
 
-    /// What people read.
+    /// The text shown to patients.
     #[must_use]
     pub fn text(&self) -> &str {
         &self.content.text
     }
 
-    /// Hash of the content, which receipts name.
+    /// The hash of the alert's content, to which receipts refer.
     #[must_use]
     pub fn content_hash(&self) -> [u8; 32] {
         sha256("alert content", &[&codec::encode(&self.content)])
     }
 
-    /// Content and signature as bytes, for an envelope or a store.
+    /// Encodes the content and signature for transmission or storage.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = codec::encode(&self.content);
@@ -229,7 +231,7 @@ impl SignedParts {
     }
 }
 
-/// An alert as it came, signature unchecked. It cannot be shown as one:
+/// A received alert whose signature is not yet verified. Using it as a verified alert does not compile:
 /// ```compile_fail,E0308
 /// use vitalward_protocol::alert::{Alert, UnverifiedAlert};
 /// fn show(alert: &Alert) {}
@@ -242,19 +244,19 @@ pub struct UnverifiedAlert {
 }
 
 impl UnverifiedAlert {
-    /// Reads what [`Alert::encode`] wrote.
+    /// Decodes the output of [`Alert::encode`].
     ///
     /// # Errors
-    /// [`Malformed`] if it is none.
+    /// [`Malformed`] if the bytes are not an encoded alert.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let (content, rest) = codec::decode_prefix(bytes)?;
         Ok(Self { content, signature: rest.try_into().map_err(|_| Malformed)? })
     }
 
-    /// The alert, if the gateway of this key signed it.
+    /// Verifies the alert's signature with the gateway's alert key.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`] if it did not; [`Fault::PeerLimit`] for an empty or overlong text.
+    /// [`Fault::DeniedProof`] for an invalid signature; [`Fault::PeerLimit`] for an empty or overlong text.
     pub fn verify(self, gateway: &VerifyingKey) -> Result<Alert, Fault> {
         self.content.check()?;
         let signer = key_id(gateway);
@@ -266,12 +268,12 @@ impl UnverifiedAlert {
     }
 }
 
-/// How far an alert has come with a patient.
+/// The delivery stage of an alert for one patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Stage {
-    /// The patient's device opened it and shows it.
+    /// The patient's device has decrypted and displayed the alert.
     Decrypted,
-    /// The patient confirmed having read it.
+    /// The patient has confirmed reading the alert.
     Acknowledged,
 }
 
@@ -290,12 +292,12 @@ impl FromStr for Stage {
         match text {
             "decrypted" => Ok(Self::Decrypted),
             "acknowledged" => Ok(Self::Acknowledged),
-            _ => Err("the stage is decrypted or acknowledged"),
+            _ => Err("expected decrypted or acknowledged"),
         }
     }
 }
 
-/// A receipt whose signature this process made or checked.
+/// A receipt whose signature this process has created or verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receipt {
     claim: Claim,
@@ -317,7 +319,7 @@ impl Claim {
 }
 
 impl Receipt {
-    /// Signs that `patient` has brought `alert` of this gateway to `stage`.
+    /// Signs a receipt stating that the gateway's `alert` has reached `stage` for `patient`.
     #[must_use]
     pub fn sign(
         alert: &Alert,
@@ -332,31 +334,31 @@ impl Receipt {
         Self { claim, signature }
     }
 
-    /// The alert it is about.
+    /// The ID of the alert that the receipt confirms.
     #[must_use]
     pub const fn alert(&self) -> AlertId {
         self.claim.alert
     }
 
-    /// Hash of the content that was opened.
+    /// The hash of the alert content that the patient client decrypted.
     #[must_use]
     pub const fn content_hash(&self) -> [u8; 32] {
         self.claim.content_hash
     }
 
-    /// How far the alert has come.
+    /// The delivery stage that the receipt confirms.
     #[must_use]
     pub const fn stage(&self) -> Stage {
         self.claim.stage
     }
 
-    /// When, on the patient's clock.
+    /// When the alert reached this stage, by the patient's clock.
     #[must_use]
     pub const fn time(&self) -> UnixMillis {
         self.claim.time
     }
 
-    /// The receipt as its opcode's body; also what the store keeps as proof.
+    /// Encodes the receipt as a message body, which is also stored as proof of delivery.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = codec::encode(&self.claim);
@@ -365,7 +367,7 @@ impl Receipt {
     }
 }
 
-/// A receipt as it came, signature unchecked. It cannot be stored as one:
+/// A received receipt whose signature is not yet verified. Using it as a verified receipt does not compile:
 /// ```compile_fail,E0308
 /// use vitalward_protocol::alert::{Receipt, UnverifiedReceipt};
 /// fn store(receipt: &Receipt) {}
@@ -378,19 +380,19 @@ pub struct UnverifiedReceipt {
 }
 
 impl UnverifiedReceipt {
-    /// Reads what [`Receipt::encode`] wrote.
+    /// Decodes the output of [`Receipt::encode`].
     ///
     /// # Errors
-    /// [`Fault::Mistake`] if it is none.
+    /// [`Fault::Mistake`] if the bytes are not an encoded receipt.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let (claim, signature) = codec::read_signed::<Claim, 64>(Opcode::DecMsg, "signature", bytes)?;
         Ok(Self { claim, signature: *signature })
     }
 
-    /// The receipt, if `patient` signed it for this gateway with the key enrolled.
+    /// Verifies that `patient` signed the receipt for this gateway with their enrolled key.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`] if not.
+    /// [`Fault::DeniedProof`] if the signature is invalid.
     pub fn verify(
         self,
         patient: &PatientId,

@@ -1,5 +1,5 @@
-//! How long to wait before the next try of a connection: doubling from half a second to 15 seconds, with full jitter in
-//! the upper half, so that a clinic that lost its network does not come back in one instant.
+//! Reconnection backoff. The delay limit doubles from 0.5 s to 15 s, and each delay is 50 to 100 % of the limit at
+//! random, so that clients do not all reconnect at once after an outage.
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use rand_core::Rng;
 const FIRST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(15);
 
-/// Waits of one connection that is tried again and again.
+/// Exponential backoff between the retries of one connection.
 #[derive(Debug, Clone)]
 pub struct Backoff {
     next: Duration,
@@ -21,7 +21,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// The next wait.
+    /// Returns the delay before the next attempt.
     pub fn wait(&mut self, rng: &mut impl Rng) -> Duration {
         let longest = self.next;
         self.next = (longest * 2).min(LONGEST);
@@ -29,7 +29,7 @@ impl Backoff {
         longest / 2 + longest / 2 * jitter / 1_000
     }
 
-    /// Starts over after a success.
+    /// Resets the delay after a successful attempt.
     pub fn reset(&mut self) {
         *self = Self::default();
     }
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_up_to_the_longest_and_start_over() {
+    fn delay_doubles_up_to_the_maximum_and_resets() {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let mut backoff = Backoff::default();
         for longest in [500, 1_000, 2_000, 4_000, 8_000, 15_000, 15_000] {

@@ -1,29 +1,30 @@
-//! How often a wearable measures and sends: what it tells ([`Cadence`]), what it may be told ([`Settings`]), and how old a
-//! value may grow because of it. It knows no clock.
+//! A wearable's sampling and upload intervals, as reported ([`Cadence`]) and as requested ([`Settings`]), and the
+//! resulting age limit for its values. This module reads no clock.
 
 use core::{fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Longest interval that is believed, in milliseconds: a device that measures or sends less often is not being monitored.
+/// The cap on a reported interval, in milliseconds. A device that samples or uploads less often does not provide
+/// monitoring.
 const LONGEST_BELIEVED_MS: u32 = 600_000;
 
-/// How often a wearable measures and sends; tells the gateway how old a value may grow.
+/// A wearable's reported sampling and upload intervals, from which the gateway decides when a value is stale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cadence {
     /// Time between two samples, in milliseconds.
     pub sample_ms: u32,
-    /// Time between two uploads, in milliseconds; not longer than `sample_ms` where each sample is sent at once.
+    /// Time between two uploads, in milliseconds. At most `sample_ms` if each sample is sent immediately.
     pub upload_ms: u32,
 }
 
 impl Cadence {
-    /// That of a device which has not told: a sample a second, sent at once.
+    /// The cadence assumed until a device reports its own: one sample per second, sent immediately.
     pub const UNTOLD: Self = Self { sample_ms: 1_000, upload_ms: 1_000 };
 
-    /// How old the newest sample at the gateway grows by design: until the next one, and until that one's upload where
-    /// samples wait for one. Intervals beyond 10 min count as 10 min.
+    /// The greatest age that the gateway's newest sample reaches in normal operation: the sampling interval, plus the
+    /// upload interval if samples are batched. Each interval is capped at 10 min.
     #[must_use]
     pub fn age_by_design(self) -> Duration {
         let [sample, upload] = [self.sample_ms, self.upload_ms].map(|ms| ms.min(LONGEST_BELIEVED_MS));
@@ -31,20 +32,20 @@ impl Cadence {
         Duration::from_millis(u64::from(sample) + u64::from(waits))
     }
 
-    /// The age past which a value may no longer be shown: twice the age by design and 10 s.
+    /// The age after which a value is too stale to show: twice its normal maximum age, plus 10 s.
     #[must_use]
     pub fn age_limit(self) -> Duration {
         self.age_by_design() * 2 + Duration::from_secs(10)
     }
 }
 
-/// An interval, or two together, that a wearable cannot be set to.
+/// The reason why a sampling or upload interval is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum IntervalError {
-    /// Outside the range.
+    /// The interval is outside the allowed range.
     #[error("an interval is 1s (live) or 30s to 5m")]
     Range,
-    /// Uploads without a new sample.
+    /// The upload interval is shorter than the sampling interval.
     #[error("a device cannot send more often than it measures")]
     Order,
 }
@@ -55,11 +56,11 @@ pub enum IntervalError {
 pub struct Interval(u32);
 
 impl Interval {
-    /// Once a second.
+    /// The live interval of one second.
     pub const LIVE: Self = Self(1_000);
-    /// The shortest that is not live.
+    /// The shortest allowed interval other than live.
     pub const SHORTEST: Self = Self(30_000);
-    /// The longest.
+    /// The longest allowed interval.
     pub const LONGEST: Self = Self(300_000);
 
     /// The interval in milliseconds.
@@ -91,8 +92,8 @@ impl From<Interval> for u32 {
     }
 }
 
-/// Body of SETTINGS: how often a wearable shall measure and send from now on. The device stores it, obeys, and answers
-/// with DEVICE_STATUS.
+/// Body of SETTINGS: a wearable's new sampling and upload intervals. The device stores and applies them, then replies
+/// with `DEVICE_STATUS`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "(Interval, Interval)", into = "(Interval, Interval)")]
 pub struct Settings {
@@ -101,10 +102,10 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// A sample a second, sent at once.
+    /// One sample per second, sent immediately.
     pub const LIVE: Self = Self { sample: Interval::LIVE, upload: Interval::LIVE };
 
-    /// Settings of these intervals.
+    /// Creates settings from a sampling and an upload interval.
     ///
     /// # Errors
     /// [`IntervalError::Order`] if uploads would be more frequent than samples.
@@ -112,7 +113,7 @@ impl Settings {
         if upload < sample { Err(IntervalError::Order) } else { Ok(Self { sample, upload }) }
     }
 
-    /// What a device that obeys tells.
+    /// The cadence that a device reports after applying these settings.
     #[must_use]
     pub const fn cadence(self) -> Cadence {
         Cadence { sample_ms: self.sample.millis(), upload_ms: self.upload.millis() }
@@ -149,18 +150,18 @@ mod tests {
     }
 
     #[test]
-    fn the_age_limit_follows_both_intervals() {
+    fn age_limit_depends_on_both_intervals() {
         let limit = |sample_ms, upload_ms| Cadence { sample_ms, upload_ms }.age_limit().as_secs();
         assert_eq!(limit(1_000, 1_000), 12);
         assert_eq!(limit(300_000, 300_000), 610, "each sample is sent at once");
         assert_eq!(limit(1_000, 300_000), 612, "a sample waits for its upload");
         assert_eq!(limit(30_000, 60_000), 190);
-        assert_eq!(limit(u32::MAX, u32::MAX), 1_210, "nothing is current for ever");
+        assert_eq!(limit(u32::MAX, u32::MAX), 1_210, "the age limit is capped");
         assert_eq!(limit(0, 0), 10);
     }
 
     #[test]
-    fn only_live_and_half_a_minute_to_five_can_be_set() {
+    fn intervals_must_be_live_or_30_seconds_to_5_minutes() {
         for allowed in
             [(1_000, 1_000), (1_000, 30_000), (1_000, 300_000), (30_000, 30_000), (300_000, 300_000)]
         {

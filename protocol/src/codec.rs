@@ -1,5 +1,6 @@
-//! The one place that names the codec. Values become bytes as postcard 1.x writes them
-//! (<https://postcard.jamesmunns.com/wire-format>): little-endian varints, length-prefixed sequences, field order.
+//! The only module that uses the serialisation library. Values are encoded with postcard 1.x
+//! (<https://postcard.jamesmunns.com/wire-format>): little-endian varints, length-prefixed sequences, and fields in
+//! declaration order.
 
 mod trace;
 
@@ -18,19 +19,19 @@ use crate::{
     opcode::Opcode,
 };
 
-/// The bytes of a value.
+/// Encodes a value.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    // Writing to a growing vector fails only for types that serde cannot size; none of ours is.
+    // Encoding into a `Vec` fails only for sequences of unknown length, which no protocol type contains.
     postcard::to_allocvec(value).unwrap_or_default()
 }
 
-/// The bytes of a value that holds a secret, wiped when dropped. Room for the longest of ours is there from the start, so
-/// that growing leaves no copy behind.
+/// Encodes a secret value into a buffer that is wiped on drop. The buffer is preallocated for the largest such value,
+/// because reallocation would leave an unwiped copy.
 pub(crate) fn encode_secret<T: Serialize>(value: &T) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(postcard::to_extend(value, Vec::with_capacity(2048)).unwrap_or_default())
 }
 
-/// The value that takes up all of `bytes`.
+/// Decodes a value, rejecting trailing bytes.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
     match decode_prefix(bytes)? {
         (value, []) => Ok(value),
@@ -38,23 +39,23 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> 
     }
 }
 
-/// The value at the start of `bytes`, and what follows it.
+/// Decodes a value from the start of `bytes` and returns it with the remaining bytes.
 pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Malformed> {
     postcard::take_from_bytes(bytes).map_err(|_| Malformed)
 }
 
-/// The value that takes up all of what a client said.
+/// Decodes a client's whole message. On failure, the error names the malformed field.
 pub(crate) fn read<T: DeserializeOwned>(opcode: Opcode, bytes: &[u8]) -> Result<T, Fault> {
     decode(bytes).map_err(|_| misread::<T>(opcode, bytes))
 }
 
-/// Why what a client said does not begin with a `T`, or is longer.
+/// Builds the error for a client message that is not exactly one `T`, with the failing field and offset.
 fn misread<T: DeserializeOwned>(opcode: Opcode, bytes: &[u8]) -> Fault {
     let (field, at) = trace::trace::<T>(bytes);
     Fault::Mistake(Mistake::Field { opcode, field, at })
 }
 
-/// What a client said up to its last `N` bytes, which prove it, and these.
+/// Decodes a client's message and its trailing `N`-byte signature or MAC.
 pub(crate) fn read_signed<'a, T: DeserializeOwned, const N: usize>(
     opcode: Opcode,
     proof: &'static str,
@@ -65,11 +66,11 @@ pub(crate) fn read_signed<'a, T: DeserializeOwned, const N: usize>(
     Ok((value, rest.try_into().map_err(|_| Fault::Mistake(Mistake::Field { opcode, field: proof, at }))?))
 }
 
-/// Reads an array of bytes, for fields: in a loop, where what serde has for arrays spells every byte out (1.4 KB of a board's
-/// flash). On the wire it is the same.
+/// Deserialises a byte array field in a loop. The wire format equals that of serde's own implementation, whose unrolled
+/// code costs 1.4 KB of a board's flash.
 ///
 /// # Errors
-/// The deserializer's, if bytes are missing.
+/// Fails if the input is too short.
 pub fn array<'de, const N: usize, D: Deserializer<'de>>(deserializer: D) -> Result<[u8; N], D::Error> {
     struct Bytes<const N: usize>;
 

@@ -1,6 +1,7 @@
-//! Who has which keys. A credential is pinned together with its kind: a patient's key logs in with suite 1 on the
-//! TLS port only, a wearable's with suites 2 to 4 on the plain port only. Keys are looked up by id among pinned ones,
-//! never taken from a login message.
+//! The long-term keys of gateways and clients.
+//!
+//! A credential is pinned with its kind: a patient's key works only with suite 1 on the TLS port, and a wearable's only
+//! with suites 2 to 4 on the plain port. Keys are looked up by ID among pinned keys, never read from a login message.
 
 use alloc::vec::Vec;
 use core::{fmt, str::FromStr};
@@ -14,7 +15,7 @@ use crate::{
     id::{ClientId, DoctorId, GatewayId, KeyId},
 };
 
-/// A way to log in. A build has those whose features it was given; no other gets into the program.
+/// A cipher suite for logging in. A build contains only the suites whose Cargo features are enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Suite {
@@ -24,19 +25,19 @@ pub enum Suite {
     Wearable = 2,
     /// Wearables without AES in hardware: as suite 2 with Ascon-AEAD128 (NIST SP 800-232). Feature `ascon`.
     Ascon = 3,
-    /// Wearables, and what is recorded stays closed to a later quantum computer: as suite 2 with X25519 and ML-KEM-768
-    /// together. Feature `ml-kem`.
+    /// Wearables, post-quantum: suite 2 with X25519 and ML-KEM-768 combined, so that a future quantum computer cannot
+    /// decrypt recorded traffic. Feature `ml-kem`.
     Hybrid = 4,
 }
 
 impl Suite {
-    /// The number on the wire.
+    /// The suite's number on the wire.
     #[must_use]
     pub const fn number(self) -> u8 {
         self as u8
     }
 
-    /// The suite of a number.
+    /// Returns the suite with this number, if any.
     #[must_use]
     pub const fn from_number(number: u8) -> Option<Self> {
         match number {
@@ -48,7 +49,7 @@ impl Suite {
         }
     }
 
-    /// The kind of client that logs in with it; no other may.
+    /// The only kind of client that may use this suite.
     #[must_use]
     pub const fn kind(self) -> ClientKind {
         match self {
@@ -57,17 +58,17 @@ impl Suite {
         }
     }
 
-    /// Whether its own key exchange keeps recordings closed to a later quantum computer. A patient's does not; the TLS
-    /// around it may.
+    /// Whether the suite's key exchange is post-quantum. The patient suite's is not, although the enclosing TLS
+    /// connection's may be.
     #[must_use]
     pub const fn is_post_quantum(self) -> bool {
         matches!(self, Self::Hybrid)
     }
 
-    /// The cipher of its sealed messages and records.
+    /// The suite's cipher for handshake messages and records.
     ///
     /// # Errors
-    /// [`Fault::PeerSuite`] if this build does not have it.
+    /// [`Fault::PeerSuite`] if this build does not include the cipher.
     pub(crate) const fn aead(self) -> Result<Aead, Fault> {
         match self {
             #[cfg(feature = "ascon")]
@@ -79,7 +80,7 @@ impl Suite {
     }
 }
 
-/// The kind of a client.
+/// Whether a client is a patient client or a wearable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ClientKind {
     /// A patient's client.
@@ -89,7 +90,7 @@ pub enum ClientKind {
 }
 
 impl ClientKind {
-    /// All suites of this build for this kind, the preferred first.
+    /// The suites that this build supports for this kind of client, most preferred first.
     #[must_use]
     pub const fn suites(self) -> &'static [Suite] {
         match self {
@@ -107,7 +108,7 @@ impl ClientKind {
         }
     }
 
-    /// Its number in a pairing.
+    /// The number that identifies this kind of client during pairing.
     pub(crate) const fn number(self) -> u8 {
         match self {
             Self::Patient => 1,
@@ -131,7 +132,7 @@ impl FromStr for ClientKind {
         match text {
             "patient" => Ok(Self::Patient),
             "wearable" => Ok(Self::Wearable),
-            _ => Err("the kind is patient or wearable"),
+            _ => Err("expected patient or wearable"),
         }
     }
 }
@@ -139,18 +140,18 @@ impl FromStr for ClientKind {
 /// A key that signs logins.
 #[derive(Debug)]
 pub enum LoginKey {
-    /// A patient's.
+    /// A signing key for patient logins.
     #[cfg(feature = "elgamal")]
     ElGamal(crypto::elgamal::SigningKey),
-    /// A wearable's.
+    /// A signing key for wearable logins.
     Ed25519(identity::SigningKey),
 }
 
 impl LoginKey {
-    /// A fresh key for a kind of client.
+    /// Generates a login key for a kind of client.
     ///
     /// # Errors
-    /// [`Fault::PeerSuite`] if this build has no suite for it.
+    /// [`Fault::PeerSuite`] if this build has no suite for that kind.
     pub fn generate(kind: ClientKind, rng: &mut (impl CryptoRng + ?Sized)) -> Result<Self, Fault> {
         match kind {
             #[cfg(feature = "elgamal")]
@@ -161,10 +162,10 @@ impl LoginKey {
         }
     }
 
-    /// The key of a kind of client out of its 32 secret bytes.
+    /// Restores a login key from its 32 secret bytes.
     ///
     /// # Errors
-    /// [`Fault::DeniedKey`] if the bytes are no key of that kind.
+    /// [`Fault::DeniedKey`] if the bytes are not a valid key for `kind`.
     pub fn from_secret(kind: ClientKind, bytes: [u8; 32]) -> Result<Self, Fault> {
         match kind {
             #[cfg(feature = "elgamal")]
@@ -183,7 +184,7 @@ impl LoginKey {
         }
     }
 
-    /// The secret bytes, for the store that keeps them.
+    /// Exports the secret bytes for storage.
     #[must_use]
     pub fn to_secret(&self) -> Secret<purpose::Ed25519Key> {
         match self {
@@ -193,7 +194,7 @@ impl LoginKey {
         }
     }
 
-    /// The public half.
+    /// The corresponding public key.
     #[must_use]
     pub fn verifying_key(&self) -> LoginVerifyingKey {
         match self {
@@ -204,7 +205,7 @@ impl LoginKey {
     }
 
     /// Signs `parts` for `purpose`.
-    #[cfg_attr(not(feature = "elgamal"), expect(unused_variables, reason = "Ed25519 draws no randomness"))]
+    #[cfg_attr(not(feature = "elgamal"), expect(unused_variables, reason = "Ed25519 needs no randomness"))]
     pub(crate) fn sign(
         &self,
         purpose: &str,
@@ -222,21 +223,21 @@ impl LoginKey {
     }
 }
 
-/// The public half of a [`LoginKey`], known to be well formed.
+/// The validated public key of a [`LoginKey`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LoginVerifyingKey {
-    /// A patient's.
+    /// A public key for patient logins.
     #[cfg(feature = "elgamal")]
     ElGamal(crypto::elgamal::VerifyingKey),
-    /// A wearable's.
+    /// A public key for wearable logins.
     Ed25519(identity::VerifyingKey),
 }
 
 impl LoginVerifyingKey {
-    /// Reads the public key of a kind of client; every check of the key is made here.
+    /// Parses and fully validates a public login key.
     ///
     /// # Errors
-    /// [`Fault::DeniedKey`] if the bytes are no key of that kind.
+    /// [`Fault::DeniedKey`] if the bytes are not a valid key for `kind`.
     pub fn from_bytes(kind: ClientKind, bytes: &[u8]) -> Result<Self, Fault> {
         match kind {
             #[cfg(feature = "elgamal")]
@@ -251,7 +252,7 @@ impl LoginVerifyingKey {
         }
     }
 
-    /// The key as bytes: 384 of a patient's, 32 of a wearable's.
+    /// Encodes the key: 384 bytes for a patient, 32 for a wearable.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         match self {
@@ -261,7 +262,7 @@ impl LoginVerifyingKey {
         }
     }
 
-    /// The kind of client it is for.
+    /// The kind of client that this key is for.
     #[must_use]
     pub const fn kind(&self) -> ClientKind {
         match self {
@@ -271,7 +272,7 @@ impl LoginVerifyingKey {
         }
     }
 
-    /// Its fingerprint.
+    /// The key's fingerprint.
     #[must_use]
     pub fn key_id(&self) -> KeyId {
         let kind = match self {
@@ -301,33 +302,33 @@ impl LoginVerifyingKey {
     }
 }
 
-/// The fingerprint of a public key of a kind.
+/// Computes the fingerprint of a public key. `kind` names its algorithm.
 pub(crate) fn key_id_of(kind: &str, public: &[u8]) -> KeyId {
     let hash = sha256("key id", &[kind.as_bytes(), public]);
     let (id, _) = hash.split_first_chunk::<16>().map_or(([0; 16], &[][..]), |(id, rest)| (*id, rest));
     KeyId::from_bytes(id)
 }
 
-/// The keys with which a gateway proves itself: one per kind of client, and one that signs alerts.
+/// A gateway's identity and private keys: one login key per kind of client, and one key for signing alerts.
 #[derive(Debug)]
 pub struct GatewayIdentity {
-    /// This installation.
+    /// The ID of this gateway installation.
     pub gateway: GatewayId,
-    /// Its doctor.
+    /// The doctor whom the gateway serves.
     pub doctor: DoctorId,
-    /// For patients' logins.
+    /// The key that authenticates the gateway to patient clients.
     #[cfg(feature = "elgamal")]
     pub patient_login: LoginKey,
-    /// For wearables' logins.
+    /// The key that authenticates the gateway to wearables.
     pub wearable_login: LoginKey,
-    /// Signs alerts.
+    /// The key that signs alerts.
     pub alerts: identity::SigningKey,
-    /// SHA-256 of the SubjectPublicKeyInfo of its TLS certificate.
+    /// The SHA-256 hash of the `SubjectPublicKeyInfo` in the gateway's TLS certificate.
     pub tls_spki: [u8; 32],
 }
 
 impl GatewayIdentity {
-    /// A new installation with fresh keys.
+    /// Generates the ID and keys for a new gateway installation.
     pub fn generate(doctor: DoctorId, tls_spki: [u8; 32], rng: &mut impl CryptoRng) -> Self {
         let mut id = [0; 16];
         rng.fill_bytes(&mut id);
@@ -351,7 +352,7 @@ impl GatewayIdentity {
         }
     }
 
-    /// What a client of this kind pins.
+    /// The gateway's IDs and public keys for a client of `kind` to pin.
     #[must_use]
     pub fn pinned(&self, kind: ClientKind) -> PinnedGateway {
         PinnedGateway {
@@ -364,45 +365,45 @@ impl GatewayIdentity {
     }
 }
 
-/// What a client knows of its gateway since pairing.
+/// The gateway IDs and public keys that a client pins when it pairs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PinnedGateway {
-    /// The installation.
+    /// The ID of the gateway installation.
     pub gateway: GatewayId,
-    /// Its doctor.
+    /// The doctor whom the gateway serves.
     pub doctor: DoctorId,
-    /// Verifies its side of a login.
+    /// The key that verifies the gateway's login signatures.
     pub login: LoginVerifyingKey,
-    /// Verifies its alerts.
+    /// The key that verifies the gateway's alerts.
     pub alerts: identity::VerifyingKey,
-    /// SHA-256 of the SubjectPublicKeyInfo of its TLS certificate.
+    /// The SHA-256 hash of the `SubjectPublicKeyInfo` in the gateway's TLS certificate.
     pub tls_spki: [u8; 32],
 }
 
-/// The keys with which a client proves itself.
+/// A client's ID and private keys.
 #[derive(Debug)]
 pub struct ClientIdentity {
-    /// Who it is.
+    /// The client's ID.
     pub id: ClientId,
-    /// Signs its logins.
+    /// The key that signs the client's logins.
     pub login: LoginKey,
-    /// Signs its receipts; wearables have none.
+    /// The key that signs a patient's receipts. Wearables have none.
     pub receipts: Option<identity::SigningKey>,
 }
 
-/// What a gateway knows of a client since pairing.
+/// The client ID and public keys that a gateway pins when the client pairs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PinnedClient {
-    /// Who it is.
+    /// The client's ID.
     pub id: ClientId,
-    /// Verifies its side of a login.
+    /// The key that verifies the client's login signatures.
     pub login: LoginVerifyingKey,
-    /// Verifies its receipts; wearables have none.
+    /// The key that verifies a patient's receipts. Wearables have none.
     pub receipts: Option<identity::VerifyingKey>,
 }
 
 impl ClientId {
-    /// Its kind.
+    /// Whether this ID belongs to a patient or a wearable.
     #[must_use]
     pub const fn kind(&self) -> ClientKind {
         match self {

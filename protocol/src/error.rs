@@ -1,5 +1,5 @@
-//! What can go wrong in the conversation, by blame, and the single place that decides how much of it the peer is
-//! told. A [`Fault`] stays on this machine (log, audit, `gateway refusals`); a [`Refusal`] crosses the wire.
+//! Protocol errors, grouped by cause, and the single mapping that decides how much is disclosed to the peer. A
+//! [`Fault`] stays local (log, journal, `gateway refusals`); a [`Refusal`] is sent to the client.
 
 use core::time::Duration;
 
@@ -13,217 +13,219 @@ use crate::{
     time::{Readable, UnixMillis},
 };
 
-/// Bytes that are not the value they should be.
+/// The bytes cannot be decoded as the expected value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("malformed bytes")]
 pub struct Malformed;
 
-/// Which check failed. Any of these ends the conversation, except those that a client may answer with a full login.
+/// A protocol error. Each closes the connection, except a failed resumption, which the client may follow with a full
+/// login.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Fault {
-    /// The peer's bytes are no frame.
-    #[error("peer sent bytes that are no frame: {0}")]
+    /// The peer sent an invalid frame.
+    #[error("peer sent an invalid frame: {0}")]
     PeerFrame(#[from] FrameError),
-    /// A frame's body is not what its opcode says.
+    /// A frame's body does not match the format of its opcode.
     #[error("peer sent a malformed {0:?}")]
     PeerMalformed(Opcode),
-    /// The same and others, of a client, by name.
+    /// A client's protocol error, with diagnostic details.
     #[error(fmt = mistake::say)]
     Mistake(Mistake),
-    /// A known opcode that has no place in this state.
+    /// A known opcode that is not allowed in the current state.
     #[error("peer sent {opcode:?} while {state}")]
     PeerOutOfOrder {
-        /// What came.
+        /// The opcode received.
         opcode: Opcode,
-        /// What this side was doing.
+        /// The state of the local endpoint.
         state: &'static str,
     },
-    /// A record did not open: altered, replayed, reordered, or under another key.
-    #[error("a {0:?} record did not open under the session's key")]
+    /// A record failed decryption because it was altered, replayed, reordered or encrypted with another key.
+    #[error("cannot decrypt a {0:?} record with the session key")]
     PeerRecord(Opcode),
     /// A value is outside its documented bounds.
     #[error("peer broke a limit: {0}")]
     PeerLimit(&'static str),
-    /// Another version of the protocol.
+    /// The peer uses an unsupported protocol version.
     #[error("peer speaks version {0}")]
     PeerVersion(u8),
     /// None of the peer's suites may be used by its kind of client on this channel.
     #[error("no suite offered may be used on this port")]
     PeerSuite,
-    /// The gateway takes only wearables whose recordings stay closed to a later quantum computer.
+    /// The gateway requires post-quantum key exchange, which the wearable does not use.
     #[error("wearable's key exchange is not post-quantum, which this gateway requires")]
     DeniedNotPostQuantum,
     /// The peer was silent too long.
     #[error("peer was silent for {}", Readable(*.0))]
     PeerSilent(Duration),
-    /// The login was not complete in time.
+    /// The login timed out.
     #[error("login not complete in time")]
     PeerSlow,
-    /// The client looks for another gateway (a wrong doctor id).
-    #[error("client looks for another gateway")]
+    /// The client expects a different gateway, for example because its doctor ID is wrong.
+    #[error("client expects another gateway")]
     DeniedOtherGateway,
-    /// The client's clock differs too much from ours.
+    /// The client's clock differs too much from the gateway's.
     #[error("client clock differs by {}, {} are allowed", Readable(.client.abs_diff(*.gateway)), Readable(*.tolerance))]
     DeniedClock {
         /// The client's timestamp.
         client: UnixMillis,
-        /// Our time when it came.
+        /// The gateway's time when the client's timestamp arrived.
         gateway: UnixMillis,
-        /// The largest difference allowed.
+        /// The maximum allowed clock difference.
         tolerance: Duration,
     },
-    /// A login message that was used before.
+    /// A login message was replayed.
     #[error("login message replayed")]
     DeniedReplay,
-    /// No client of this id is enrolled.
+    /// No client with this ID is enrolled.
     #[error("no client of this id is enrolled")]
     DeniedUnknown,
     /// The client's key is not the enrolled one.
     #[error("client key is not the enrolled one")]
     DeniedKey,
-    /// A signature, a MAC, a hash or a seal is wrong: which one.
+    /// The named signature, MAC, hash or ciphertext failed verification.
     #[error("proof failed: {0}")]
     DeniedProof(&'static str),
     /// The token is unknown, used, expired or revoked.
     #[error("session token unknown, used, expired or revoked")]
     DeniedToken,
-    /// No open offer has this code.
+    /// No open pairing offer has this code.
     #[error("no open pairing offer has this code")]
     DeniedCodeUnknown,
-    /// The code is wrong.
+    /// The pairing code is wrong.
     #[error("wrong pairing code, {tries_left} tries left")]
     DeniedCodeWrong {
-        /// Guesses that remain for this offer.
+        /// The remaining attempts for this pairing code.
         tries_left: u8,
     },
-    /// The code was made for another patient or another kind of client.
+    /// The pairing code was issued for another patient or kind of client.
     #[error("pairing code was made for another patient or kind of client")]
     DeniedCodeForAnother,
-    /// The patient is paired with another computer and the offer does not replace it.
+    /// The patient is paired with another computer, and the pairing code does not allow replacing it.
     #[error("patient is paired with another computer")]
     DeniedPairedElsewhere {
-        /// When that computer was paired.
+        /// When the other computer was paired.
         since: UnixMillis,
-        /// When it was last connected.
+        /// When the other computer was last connected.
         last_seen: Option<UnixMillis>,
     },
-    /// Too many logins at once, or from this source.
+    /// There are too many logins, either in total or from this source.
     #[error("too many logins")]
     DeniedBusy,
-    /// The client has a session on a newer connection: it gave this login up.
+    /// This login is obsolete, because the client already has a session on a newer connection.
     #[error("client has logged in on a newer connection meanwhile")]
     DeniedOvertaken,
-    /// The gateway does not prove to be the pinned one.
+    /// The peer failed to authenticate as the pinned gateway.
     #[error("this is not the gateway that was paired")]
     DeniedGateway,
-    /// The gateway is an old copy: another one with its keys began a later life. Clients say so of a gateway, and a gateway that heard
-    /// of it says so of itself.
+    /// The gateway has been superseded by a newer incarnation with the same keys. Raised by clients that detect this,
+    /// and by the gateway once it is notified.
     #[error("this gateway is an old copy; another machine has taken its place")]
     DeniedOldCopy {
-        /// When that life began.
+        /// When the newer incarnation began.
         since: UnixMillis,
     },
-    /// A record counter or the life of a session came to its end.
-    #[error("session has lived its time")]
+    /// The session has reached its maximum age, or a record counter is exhausted.
+    #[error("session has expired")]
     LocalSessionSpent,
-    /// What this side wants to say does not fit into a record.
-    #[error("a message is longer than a record may be")]
+    /// An outgoing message does not fit in a record.
+    #[error("message exceeds the record size limit")]
     LocalTooLong,
-    /// This side cannot store what it must store before it may answer.
+    /// A write that must precede the reply failed.
     #[error("storage is not available")]
     LocalStorage,
-    /// The peer does not read, and its queue is full.
+    /// The peer has stopped reading, and its send queue is full.
     #[error("peer does not read; its queue is full")]
     PeerNotReading,
-    /// The gateway refused; it told this much.
+    /// The gateway refused the connection, with this reason.
     #[error("{0}")]
     Refused(Refusal),
 }
 
-/// What the gateway tells a client that it refuses. Each says what to do next.
+/// The reason that the gateway sends to a client that it refuses. The messages include a remedy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Error)]
 pub enum Refusal {
-    /// The client speaks another version.
+    /// The client uses an unsupported protocol version.
     #[error("the gateway speaks protocol version {supported}; install the matching version of this program")]
     Version {
-        /// The version that the gateway speaks.
+        /// The protocol version that the gateway supports.
         supported: u8,
     },
-    /// No common suite, or the wrong port for this kind of client.
-    #[error("the gateway does not take this kind of login here; patients and wearables have different ports")]
+    /// There is no common cipher suite, or this is the wrong port for this kind of client.
+    #[error("the gateway does not allow this kind of login here; patients and wearables use different ports")]
     Suite,
-    /// Another gateway was asked for.
+    /// The client expects a different gateway.
     #[error("another gateway answers at this address; check --doctor_id and --gateway")]
     OtherGateway,
-    /// Not enrolled, or with another key, or revoked; these look the same on purpose.
+    /// The client is unknown, has the wrong key, or is revoked. These cases are deliberately indistinguishable.
     #[error(
         "this computer is not paired with the gateway; ask the clinic for a code and start with --pair CODE"
     )]
     NotPaired,
-    /// The clocks differ too much.
+    /// The client's and the gateway's clocks differ too much.
     #[error(
         "the clocks differ by {} and {} are allowed; set this computer's clock (sudo timedatectl set-ntp true)",
         Readable(.client.abs_diff(*.gateway)), Readable(Duration::from_millis(u64::from(*.tolerance_ms)))
     )]
     Clock {
-        /// What the client said.
+        /// The client's timestamp.
         client: UnixMillis,
         /// The gateway's time.
         gateway: UnixMillis,
-        /// The largest difference allowed, in milliseconds.
+        /// The maximum allowed clock difference, in milliseconds.
         tolerance_ms: u32,
     },
-    /// The token cannot be used; a full login can.
+    /// The resumption token is unusable, but the client may perform a full login.
     #[error("the session cannot be resumed; a full login follows")]
     Token,
-    /// No open offer has this code.
-    #[error("this code is not open: wrong, used or expired; ask the clinic for a new one")]
+    /// No open pairing offer has this code.
+    #[error("this code is wrong, already used or expired; ask the clinic for a new one")]
     CodeUnknown,
-    /// Wrong code.
+    /// The pairing code is wrong.
     #[error("wrong code; {tries_left} tries left{}", if *.tries_left == 0 { "; ask the clinic for a new one" } else { "" })]
     CodeWrong {
-        /// Guesses that remain.
+        /// The remaining attempts for this pairing code.
         tries_left: u8,
     },
-    /// A code for somebody else.
+    /// The pairing code was issued for another patient or kind of client.
     #[error(
         "this code was made for another patient or kind of device; leave --id out, or ask the clinic for the right code"
     )]
     CodeForAnother,
-    /// Another computer holds this patient's place.
+    /// The patient is already paired with another computer.
     #[error(
         "this patient is paired with another computer; if it was replaced or lost, ask the clinic for: gateway pair --patient ID --replace"
     )]
     PairedElsewhere {
-        /// When that computer was paired.
+        /// When the other computer was paired.
         since: UnixMillis,
-        /// When it was last connected.
+        /// When the other computer was last connected.
         last_seen: Option<UnixMillis>,
     },
-    /// Come back later.
+    /// The gateway is busy, and the client should retry later.
     #[error("the gateway is busy; trying again soon")]
     Busy,
     /// The gateway cannot store anything now.
     #[error("the gateway cannot store anything now; trying again soon")]
     Storage,
-    /// The client broke the protocol.
+    /// The client violated the protocol.
     #[error("the gateway did not understand this program; both should have the same version")]
     Protocol,
-    /// The wearable does not offer suite 4.
+    /// The wearable does not offer the required post-quantum suite 4.
     #[error(
-        "the gateway takes only wearables with post-quantum key exchange (suite 4); update this device's firmware, or start the gateway without require_post_quantum"
+        "the gateway requires wearables with post-quantum key exchange (suite 4); update this device's firmware, or start the gateway without require_post_quantum"
     )]
     NotPostQuantum,
-    /// The gateway knows that it is an old copy. Only to those who take LIFE; others are told to come back later.
+    /// The gateway knows that it has been superseded. Sent only to clients that support LIFE; others are asked to retry
+    /// later.
     #[error("this gateway is an old copy; another machine has taken its place")]
     OldCopy {
-        /// When the later life began.
+        /// When the newer incarnation began.
         since: UnixMillis,
     },
 }
 
 impl Fault {
-    /// What the peer may know of this fault; `None`: nothing is sent.
+    /// The refusal to send to the peer for this fault, or `None` to send nothing.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
         Some(match self {

@@ -1,5 +1,6 @@
-//! Firmware on its way to a wearable: an offer, pieces on request, and what the device says of it. The gateway keeps no
-//! state of a transfer; the device asks for what it lacks. What an image is and whether it may run: [`crate::image`].
+//! The messages of a firmware update: an offer, chunks on request, and the device's progress. The gateway holds no
+//! transfer state, because the device requests what it lacks. See [`crate::image`] for the image format and its
+//! verification.
 
 use alloc::{string::String, vec::Vec};
 
@@ -12,21 +13,21 @@ use crate::{
     open_set::open_set,
 };
 
-/// Longest name of a firmware, in bytes.
+/// The maximum length of a firmware name, in bytes.
 pub const MAX_FIRMWARE: usize = 32;
-/// Longest header of an image, in bytes.
+/// The maximum length of a firmware image header, in bytes.
 pub const MAX_IMAGE_HEADER: usize = 256;
-/// Most bytes in one piece of an image.
+/// The maximum size of a firmware chunk, in bytes.
 pub const MAX_CHUNK: u16 = 1024;
 
 /// The firmware that a wearable runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Firmware {
-    /// Name and version for people: at most 32 printable ASCII characters and spaces.
+    /// The firmware's display name and version: at most 32 printable ASCII characters, including spaces.
     pub name: String,
-    /// The version that updates are compared by; only grows.
+    /// The version number for comparing updates, which only increases.
     pub version: u32,
-    /// The hardware that it is made for.
+    /// The hardware that the firmware is built for.
     pub hardware: HardwareId,
 }
 
@@ -40,14 +41,14 @@ impl Firmware {
     }
 }
 
-/// Body of FIRMWARE_OFFER: there is an image for this device. Repeated after each login.
+/// Body of `FIRMWARE_OFFER`: announces a firmware image for this device. Repeated after each login.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirmwareOffer {
-    /// The gateway's number of this image, for requests.
+    /// The gateway's ID for the firmware image, used in chunk requests.
     pub image: u32,
-    /// The image's own signed header, 1 to 256 bytes, as its maker made it.
+    /// The image header as signed by the manufacturer, 1 to 256 bytes.
     pub header: Vec<u8>,
-    /// Bytes that follow the header, at most 1 MiB.
+    /// The image's length in bytes, excluding the header. At most 1 MiB.
     pub length: u32,
 }
 
@@ -63,14 +64,14 @@ impl FirmwareOffer {
     }
 }
 
-/// Body of FIRMWARE_REQUEST: the next piece, please. A device asks for one piece at a time.
+/// Body of `FIRMWARE_REQUEST`: requests a chunk of a firmware image. A device requests one chunk at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirmwareRequest {
-    /// The image, as offered.
+    /// The image ID from the firmware offer.
     pub image: u32,
-    /// First byte wanted; the header is not counted.
+    /// The offset of the first requested byte, excluding the image header.
     pub offset: u32,
-    /// Bytes wanted, 1 to 1024.
+    /// The number of bytes requested, 1 to 1024.
     pub length: u16,
 }
 
@@ -80,57 +81,58 @@ impl FirmwareRequest {
         if fits {
             Ok(self)
         } else {
-            Err(Fault::PeerLimit("a piece of an image has 1 to 1024 bytes, below 1 MiB"))
+            Err(Fault::PeerLimit("a firmware chunk has 1 to 1024 bytes, below 1 MiB"))
         }
     }
 }
 
-/// Body of FIRMWARE_CHUNK.
+/// Body of `FIRMWARE_CHUNK`: a requested chunk of a firmware image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirmwareChunk {
-    /// The image, as requested.
+    /// The image ID from the request.
     pub image: u32,
-    /// Place of the first byte.
+    /// The offset of the chunk's first byte.
     pub offset: u32,
-    /// The bytes; fewer than requested at the image's end, none if there is no such image for this device (any more).
+    /// The chunk's content. It is shorter than requested at the end of the image, and empty if the image is unavailable
+    /// to this device.
     pub bytes: Vec<u8>,
 }
 
 impl FirmwareChunk {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         let fits = self.bytes.len() <= usize::from(MAX_CHUNK);
-        if fits { Ok(self) } else { Err(Fault::PeerLimit("a piece of an image has at most 1024 bytes")) }
+        if fits { Ok(self) } else { Err(Fault::PeerLimit("a firmware chunk has at most 1024 bytes")) }
     }
 }
 
 open_set! {
-    /// How far an update has come.
+    /// The stage of a firmware update.
     UpdateState, "state":
-    /// Pieces are being fetched.
+    /// The device is downloading the image.
     RECEIVING = 0, "receiving";
-    /// All of the image is there and its signature holds; the next start tries it.
+    /// The image is downloaded and its signature is valid. The device tries it at the next boot.
     VERIFIED = 1, "verified";
-    /// It runs and has not proved healthy yet.
+    /// The new firmware is running on trial and has not yet proved healthy.
     TRYING = 2, "trying";
-    /// It runs and stays.
+    /// The new firmware has passed its trial and is now permanent.
     CONFIRMED = 3, "confirmed";
-    /// It was not healthy; the one before runs again.
+    /// The new firmware failed its trial, and the previous version is running again.
     ROLLED_BACK = 4, "rolled back";
-    /// It is not taken; the refusal says why.
+    /// The device rejected the image. The status's `refusal` gives the reason.
     REFUSED = 5, "refused";
 }
 
-/// Body of FIRMWARE_STATUS: how far the device is with an image.
+/// Body of `FIRMWARE_STATUS`: the progress of a device's firmware update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirmwareStatus {
-    /// How far.
+    /// The stage of the update.
     pub state: UpdateState,
-    /// The image's version, as far as it could be read.
+    /// The image's version, if its header could be read.
     pub version: u32,
-    /// Bytes received, without the header.
+    /// The number of image bytes received, excluding the header.
     pub received: u32,
-    /// Bytes that there are, without the header.
+    /// The image's total length in bytes, excluding the header.
     pub length: u32,
-    /// Why it is not taken.
+    /// The reason why the device rejected the image, if it did.
     pub refusal: Option<Refusal>,
 }

@@ -1,11 +1,11 @@
-//! Frames on a byte stream: a length, an opcode, a body. Owns the cutting and its limits; knows no message.
+//! Splits a byte stream into frames and enforces their size limits, without interpreting their bodies.
 //!
 //! ```text
 //! 0        4        5
 //! +--------+--------+----------------------+
 //! | length | opcode | body                 |
 //! +--------+--------+----------------------+
-//! length: u32, big-endian, of opcode and body together: 1 to the limit in force
+//! length: u32, big-endian, counting opcode and body: from 1 to the current limit
 //! ```
 
 use alloc::vec::Vec;
@@ -14,42 +14,42 @@ use thiserror::Error;
 
 use crate::opcode::Opcode;
 
-/// Bytes of length and opcode before a body.
+/// The size of a frame header (length and opcode), in bytes.
 pub const HEADER_LEN: usize = 5;
-/// Largest body before a login is complete, in bytes.
+/// The maximum size of a frame body before login, in bytes.
 pub const MAX_BODY_BEFORE_LOGIN: usize = 4 * 1024;
-/// Largest body in an established session, in bytes.
+/// The maximum size of a frame body in an established session, in bytes.
 pub const MAX_BODY: usize = 64 * 1024;
 
-/// One frame.
+/// A protocol frame: an opcode and a body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// What it is.
+    /// The frame's message type.
     pub opcode: Opcode,
-    /// Its content, still unread.
+    /// The frame's undecoded content.
     pub body: Vec<u8>,
 }
 
-/// Bytes that are no frame. The stream cannot be read on after any of these.
+/// A framing error, after which the stream cannot be read any further.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum FrameError {
-    /// The length is zero: a frame has at least an opcode.
+    /// The length field is zero, although a frame needs at least an opcode.
     #[error("a frame of length zero")]
     Empty,
-    /// The body would be longer than is allowed now.
+    /// The announced body length exceeds the current limit.
     #[error("a frame body of {length} bytes, {limit} are allowed here")]
     TooLong {
         /// Announced length of the body.
         length: usize,
-        /// The limit in force.
+        /// The current maximum body length.
         limit: usize,
     },
-    /// No opcode has this number.
+    /// The frame's opcode is unknown.
     #[error("unknown opcode {0}")]
     UnknownOpcode(u8),
 }
 
-/// The bytes of a frame.
+/// Encodes a frame.
 #[must_use]
 pub fn encode(opcode: Opcode, body: &[u8]) -> Vec<u8> {
     let mut frame = begin(opcode, body.len());
@@ -57,7 +57,7 @@ pub fn encode(opcode: Opcode, body: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// The header of a frame whose body of `body_len` bytes follows.
+/// Encodes the header for a frame with a body of `body_len` bytes.
 pub(crate) fn begin(opcode: Opcode, body_len: usize) -> Vec<u8> {
     let mut frame = Vec::with_capacity(HEADER_LEN + body_len);
     frame.extend_from_slice(&length_field(body_len).to_be_bytes());
@@ -70,7 +70,7 @@ pub(crate) fn length_field(body_len: usize) -> u32 {
     u32::try_from(body_len).map_or(u32::MAX, |length| length.saturating_add(1))
 }
 
-/// Cuts a stream of bytes into frames, however the bytes arrive.
+/// Reassembles frames from an arbitrarily split byte stream.
 #[derive(Debug)]
 pub struct FrameReader {
     buffer: Vec<u8>,
@@ -79,24 +79,24 @@ pub struct FrameReader {
 }
 
 impl FrameReader {
-    /// A reader that takes bodies of at most `limit` bytes.
+    /// Creates a reader that accepts frame bodies of at most `limit` bytes.
     #[must_use]
     pub const fn new(limit: usize) -> Self {
         Self { buffer: Vec::new(), consumed: 0, limit }
     }
 
-    /// Changes the largest body, for frames that have not been cut yet.
+    /// Sets the maximum body size for frames that have not been read yet.
     pub const fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
     }
 
-    /// The largest body that is taken now.
+    /// The current maximum body size.
     #[must_use]
     pub const fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Takes bytes as they came.
+    /// Appends received bytes to the buffer.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.consumed > 0 {
             self.buffer.drain(..self.consumed);
@@ -105,22 +105,22 @@ impl FrameReader {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Bytes that wait to be cut.
+    /// The number of buffered bytes not yet returned as frames.
     #[must_use]
     pub const fn buffered(&self) -> usize {
         self.buffer.len() - self.consumed
     }
 
-    /// Of a frame that has begun: how many bytes its length field announced, and how many have come.
+    /// For a partly received frame, returns its announced length and the number of bytes received.
     pub(crate) fn unfinished(&self) -> Option<(usize, usize)> {
         let (length, rest) = self.buffer.get(self.consumed..)?.split_first_chunk::<4>()?;
         Some((usize::try_from(u32::from_be_bytes(*length)).ok()?, rest.len()))
     }
 
-    /// The next whole frame, if one has arrived.
+    /// Returns the next complete frame, if one has arrived.
     ///
     /// # Errors
-    /// [`FrameError`] as soon as the header shows it, before the body is waited for.
+    /// [`FrameError`] as soon as the header is invalid, without waiting for the body.
     pub fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         let pending = self.buffer.get(self.consumed..).unwrap_or_default();
         let Some((length, rest)) = pending.split_first_chunk::<4>() else {
@@ -155,12 +155,12 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_length_opcode_body() {
+    fn frame_encodes_as_length_opcode_body() {
         assert_eq!(encode(Opcode::Heartbeat, &[0xaa, 0xbb]), [0, 0, 0, 3, 80, 0xaa, 0xbb]);
     }
 
     #[test]
-    fn two_frames_in_one_read_are_two_frames() {
+    fn two_frames_in_one_read_are_separated() {
         let mut reader = FrameReader::new(16);
         let two = [encode(Opcode::Heartbeat, &[]), encode(Opcode::EncMsg, &[7; 9])].concat();
         reader.push(&two);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_in_many_reads_is_one_frame() {
+    fn frame_split_across_reads_is_reassembled() {
         let mut reader = FrameReader::new(16);
         let bytes = encode(Opcode::EncMsg, &[7; 16]);
         let (last, first) = bytes.split_last().unwrap();
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_headers_are_refused_before_their_bodies_arrive() {
+    fn invalid_headers_are_rejected_before_the_body_arrives() {
         let refused = |bytes: &[u8]| {
             let mut reader = FrameReader::new(16);
             reader.push(bytes);

@@ -1,11 +1,12 @@
-//! The group key: who may read a broadcast, epoch by epoch. [`GroupOwner`] lives in the gateway's ward and is the only
-//! one who changes membership or seals; [`GroupMember`] lives in each patient's client.
+//! The group key that encrypts broadcasts. The gateway's [`GroupOwner`] alone changes membership and encrypts; each
+//! patient client has a [`GroupMember`].
 //!
-//! Epoch = (generation, step). **Join**: every member ratchets one step forward by itself, only the newcomer gets a
-//! frame; it cannot read what was sealed before. **Leave**: a fresh random key under the next generation, wrapped for
-//! each who stays; who left cannot read what is sealed after. A removal is applied before the next seal, always, so no
-//! alert is ever sealed under a key that a removed member holds. Keys are never stored: each start of a gateway draws a
-//! new generation.
+//! An epoch is a generation and a step. On a **join**, existing members ratchet the key one step forward themselves and
+//! only the newcomer is sent a key, which cannot decrypt earlier broadcasts. On a **leave**, a random key for the next
+//! generation is wrapped for each remaining member.
+//!
+//! Removals are always applied before the next broadcast, so a removed member cannot decrypt it. Keys are never stored:
+//! the gateway creates a new generation at each start.
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::{fmt, time::Duration};
@@ -24,19 +25,19 @@ use crate::{
     time::Monotonic,
 };
 
-/// Ratchet steps in one generation.
+/// The maximum number of ratchet steps in one generation of the group key.
 pub const MAX_STEPS: u32 = 65_536;
-/// Life of a generation.
+/// The maximum age of one generation of the group key.
 pub const MAX_GENERATION_AGE: Duration = Duration::from_secs(24 * 3_600);
 const OTHER_EPOCH: Fault = Fault::DeniedProof("ENC_MSG of another epoch");
 const SEALED_KEY: &str = "GROUP_KEY does not open";
 
-/// The time of a group key: a generation, and ratchet steps within it.
+/// The version of a group key: its generation, and the ratchet step within that generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch {
-    /// Grows with every fresh key.
+    /// Increases with each new random group key.
     pub generation: u64,
-    /// Grows with every join.
+    /// Increases each time a member joins the group.
     pub step: u32,
 }
 
@@ -55,44 +56,44 @@ impl Epoch {
     }
 }
 
-/// A group key on its way to one member: body of GROUP_KEY.
+/// Body of `GROUP_KEY`: the group key, encrypted for one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrappedKey {
-    /// The epoch that it opens.
+    /// The epoch of the wrapped key.
     pub epoch: Epoch,
     pub(crate) wrapped: Vec<u8>,
 }
 
-/// A wrapped key and the session that it is for.
+/// A wrapped group key and the session to send it in.
 #[derive(Debug, Clone)]
 pub struct Rekey {
-    /// The member.
+    /// The patient who receives the key.
     pub patient: PatientId,
-    /// Its session.
+    /// The patient's current session.
     pub session: SessionId,
-    /// To be sent there as GROUP_KEY, before any broadcast of this epoch.
+    /// The wrapped key, to send as `GROUP_KEY` before any broadcast of its epoch.
     pub key: WrappedKey,
 }
 
-/// A broadcast, sealed once for all members.
+/// A broadcast, encrypted once for all group members.
 #[derive(Debug, Clone)]
 pub struct Broadcast {
-    /// Keys to be delivered first; empty unless membership shrank since the last seal.
+    /// New group keys to deliver before the broadcast. Empty unless a member has left or the key has expired.
     pub rekeys: Vec<Rekey>,
     /// The whole frame, ENC_MSG or PROBE, the same bytes for every member.
     pub frame: Vec<u8>,
-    /// Its epoch.
+    /// The epoch of the key that encrypted the broadcast.
     pub epoch: Epoch,
 }
 
-/// Header of ENC_MSG and PROBE, in clear before the ciphertext.
+/// The unencrypted header that precedes the ciphertext of `ENC_MSG` and PROBE.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Header {
     epoch: Epoch,
     counter: u32,
 }
 
-/// A generation's key at one step.
+/// The group key of one epoch.
 #[derive(Debug)]
 struct EpochKey {
     epoch: Epoch,
@@ -118,7 +119,7 @@ struct Member {
     wrap: Secret<purpose::WrapKey>,
 }
 
-/// The gateway's side: one owner of membership and key.
+/// The gateway's side of the broadcast group, which manages its members and key.
 #[derive(Debug)]
 pub struct GroupOwner {
     gateway: GatewayId,
@@ -130,7 +131,8 @@ pub struct GroupOwner {
 }
 
 impl GroupOwner {
-    /// An empty group. `generation` must be above that of any earlier start (a wall-clock time in milliseconds is).
+    /// Creates an empty group. `generation` must exceed that of every earlier run; the wall-clock time in milliseconds
+    /// is suitable.
     pub fn new(
         gateway: GatewayId,
         generation: u64,
@@ -141,20 +143,21 @@ impl GroupOwner {
         Self { gateway, current, counter: 0, since: now, members: BTreeMap::new(), removal_pending: false }
     }
 
-    /// The epoch in force.
+    /// The current epoch of the group key.
     #[must_use]
     pub const fn epoch(&self) -> Epoch {
         self.current.epoch
     }
 
-    /// The members, in the order of their ids.
+    /// The group's members and their sessions, ordered by patient ID.
     pub fn members(&self) -> impl Iterator<Item = (&PatientId, SessionId)> {
         self.members.iter().map(|(patient, member)| (patient, member.session))
     }
 
-    /// Takes a member in, in place of an earlier session of the same patient. The newcomer's key is returned; the
-    /// others ratchet by themselves, and so could the earlier session: if it was another computer's, [`Self::remove`]
-    /// it first.
+    /// Adds a member, replacing the patient's earlier session, and returns the wrapped keys to send.
+    ///
+    /// Other members ratchet forward themselves. The replaced session could do so too, so call [`Self::remove`] first
+    /// if it belonged to another computer.
     pub fn join(
         &mut self,
         patient: &PatientId,
@@ -172,7 +175,7 @@ impl GroupOwner {
         self.members.get(patient).map(|member| self.wrap_for(patient, member)).into_iter().collect()
     }
 
-    /// Drops a member if that session is its current one. The key changes before anything else is sealed.
+    /// Removes a member if `session` is its current session. The group key changes before the next broadcast.
     pub fn remove(&mut self, patient: &PatientId, session: SessionId) -> bool {
         let is_member = self.members.get(patient).is_some_and(|member| member.session == session);
         if is_member {
@@ -182,7 +185,7 @@ impl GroupOwner {
         is_member
     }
 
-    /// Whether a fresh key is due: somebody left, or the generation has lived its time.
+    /// Whether the group needs a new key, because a member left or the generation reached its step or age limit.
     #[must_use]
     pub fn is_due(&self, now: Monotonic) -> bool {
         self.removal_pending
@@ -190,7 +193,7 @@ impl GroupOwner {
             || now.since(self.since) >= MAX_GENERATION_AGE
     }
 
-    /// A fresh key for all who are members now.
+    /// Generates a new group key and wraps it for every current member.
     pub fn rekey(&mut self, now: Monotonic, rng: &mut (impl CryptoRng + ?Sized)) -> Vec<Rekey> {
         let generation = self.current.epoch.generation + 1;
         self.current = EpochKey { epoch: Epoch { generation, step: 0 }, key: Secret::generate(rng) };
@@ -215,10 +218,10 @@ impl GroupOwner {
         }
     }
 
-    /// Seals an alert once for all members, after applying every pending removal; one that nobody is to see, as PROBE.
+    /// Encrypts an alert once for all members, after applying pending removals. A test broadcast is framed as PROBE.
     ///
     /// # Errors
-    /// [`Fault::LocalSessionSpent`] if the cipher refuses, which no reachable length makes it do.
+    /// [`Fault::LocalSessionSpent`] if encryption fails, which cannot happen at any allowed length.
     pub fn seal(
         &mut self,
         alert: &Alert,
@@ -254,7 +257,7 @@ impl GroupOwner {
     }
 }
 
-/// A patient's side: the one key it holds.
+/// A patient client's side of the broadcast group, which holds the current group key.
 #[derive(Debug)]
 pub struct GroupMember {
     gateway: GatewayId,
@@ -263,22 +266,22 @@ pub struct GroupMember {
 }
 
 impl GroupMember {
-    /// A member of the group of `gateway` that has no key yet.
+    /// Creates a member of the gateway's group, initially without a group key.
     #[must_use]
     pub fn new(gateway: GatewayId, wrap: &Secret<purpose::WrapKey>) -> Self {
         Self { gateway, wrap: AeadKey::new(wrap), current: None }
     }
 
-    /// The epoch whose key it holds.
+    /// The epoch of the member's current group key, if it has one.
     #[must_use]
     pub fn epoch(&self) -> Option<Epoch> {
         self.current.as_ref().map(|current| current.epoch)
     }
 
-    /// Takes the body of GROUP_KEY; the key before is wiped. Time never goes back.
+    /// Installs the key from a `GROUP_KEY` message and wipes the previous key.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`] if it does not open or is not newer.
+    /// [`Fault::DeniedProof`] if decryption fails or the epoch is not newer.
     pub fn handle_key(&mut self, key: &WrappedKey) -> Result<Epoch, Fault> {
         if self.epoch().is_some_and(|epoch| key.epoch <= epoch) {
             return Err(Fault::DeniedProof("GROUP_KEY is not newer"));
@@ -292,17 +295,17 @@ impl GroupMember {
         Ok(key.epoch)
     }
 
-    /// Opens the body of ENC_MSG: the epoch, and the bytes of an alert whose signature is not checked yet. Ratchets
-    /// forward to the step that the message names, never back.
+    /// Decrypts the body of `ENC_MSG`, returning its epoch and the unverified alert bytes. The key ratchets forward to
+    /// the message's step, never back.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`] if it is of another generation, of an earlier step, or does not open.
+    /// [`Fault::DeniedProof`] for another generation, an earlier step, or failed decryption.
     pub fn open(&mut self, body: &[u8]) -> Result<(Epoch, Vec<u8>), Fault> {
         self.open_if(Opcode::EncMsg, body, |plaintext| Ok(plaintext.to_vec()))
     }
 
-    /// [`Self::open`], but the ratchet moves only if `believe` takes the plaintext: every member can seal, and one that
-    /// forges a far step must not make the others deaf to the gateway.
+    /// Like [`Self::open`], but advances the ratchet only if `believe` accepts the plaintext. Otherwise any member
+    /// could forge a distant step and stop the others from decrypting genuine broadcasts.
     pub(crate) fn open_if<T>(
         &mut self,
         opcode: Opcode,
@@ -317,7 +320,7 @@ impl GroupMember {
         if !reachable {
             return Err(OTHER_EPOCH);
         }
-        // A forged step must not move the ratchet: try on a copy, keep it only if the message is believed.
+        // Ratchet a copy of the key and adopt it only after verification, so that a forged step has no effect.
         let mut candidate = EpochKey { epoch: current.epoch, key: current.key.duplicate() };
         while candidate.epoch.step < header.epoch.step {
             candidate.step();
@@ -425,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn every_member_opens_the_same_bytes() {
+    fn all_members_decrypt_the_same_broadcast() {
         let mut ward = Ward::new();
         for name in ["P1", "P2", "P3"] {
             ward.join(name);
@@ -441,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_cannot_read_what_came_before() {
+    fn new_member_cannot_decrypt_earlier_broadcasts() {
         let mut ward = Ward::new();
         ward.join("P1");
         let before = ward.broadcast();
@@ -451,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn who_left_cannot_read_what_comes_after_even_in_the_same_millisecond() {
+    fn removed_member_cannot_decrypt_the_next_broadcast() {
         let mut ward = Ward::new();
         ward.join("P1");
         ward.join("P2");
@@ -462,20 +465,20 @@ mod tests {
     }
 
     #[test]
-    fn no_key_is_ever_used_twice_with_the_same_nonce() {
+    fn nonce_is_never_reused_with_a_key() {
         let mut ward = Ward::new();
         ward.join("P1");
         let bodies = [ward.broadcast(), ward.broadcast()];
         ward.join("P2");
         let third = ward.broadcast();
-        assert_ne!(bodies[0], bodies[1], "the counter moves within an epoch");
+        assert_ne!(bodies[0], bodies[1], "the counter advances within an epoch");
         let header = |body: &[u8]| codec::decode_prefix::<Header>(body).unwrap().0;
         assert_eq!((header(&bodies[0]).counter, header(&bodies[1]).counter), (0, 1));
         assert!(header(&third).epoch > header(&bodies[1]).epoch);
     }
 
     #[test]
-    fn the_owner_starts_a_generation_at_the_last_step_and_after_a_day() {
+    fn group_key_rotates_at_step_limit_and_after_a_day() {
         let mut ward = Ward::new();
         ward.join("P1");
         let generation = ward.owner.epoch().generation;
@@ -488,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forged_step_does_not_move_the_ratchet() {
+    fn forged_step_does_not_advance_the_ratchet() {
         let mut ward = Ward::new();
         ward.join("P1");
         let good = ward.broadcast();
@@ -501,10 +504,10 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_forges_a_far_step_does_not_make_the_others_deaf() {
+    fn step_forged_by_member_does_not_block_later_broadcasts() {
         let mut ward = Ward::new();
         ward.join("P1");
-        // Every member can ratchet forward and seal; only the gateway can sign.
+        // Any member can ratchet forward and encrypt, but only the gateway can sign.
         let current = &ward.owner.current;
         let mut far = EpochKey { epoch: current.epoch, key: current.key.duplicate() };
         (0..100).for_each(|_| far.step());
@@ -526,7 +529,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_key_is_refused() {
+    fn older_or_repeated_group_key_is_rejected() {
         let mut ward = Ward::new();
         let wrap: Secret<purpose::WrapKey> = Secret::generate(&mut ward.rng);
         let mut member = GroupMember::new(GATEWAY, &wrap);

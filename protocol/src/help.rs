@@ -1,4 +1,4 @@
-//! A patient's call for help: what the patient's program says, and what it hears of who comes.
+//! The messages for a patient's call for help and for the clinic's response.
 
 use alloc::string::String;
 
@@ -6,34 +6,34 @@ use serde::{Deserialize, Serialize};
 
 use crate::{error::Fault, open_set::open_set, own::MAX_NAME};
 
-/// Body of HELP. It is said until HELP_STATE answers it; a call that was heard and is said again is the same call.
+/// Body of HELP. The client repeats it until `HELP_STATE` arrives, and the gateway treats repeats as the same call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Help {
-    /// Whether the patient needs help; false: not any more.
+    /// `true` calls for help; `false` cancels the call.
     pub is_needed: bool,
-    /// How long ago the patient said so, in milliseconds.
+    /// How long ago the patient made or cancelled the call, in milliseconds.
     pub ms_ago: u64,
 }
 
 open_set! {
-    /// What became of a call for help.
+    /// The status of a call for help.
     HelpStage, "stage":
-    /// People at the clinic are asked to come.
+    /// The gateway has received the call and is notifying staff.
     HEARD = 0, "heard";
-    /// Somebody has said that they come.
+    /// A staff member has accepted the call and is coming.
     COMING = 1, "coming";
-    /// There is no call, or it is over.
+    /// There is no active call for help.
     OVER = 2, "over";
-    /// All were asked to come, and nobody has answered.
+    /// All staff have been notified of the call, but none has responded.
     UNANSWERED = 3, "unanswered";
 }
 
-/// Body of HELP_STATE.
+/// Body of `HELP_STATE`: the clinic's response to a call for help.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HelpState {
-    /// How it stands.
+    /// The status of the call for help.
     pub stage: HelpStage,
-    /// Who comes, as people call them; empty: nobody yet, or somebody without a name.
+    /// The display name of the responding staff member. Empty if none has responded or they have no name.
     pub by: String,
 }
 

@@ -1,4 +1,4 @@
-//! Identifiers as newtypes, parsed once. Owns their alphabet and length; knows nothing of what they name.
+//! Identifier newtypes, whose characters and length are validated once, when parsed.
 
 use alloc::string::String;
 use core::{cmp::Ordering, fmt, str::FromStr};
@@ -6,7 +6,7 @@ use core::{cmp::Ordering, fmt, str::FromStr};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use thiserror::Error;
 
-/// Longest text id, in characters.
+/// The maximum length of a text ID, in characters.
 pub const MAX_TEXT_ID: usize = 32;
 
 /// A text id that is empty, too long, or has a character outside `A-Z a-z 0-9 - _ .`.
@@ -14,7 +14,8 @@ pub const MAX_TEXT_ID: usize = 32;
 #[error("an id has 1 to 32 characters of A-Z a-z 0-9 - _ . (for example P001)")]
 pub struct InvalidId;
 
-/// The order of bytes, sixteen at a time: a large ward looks ids up millions of times a second.
+/// Implements bytewise ordering, comparing 16 bytes at a time because a large ward looks up IDs millions of times per
+/// second.
 macro_rules! ordered {
     ($name:ident) => {
         impl Ord for $name {
@@ -35,8 +36,9 @@ macro_rules! ordered {
 macro_rules! text_id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        /// 1 to 32 characters of `A-Z a-z 0-9 - _ .`, and neither `.` nor `..` (ids name folders).
-        // Filled up with zeros, and not on the heap: a map holds its keys where it compares them.
+        /// Has 1 to 32 characters of `A-Z a-z 0-9 - _ .`. IDs are used as directory names, so they cannot consist only
+        /// of dots.
+        // Zero-padded and stored inline, so that map lookups compare keys without following a pointer.
         #[derive(Clone, PartialEq, Eq, Hash)]
         pub struct $name([u8; MAX_TEXT_ID]);
         ordered!($name);
@@ -48,7 +50,7 @@ macro_rules! text_id {
                 text_of(&self.0)
             }
 
-            /// Whether it is such an id.
+            /// Whether `text` is a valid ID.
             #[must_use]
             pub fn is_valid(text: &str) -> bool {
                 let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -101,19 +103,19 @@ fn text_of(filled_up: &[u8]) -> &str {
 }
 
 text_id! {
-    /// The doctor whose gateway this is, such as `D001`.
+    /// The ID of the doctor whom a gateway serves, such as `D001`.
     DoctorId
 }
 text_id! {
-    /// A patient enrolled at a gateway, such as `P001`.
+    /// The ID of a patient enrolled at a gateway, such as `P001`.
     PatientId
 }
 text_id! {
-    /// The name that a person gave to a wearable.
+    /// A wearable's user-assigned name.
     WearableName
 }
 text_id! {
-    /// A kind of hardware that firmware is made for, such as `lm3s6965`.
+    /// The ID of the hardware that firmware is built for, such as `lm3s6965`.
     HardwareId
 }
 
@@ -125,7 +127,7 @@ macro_rules! byte_id {
         ordered!($name);
 
         impl $name {
-            /// The id of these 16 bytes.
+            /// Creates an ID from 16 raw bytes.
             #[must_use]
             pub const fn from_bytes(bytes: [u8; 16]) -> Self {
                 Self(bytes)
@@ -160,23 +162,23 @@ macro_rules! byte_id {
 }
 
 byte_id! {
-    /// One installation of a gateway: a version 4 UUID made at its first start.
+    /// The ID of a gateway installation: a version 4 UUID generated at its first start.
     GatewayId
 }
 byte_id! {
-    /// One wearable: a version 4 UUID made at its first start.
+    /// A wearable's ID: a version 4 UUID generated at its first start.
     DeviceId
 }
 byte_id! {
-    /// One session between a client and a gateway, derived from its keys.
+    /// A session's ID, derived from the session keys.
     SessionId
 }
 byte_id! {
-    /// One alert: a version 7 UUID, so that ids sort by time.
+    /// An alert's ID: a version 7 UUID, so that IDs sort by time.
     AlertId
 }
 byte_id! {
-    /// One entry of a conversation: random, and chosen by who writes it.
+    /// The ID of a conversation entry, chosen at random by its author.
     MessageId
 }
 byte_id! {
@@ -185,7 +187,7 @@ byte_id! {
 }
 
 impl DeviceId {
-    /// A fresh version 4 UUID out of 16 random bytes.
+    /// Builds a version 4 UUID from 16 random bytes.
     #[must_use]
     pub const fn from_random(bytes: [u8; 16]) -> Self {
         Self(uuid::Builder::from_random_bytes(bytes).into_uuid().into_bytes())
@@ -193,7 +195,7 @@ impl DeviceId {
 }
 
 impl GatewayId {
-    /// A fresh version 4 UUID out of 16 random bytes.
+    /// Builds a version 4 UUID from 16 random bytes.
     #[must_use]
     pub const fn from_random(bytes: [u8; 16]) -> Self {
         Self(uuid::Builder::from_random_bytes(bytes).into_uuid().into_bytes())
@@ -207,7 +209,7 @@ impl AlertId {
         Self(uuid::Builder::from_unix_timestamp_millis(created.0, &random).into_uuid().into_bytes())
     }
 
-    /// When it was made: its first 48 bits.
+    /// The creation time encoded in the ID's first 48 bits.
     #[must_use]
     pub fn made(&self) -> crate::time::UnixMillis {
         let millis = self.0.iter().take(6).fold(0, |time, byte| time << 8 | u64::from(*byte));
@@ -215,7 +217,7 @@ impl AlertId {
     }
 }
 
-/// Who a client says it is.
+/// The ID of a patient client or a wearable.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ClientId {
     /// A patient's client.
@@ -235,7 +237,7 @@ impl fmt::Display for ClientId {
 
 impl FromStr for ClientId {
     type Err = InvalidId;
-    /// A UUID with its hyphens is longer than a patient's id may be.
+    /// Distinguishes the two kinds of ID by length: a wearable's hyphenated UUID is longer than any patient ID.
     fn from_str(text: &str) -> Result<Self, InvalidId> {
         if text.len() > MAX_TEXT_ID {
             text.parse().map(Self::Wearable)
@@ -245,11 +247,11 @@ impl FromStr for ClientId {
     }
 }
 
-/// The number of a wearable's sample: it grows by one for each sample over the life of the device.
+/// A sample's sequence number, which increases by one per sample over the wearable's lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Seq(pub u64);
 
-/// One run of a wearable between two resets; random, so that two runs never share it.
+/// A random ID for one boot of a wearable, which changes at every reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct BootId(pub u64);
 
@@ -260,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_ids_take_what_the_documents_promise_and_nothing_else() {
+    fn text_ids_enforce_documented_characters_and_length() {
         for good in ["1", "P001", "a-b_c.d", &"x".repeat(32)] {
             assert_eq!(good.parse::<PatientId>().unwrap().as_str(), good);
         }
@@ -270,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn text_ids_sort_as_their_texts_do() {
+    fn text_ids_sort_like_strings() {
         let long = "x".repeat(16);
         let texts = ["-", "P", "P1", "P10", "P2", "a", &long, &[&long, "A"].concat(), &long.repeat(2), "y"];
         for (one, other) in texts.iter().flat_map(|one| texts.map(|other| (*one, other))) {
@@ -279,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hostile_text_id_does_not_deserialise() {
+    fn path_traversal_id_fails_to_deserialise() {
         let wire = postcard::to_allocvec("../../etc").unwrap();
         assert!(postcard::from_bytes::<DoctorId>(&wire).is_err());
     }

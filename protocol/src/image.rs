@@ -1,20 +1,20 @@
-//! A firmware image as its maker signs it: a header of [`HEADER`] bytes, then the body. Owns the format and the judgement
-//! on one image; knows no flash, slot or gateway. Reading and judging allocate nothing, so a bootloader can do it.
+//! The format and verification of signed firmware images: a header of [`HEADER`] bytes, then the body. Parsing and
+//! verification do no I/O and allocate nothing, so a bootloader can use them.
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 4 | `VWFW` |
 //! | 4 | 2 | format, 1 |
 //! | 6 | 2 | zero |
-//! | 8 | 8 | which key signed: the first 8 bytes of SHA-256 over "firmware maker", key |
-//! | 16 | 32 | the hardware it is for: a [`HardwareId`], zeros behind it |
-//! | 48 | 4 | version, from 1; it grows with every release |
+//! | 8 | 8 | signing key ID: the first 8 bytes of SHA-256 over "firmware maker", key |
+//! | 16 | 32 | target hardware: a zero-padded [`HardwareId`] |
+//! | 48 | 4 | version, from 1, increasing with every release |
 //! | 52 | 4 | length of the body, 1 to [`MAX_BODY`] |
 //! | 56 | 32 | SHA-256 over "firmware body", body |
 //! | 88 | 64 | Ed25519 signature over "firmware", bytes 0 to 87 |
 //!
-//! Numbers are big-endian; hashes and signature are over `crypto::framed` input as everywhere. Bytes that are not exactly
-//! what [`Header::sign`] writes are refused.
+//! Numbers are big-endian. Hashes and the signature use `crypto::framed` input. Only the exact encoding that
+//! [`Header::sign`] produces is accepted.
 
 use core::fmt;
 
@@ -29,9 +29,9 @@ use crate::{
     open_set::open_set,
 };
 
-/// Bytes of a header.
+/// The size of a firmware image header, in bytes.
 pub const HEADER: usize = 152;
-/// Longest body: 1 MiB, above any chip that this is for.
+/// The maximum size of an image body: 1 MiB, more than the flash of any target chip.
 pub const MAX_BODY: u32 = 1 << 20;
 
 const MAGIC: [u8; 4] = *b"VWFW";
@@ -41,44 +41,44 @@ const PURPOSE: &str = "firmware";
 const BODY_PURPOSE: &str = "firmware body";
 
 open_set! {
-    /// Why an image is not taken, and what to do about it.
+    /// The reason for rejecting a firmware image. Each message includes a remedy.
     Refusal, "refusal":
-    /// No header of this format.
+    /// The file has no valid image header.
     NOT_AN_IMAGE = 1, "is no firmware image; make one with maker firmware sign";
-    /// No signature.
+    /// The image is not signed.
     UNSIGNED = 2, "is not signed; sign it with maker firmware sign";
-    /// Another key signed it.
+    /// The image is signed with another manufacturer's key.
     OTHER_MAKER = 3, "is signed by another maker's key; the device takes only its own maker's images";
-    /// It is for other hardware.
+    /// The image is built for different hardware.
     OTHER_HARDWARE = 4, "is for other hardware; publish the image that was built for this device";
-    /// The signature or the body does not fit.
+    /// The image's signature or body hash does not match.
     ALTERED = 5, "was altered after it was signed; fetch the maker's file again";
     /// The device has run this version or a newer one.
     NOT_NEWER = 6, "is not newer than what the device has run; sign it with a higher version";
-    /// It does not fit into the slot.
+    /// The image does not fit in the device's firmware slot.
     TOO_LARGE = 7, "is larger than the device's slot; make it smaller";
-    /// Bytes are missing, or there are more than the header says.
+    /// The image is shorter or longer than its header declares.
     INCOMPLETE = 8, "has not the length that its header says; fetch the whole file again";
-    /// It failed on this device before.
+    /// This version or a higher one has already failed on the device and been rolled back.
     ROLLED_BACK = 9, "or a higher one failed on this device and was rolled back; publish a corrected higher version";
-    /// The running image is still on trial.
+    /// The running firmware is still on trial after the previous update.
     BUSY = 10, "comes while the running firmware is on trial; it is taken when that is confirmed";
-    /// The device's flash failed.
+    /// Writing to the device's flash failed.
     FLASH = 11, "could not be written; the device's flash fails, have it serviced";
-    /// The battery is too low for it.
+    /// The battery is too low for an update.
     BATTERY = 12, "needs more battery; charge the device";
-    /// The device was made without a maker's key, and so could trust no image.
+    /// The device has no manufacturer key, so it cannot verify any image.
     NO_MAKER = 13, "comes to a device without a maker's key, which takes none; if its firmware can be updated, see: maker factory --help";
 }
 
 impl core::error::Error for Refusal {}
 
-/// Which key signed.
+/// The fingerprint of a manufacturer's firmware signing key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct MakerId([u8; 8]);
 
 impl MakerId {
-    /// Of this key.
+    /// Computes the fingerprint of `key`.
     #[must_use]
     pub fn of(key: &VerifyingKey) -> Self {
         let mut id = [0; 8];
@@ -93,14 +93,14 @@ impl fmt::Display for MakerId {
     }
 }
 
-/// A header that is well formed. Whether its maker wrote it is told by [`Self::verify`] alone.
+/// A well-formed image header. It is not authenticated until [`Self::verify`] succeeds.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Header {
     bytes: [u8; HEADER],
 }
 
 impl Header {
-    /// Signs a body.
+    /// Creates the signed header for a firmware body.
     ///
     /// # Errors
     /// [`Refusal::TOO_LARGE`] or [`Refusal::INCOMPLETE`] for a body that is too long or empty, [`Refusal::NOT_NEWER`]
@@ -138,10 +138,11 @@ impl Header {
         Ok(Self { bytes })
     }
 
-    /// Reads the header at the front of `bytes`.
+    /// Parses the header at the start of `bytes`.
     ///
     /// # Errors
-    /// [`Refusal::NOT_AN_IMAGE`], [`Refusal::INCOMPLETE`] for fewer than [`HEADER`] bytes of one, [`Refusal::TOO_LARGE`].
+    /// [`Refusal::NOT_AN_IMAGE`], [`Refusal::TOO_LARGE`], or [`Refusal::INCOMPLETE`] if there are fewer than [`HEADER`]
+    /// bytes.
     pub fn parse(bytes: &[u8]) -> Result<Self, Refusal> {
         if !bytes.starts_with(&MAGIC) {
             return Err(Refusal::NOT_AN_IMAGE);
@@ -163,19 +164,19 @@ impl Header {
         Ok(header)
     }
 
-    /// As they are sent and stored.
+    /// The encoded header, as sent and stored.
     #[must_use]
     pub const fn bytes(&self) -> &[u8; HEADER] {
         &self.bytes
     }
 
-    /// Which key signed, says the header.
+    /// The fingerprint of the key that the header claims to be signed with.
     #[must_use]
     pub fn maker(&self) -> MakerId {
         MakerId(self.array(8))
     }
 
-    /// What it is for: the text of a [`HardwareId`].
+    /// The image's target hardware, as the text of a [`HardwareId`].
     #[must_use]
     pub fn hardware(&self) -> &str {
         let field = self.bytes.get(16..16 + MAX_TEXT_ID).unwrap_or_default();
@@ -183,19 +184,19 @@ impl Header {
         field.get(..end).and_then(|text| str::from_utf8(text).ok()).unwrap_or_default()
     }
 
-    /// Grows with every release.
+    /// The firmware version, which increases with every release.
     #[must_use]
     pub fn version(&self) -> u32 {
         u32::from_be_bytes(self.array(48))
     }
 
-    /// Bytes of the body.
+    /// The length of the image body, in bytes.
     #[must_use]
     pub fn length(&self) -> u32 {
         u32::from_be_bytes(self.array(52))
     }
 
-    /// Whether this maker signed exactly this header.
+    /// Verifies the header's signature with the manufacturer's key.
     ///
     /// # Errors
     /// [`Refusal::UNSIGNED`], [`Refusal::OTHER_MAKER`] or [`Refusal::ALTERED`].
@@ -211,16 +212,16 @@ impl Header {
         maker.verify(PURPOSE, &[signed], &signature).map_err(|_| Refusal::ALTERED)
     }
 
-    /// Starts to compare a body that comes in pieces.
+    /// Starts incremental verification of an image body against this header.
     #[must_use]
     pub fn body(&self) -> BodyCheck {
         BodyCheck { hash: PartHash::new(BODY_PURPOSE, self.length()), digest: self.array(56) }
     }
 
-    /// Whether this is the body that was signed.
+    /// Checks `body` against the header's length and hash.
     ///
     /// # Errors
-    /// [`Refusal::INCOMPLETE`] for another length, [`Refusal::ALTERED`].
+    /// [`Refusal::INCOMPLETE`] for a wrong length, or [`Refusal::ALTERED`] for a wrong hash.
     pub fn check_body(&self, body: &[u8]) -> Result<(), Refusal> {
         let mut check = self.body();
         check.update(body);
@@ -238,7 +239,7 @@ impl fmt::Debug for Header {
     }
 }
 
-/// A body on its way past.
+/// Verifies a firmware image body chunk by chunk.
 #[derive(Debug)]
 pub struct BodyCheck {
     hash: PartHash,
@@ -246,15 +247,15 @@ pub struct BodyCheck {
 }
 
 impl BodyCheck {
-    /// Takes the next bytes.
+    /// Hashes the next chunk of the body.
     pub fn update(&mut self, piece: &[u8]) {
         self.hash.update(piece);
     }
 
-    /// Whether that was the body that was signed.
+    /// Checks the hashed body against the header's length and hash.
     ///
     /// # Errors
-    /// [`Refusal::INCOMPLETE`] for another length, [`Refusal::ALTERED`].
+    /// [`Refusal::INCOMPLETE`] for a wrong length, or [`Refusal::ALTERED`] for a wrong hash.
     pub fn finish(self) -> Result<(), Refusal> {
         match self.hash.finish() {
             None => Err(Refusal::INCOMPLETE),
@@ -264,7 +265,7 @@ impl BodyCheck {
     }
 }
 
-/// A file taken apart: its header, and its body, which has the length that the header says. Neither is verified.
+/// Splits an image file into header and body. Checks the body's length, but not the signature or hash.
 ///
 /// # Errors
 /// As [`Header::parse`], and [`Refusal::INCOMPLETE`] if bytes are missing or left over.
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_signed_is_read_back() {
+    fn signed_image_round_trips() {
         let file = image(b"the body");
         let (header, body) = split(&file).unwrap();
         assert_eq!((header.hardware(), header.version(), header.length()), ("lm3s6965", 7, 8));
@@ -311,9 +312,9 @@ mod tests {
         assert_eq!(Header::parse(header.bytes()).unwrap().hardware(), longest);
     }
 
-    /// Whoever builds images with other tools can compare with these bytes.
+    /// These bytes are a reference for developers who build images with other tools.
     #[test]
-    fn the_header_is_as_documented() {
+    fn header_matches_documented_layout() {
         let file = image(b"the body");
         let mut wanted = b"VWFW\0\x01\0\0".to_vec();
         wanted.extend(&sha256("firmware maker", &[&maker(1).verifying_key().to_bytes()])[..8]);
@@ -328,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn every_changed_bit_is_refused() {
+    fn any_flipped_bit_is_rejected() {
         let file = image(b"body");
         for bit in 0..file.len() * 8 {
             let mut altered = file.clone();
@@ -338,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn each_refusal_has_its_reason() {
+    fn invalid_images_get_specific_refusals() {
         let file = image(b"body");
         let with = |offset: usize, bytes: &[u8]| {
             let mut file = file.clone();
@@ -354,9 +355,9 @@ mod tests {
         assert_eq!(with(4, &[0, 2]), Err(Refusal::NOT_AN_IMAGE), "format");
         assert_eq!(with(6, &[1]), Err(Refusal::NOT_AN_IMAGE), "reserved");
         assert_eq!(with(16, &[0; 32]), Err(Refusal::NOT_AN_IMAGE), "no hardware");
-        assert_eq!(with(16, b"../x"), Err(Refusal::NOT_AN_IMAGE), "hardware's alphabet");
-        assert_eq!(with(16, &[0xff]), Err(Refusal::NOT_AN_IMAGE), "hardware is no text");
-        assert_eq!(with(40, b"x"), Err(Refusal::NOT_AN_IMAGE), "behind the hardware");
+        assert_eq!(with(16, b"../x"), Err(Refusal::NOT_AN_IMAGE), "invalid hardware id");
+        assert_eq!(with(16, &[0xff]), Err(Refusal::NOT_AN_IMAGE), "hardware id is not UTF-8");
+        assert_eq!(with(40, b"x"), Err(Refusal::NOT_AN_IMAGE), "non-zero padding");
         assert_eq!(with(48, &[0; 4]), Err(Refusal::NOT_AN_IMAGE), "version 0");
         assert_eq!(with(52, &[0; 4]), Err(Refusal::NOT_AN_IMAGE), "length 0");
         assert_eq!(with(52, &[0xff; 4]), Err(Refusal::TOO_LARGE));
@@ -368,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_an_image_is_not_signed() {
+    fn signing_rejects_invalid_length_or_version() {
         let hardware = "x".parse().unwrap();
         assert_eq!(Header::sign(b"", &hardware, 1, &maker(1)), Err(Refusal::INCOMPLETE));
         assert_eq!(Header::sign(b"b", &hardware, 0, &maker(1)), Err(Refusal::NOT_NEWER));
@@ -377,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_of_tomorrow_is_shown_as_its_number() {
+    fn unknown_refusal_displays_as_number() {
         assert_eq!(Refusal(200).to_string(), "refusal 200");
     }
 }

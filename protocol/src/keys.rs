@@ -1,5 +1,5 @@
-//! A gateway's keys change by addition: it hands a client the newest ones, signed by the alert key that the client has pinned, in a
-//! session that the pinned login key has opened. A thief of only one of the two hands over nothing.
+//! Gateway key rotation. The gateway signs its newest keys with the client's pinned alert key and sends them in a
+//! session authenticated by the pinned login key. An attacker who steals only one of the two cannot install new keys.
 
 use alloc::{format, string::String, vec::Vec};
 
@@ -11,15 +11,15 @@ use crate::{
 };
 
 const PURPOSE: &str = "next keys";
-/// How every name ends by which a patient's program asks for a certificate.
+/// The suffix of every TLS server name (SNI) with which a patient client selects a certificate.
 pub const NAME_ENDS: &str = ".vitalward.invalid";
 
-/// The body of KEYS, of which a client believes nothing yet.
+/// Body of KEYS: the gateway's new keys, not yet verified by the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextKeys(pub(crate) Vec<u8>);
 
 impl NextKeys {
-    /// Hands `next` to a client that has pinned the keys of `present`.
+    /// Signs the `next` keys for a client that has pinned the keys of `present`.
     #[must_use]
     pub fn sign(present: &GatewayIdentity, next: &PinnedGateway) -> Self {
         let keys = [&next.alerts.to_bytes()[..], &next.tls_spki, &next.login.to_bytes()].concat();
@@ -28,10 +28,10 @@ impl NextKeys {
         Self([&keys, &signature[..]].concat())
     }
 
-    /// What to pin from now on, if it was signed for a client that pins `present`.
+    /// Verifies the new keys against the currently pinned `present`, and returns the keys to pin.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`].
+    /// [`Fault::DeniedProof`] if the message or its signature is invalid.
     pub fn verify(&self, present: &PinnedGateway) -> Result<PinnedGateway, Fault> {
         let next = || {
             let (keys, signature) = self.0.split_last_chunk::<64>()?;
@@ -51,7 +51,8 @@ impl NextKeys {
     }
 }
 
-/// The name (SNI) by which a patient's program asks for the certificate with this pinned hash; without one, for the newest.
+/// The TLS server name (SNI) that selects the certificate with the pinned hash `tls_spki`, or the newest certificate
+/// for `None`.
 #[must_use]
 pub fn server_name(tls_spki: Option<&[u8; 32]>) -> String {
     match tls_spki.and_then(|hash| hash.first_chunk()) {
@@ -76,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_pinned_alert_key_hands_over_and_only_from_the_pinned_login_key() {
+    fn key_rotation_requires_pinned_alert_and_login_keys() {
         for kind in
             [ClientKind::Patient, ClientKind::Wearable].into_iter().filter(|kind| !kind.suites().is_empty())
         {
@@ -87,7 +88,7 @@ mod tests {
             let thief_of_the_login = GatewayIdentity { alerts: identity(3).alerts, ..identity(1) };
             assert!(NextKeys::sign(&thief_of_the_login, &next).verify(&pinned).is_err());
             let moved_on = PinnedGateway { login: identity(4).pinned(kind).login, ..pinned.clone() };
-            assert!(handed.verify(&moved_on).is_err(), "it leads nobody back");
+            assert!(handed.verify(&moved_on).is_err(), "a replay must not roll back the keys");
             for at in 0..handed.0.len() {
                 let mut edited = handed.clone();
                 edited.0[at] ^= 1;

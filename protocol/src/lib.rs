@@ -1,17 +1,18 @@
-//! The Vitalward conversation as values. `no_std` + alloc, deterministic: no socket, no clock, no randomness of its own;
-//! bytes and `now` go in, bytes and events come out.
+//! The Vitalward wire protocol as deterministic state machines (`no_std` with `alloc`). The caller supplies received
+//! bytes, the time and randomness, and gets back events and bytes to send.
 //!
-//! Where to look:
-//! - what is on the wire: [`opcode`], [`frame`], [`message`]; byte by byte in `docs/protocol.md`
-//! - how a session begins: [`pairing`] once, then [`handshake`] (full login) or [`handshake::resume`]
-//! - what a session does: [`session`] (records), [`vitals`] and their [`reading`]s, [`alert`] (alerts and receipts), [`group`] (broadcast key)
-//! - what a patient and the clinic write to each other: [`consult`]
-//! - what goes only to those who know it: [`ability`]
-//! - what else a wearable hears and says: [`status`], [`cadence`], [`rhythm`], [`waveform`], [`firmware`]
-//! - one connection put together: [`endpoint`]
+//! Modules by topic:
+//! - Wire format: [`opcode`], [`frame`], [`message`]; specified in `docs/protocol.md`
+//! - Starting a session: [`pairing`] once, then [`handshake`] (full login) or [`handshake::resume`]
+//! - Session traffic: [`session`] (records), [`vitals`] and their [`reading`]s, [`alert`] (alerts and receipts),
+//!   [`group`] (broadcast key)
+//! - Messaging between patient and clinic: [`consult`]
+//! - Negotiating optional messages: [`ability`]
+//! - Other wearable messages: [`status`], [`cadence`], [`rhythm`], [`waveform`], [`firmware`]
+//! - Complete connections: [`endpoint`]
 //!
-//! A vitals sample enters here as [`endpoint::gateway::Event::Vitals`] and leaves to the gateway's ward; an alert leaves
-//! [`group::GroupOwner::seal`] and comes out of [`endpoint::client::Event::Alert`].
+//! Samples reach the gateway's ward as [`endpoint::gateway::Event::Vitals`]. Alerts are encrypted by
+//! [`group::GroupOwner::seal`] and reach the patient client as [`endpoint::client::Event::Alert`].
 #![no_std]
 #![warn(missing_docs)]
 extern crate alloc;
@@ -51,12 +52,12 @@ pub mod status;
 #[expect(
     clippy::unwrap_used,
     clippy::missing_panics_doc,
-    reason = "a test's own machinery may stop the test"
+    reason = "test helpers may panic"
 )]
 pub mod testkit;
 pub mod time;
 pub mod vitals;
 pub mod waveform;
 
-/// Version of the protocol; in every hello.
+/// The protocol version, sent at the start of every connection.
 pub const VERSION: u8 = 1;

@@ -1,5 +1,5 @@
-//! Which life of its gateway a client is told of. A gateway that was restored from a backup begins a new life; should the machine
-//! that was lost be switched on again, two run with the same keys. The latest life counts.
+//! Gateway incarnations. Restoring a gateway from a backup starts a new incarnation. If the original machine comes
+//! back, two gateways have the same keys, and clients accept only the newest incarnation.
 
 use alloc::vec::Vec;
 
@@ -12,19 +12,21 @@ use crate::{
     time::UnixMillis,
 };
 
-/// A time and a signature.
+/// The maximum encoded length: a varint timestamp and a signature.
 const MAX_LEN: usize = 10 + 64;
-/// What is wrong with one that is not believed.
+/// The error detail for an incarnation that fails verification.
 const LIFE: &str = "signature of LIFE";
 
-/// A life of a gateway: when it began, signed by its alert key. The default is that of a gateway which was never restored. Clients keep
-/// the latest and show it to a copy that lives an earlier one: whoever has it was told by a gateway with these keys, and nobody can
-/// make up another. It stays in the bytes in which it travels: a small device only hands it on.
+/// A gateway incarnation: its start time, signed with the gateway's alert key so that it cannot be forged. The default
+/// value means that the gateway was never restored.
+///
+/// Clients store the newest incarnation and present it to any superseded gateway. The value stays encoded, because
+/// small devices only need to pass it on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life(Vec<u8>);
 
 impl Life {
-    /// The life that began then, of the gateway whose alert key this is.
+    /// Creates an incarnation that started at `began`, signed with the gateway's alert key.
     #[must_use]
     pub fn sign(began: UnixMillis, key: &SigningKey) -> Self {
         let began = codec::encode(&began);
@@ -40,15 +42,15 @@ impl Life {
         &self.0
     }
 
-    /// When it began, as far as it says; 0 if it says nothing.
+    /// The incarnation's unverified start time, or 0 if it has none.
     pub(crate) fn claimed(&self) -> UnixMillis {
         codec::decode_prefix(&self.0).map_or(UnixMillis(0), |(began, _)| began)
     }
 
-    /// When it began, if the gateway of this alert key has said so.
+    /// Verifies the incarnation with the gateway's alert key and returns its start time.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`].
+    /// [`Fault::DeniedProof`] if the signature is invalid.
     pub fn verify(&self, gateway: &VerifyingKey) -> Result<UnixMillis, Fault> {
         let (began, signature) = self.0.split_last_chunk::<64>().ok_or(Fault::DeniedProof(LIFE))?;
         Signature::from_bytes(signature)

@@ -1,5 +1,5 @@
-//! The messages of an established session, one enum per direction: a gateway cannot even parse what only a gateway
-//! says. Each is one record; its opcode and body together are the message.
+//! The messages of an established session, each sent as one record with an opcode and a body. Each direction has its
+//! own enum, so a gateway cannot even parse a message that only gateways may send.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -27,24 +27,24 @@ use crate::{
     waveform::{Waveform, WaveformRequest},
 };
 
-/// Whether this build is a patient's, to whom alerts are sent. One without their login is a wearable's: it refuses them, and
-/// its image is 3 KB smaller for it.
+/// Whether this build supports patient messages such as alerts. Wearable builds lack the patient login and reject these
+/// messages, which saves 3 KB of flash.
 pub(crate) const PATIENTS: bool = cfg!(feature = "elgamal");
 
-/// Why a session ends on purpose.
+/// The reason for closing a session cleanly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Farewell {
-    /// The doctor ended it; the patient's client stays out until its person asks to return.
+    /// The doctor ended the session. The patient client does not reconnect until the patient asks it to.
     EndedByDoctor,
-    /// The patient left on purpose; no silence alarm.
+    /// The patient disconnected deliberately, so no alarm is raised for the lost connection.
     EndedByPatient,
-    /// The program ends or restarts; reconnect.
+    /// The sender is shutting down or restarting. The client should reconnect.
     Shutdown,
     /// The same client opened a newer session.
     Displaced,
     /// The client was revoked.
     Revoked,
-    /// The session has lived its time; resume.
+    /// The session has reached its maximum age. The client should resume it.
     Spent,
 }
 
@@ -56,50 +56,50 @@ impl fmt::Display for Farewell {
             Self::Shutdown => "the other side shuts down",
             Self::Displaced => "a newer session of the same client",
             Self::Revoked => "revoked",
-            Self::Spent => "the session has lived its time",
+            Self::Spent => "the session has expired",
         })
     }
 }
 
 impl Farewell {
-    /// Whether a client may end a session for this reason; the others are the gateway's.
+    /// Whether a client may send this disconnect reason. The others are reserved for the gateway.
     const fn may_come_from_client(self) -> bool {
         matches!(self, Self::EndedByPatient | Self::Shutdown | Self::Spent)
     }
 }
 
-/// From a client.
+/// A decoded message from a client to the gateway.
 #[derive(Debug)]
 pub enum ToGateway {
-    /// VITALS.
+    /// VITALS: a batch of samples.
     Vitals(UnverifiedBatch),
-    /// DEVICE_STATUS.
+    /// `DEVICE_STATUS`: a wearable's status report.
     Status(DeviceStatus),
-    /// WAVEFORM.
+    /// WAVEFORM: samples of a requested signal.
     Waveform(Waveform),
-    /// FIRMWARE_REQUEST.
+    /// `FIRMWARE_REQUEST`: a request for a firmware chunk.
     FirmwareRequest(FirmwareRequest),
-    /// FIRMWARE_STATUS.
+    /// `FIRMWARE_STATUS`: the progress of a firmware update.
     FirmwareStatus(FirmwareStatus),
-    /// DEC_MSG.
+    /// `DEC_MSG`: a receipt for an alert.
     Receipt(UnverifiedReceipt),
-    /// NO_RECEIPT.
+    /// `NO_RECEIPT`: the reason why an alert has no receipt.
     NoReceipt(AlertId, NoReceipt),
-    /// HELP.
+    /// HELP: makes or cancels a call for help.
     Help(Help),
-    /// CONSULT.
+    /// CONSULT: a patient's messaging request.
     Consult(Request),
-    /// AUDIT, unread.
+    /// AUDIT: an undecoded request for journal proofs.
     Audit(Private),
-    /// LIVE_SAMPLE, as a batch of one.
+    /// `LIVE_SAMPLE`: a wearable's newest sample, as a batch of one.
     LiveSample(UnverifiedBatch),
-    /// LIFE.
+    /// LIFE: a newer gateway incarnation that the client knows.
     Life(Life),
-    /// PROVISION, unread.
+    /// PROVISION: an undecoded reply to a provisioning instruction.
     Provision(Vec<u8>),
-    /// HEARTBEAT.
+    /// HEARTBEAT: keeps an idle session alive.
     Heartbeat,
-    /// DISCONNECT.
+    /// DISCONNECT: closes the session, with a reason.
     Disconnect(Farewell),
 }
 
@@ -125,45 +125,45 @@ impl ToGateway {
             Opcode::Heartbeat => Err(Fault::PeerLimit("a client's heartbeat is empty")),
             Opcode::Disconnect => match codec::read::<Farewell>(opcode, body)? {
                 farewell if farewell.may_come_from_client() => Ok(Self::Disconnect(farewell)),
-                _ => Err(Fault::PeerLimit("a client ends its own session, for its own reasons")),
+                _ => Err(Fault::PeerLimit("only the gateway may use this disconnect reason")),
             },
             _ => Err(Fault::PeerOutOfOrder { opcode, state: "in session" }),
         }
     }
 }
 
-/// What a client says; the sending form of [`ToGateway`].
+/// A message for a client to send. The gateway decodes it as [`ToGateway`].
 #[derive(Debug)]
 pub enum FromClient<'a> {
-    /// VITALS.
+    /// VITALS: a batch of samples.
     Vitals(&'a VitalsBatch),
-    /// DEVICE_STATUS.
+    /// `DEVICE_STATUS`: a wearable's status report.
     Status(&'a DeviceStatus),
-    /// WAVEFORM.
+    /// WAVEFORM: samples of a requested signal.
     Waveform(&'a Waveform),
-    /// FIRMWARE_REQUEST.
+    /// `FIRMWARE_REQUEST`: a request for a firmware chunk.
     FirmwareRequest(FirmwareRequest),
-    /// FIRMWARE_STATUS.
+    /// `FIRMWARE_STATUS`: the progress of a firmware update.
     FirmwareStatus(FirmwareStatus),
-    /// DEC_MSG.
+    /// `DEC_MSG`: a receipt for an alert.
     Receipt(&'a Receipt),
-    /// NO_RECEIPT.
+    /// `NO_RECEIPT`: the reason why an alert has no receipt.
     NoReceipt(AlertId, NoReceipt),
-    /// HELP.
+    /// HELP: makes or cancels a call for help.
     Help(Help),
-    /// CONSULT.
+    /// CONSULT: a patient's messaging request.
     Consult(&'a Request),
-    /// AUDIT.
+    /// AUDIT: a request for journal proofs.
     Audit(&'a Private),
-    /// LIVE_SAMPLE.
+    /// `LIVE_SAMPLE`: a wearable's newest sample, for display.
     LiveSample(&'a Sample),
-    /// LIFE: the latest that it knows, to a gateway that lives an earlier one.
+    /// LIFE: the newest incarnation that the client knows, sent to a superseded gateway.
     Life(&'a Life),
     /// PROVISION: the answer to an [`Instruction::Provision`].
     Provision(&'a [u8]),
-    /// HEARTBEAT.
+    /// HEARTBEAT: keeps an idle session alive.
     Heartbeat,
-    /// DISCONNECT.
+    /// DISCONNECT: closes the session, with a reason.
     Disconnect(Farewell),
 }
 
@@ -189,12 +189,12 @@ impl FromClient<'_> {
     }
 }
 
-/// What only a patient's program says: a wearable's image has no code for it.
+/// Encodes a patient-only message. The encoder is compiled out of wearable firmware.
 fn of_patients(encode: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
     if PATIENTS { encode() } else { Vec::new() }
 }
 
-/// Body of SESSION_TOKEN.
+/// Body of `SESSION_TOKEN`: a resumption token and its expiry time.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct SessionToken {
     #[serde(deserialize_with = "crate::codec::array")]
@@ -202,20 +202,21 @@ pub(crate) struct SessionToken {
     pub(crate) expires: UnixMillis,
 }
 
-/// What a gateway wants of a wearable.
+/// An instruction from the gateway to a wearable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Instruction {
-    /// SETTINGS: store them, obey, and answer with DEVICE_STATUS.
+    /// SETTINGS: store and apply these intervals, then reply with `DEVICE_STATUS`.
     Settings(Settings),
-    /// WAVEFORM_REQUEST: send the signal, or stop.
+    /// `WAVEFORM_REQUEST`: start or stop streaming a signal.
     Waveform(WaveformRequest),
-    /// FIRMWARE_OFFER: fetch the image if it is for this device and newer, else say why not.
+    /// `FIRMWARE_OFFER`: download the image if it is newer and built for this device; otherwise report why not.
     Offer(FirmwareOffer),
-    /// FIRMWARE_CHUNK: a piece that was asked for.
+    /// `FIRMWARE_CHUNK`: a requested chunk of a firmware image.
     Chunk(FirmwareChunk),
-    /// CLOCK: a person vouches for the gateway's time; go by it, also if it was later once.
+    /// CLOCK: a user has confirmed the gateway's time. Adopt it even if that moves the clock backwards.
     Clock(UnixMillis),
-    /// PROVISION, also to a patient's program. Whoever announced it reads it: a board has no room for certificates.
+    /// PROVISION, which patient clients also receive. Decoding is left to clients that announce support, because a
+    /// board has no room for certificate handling.
     Provision(Vec<u8>),
 }
 
@@ -251,7 +252,7 @@ impl Instruction {
     }
 }
 
-/// From a gateway.
+/// A decoded message from the gateway to a client.
 #[derive(Debug)]
 pub(crate) enum ToClient {
     Token(SessionToken),
@@ -307,44 +308,44 @@ impl ToClient {
     }
 }
 
-/// What a gateway says.
+/// A message for the gateway to send to a client.
 pub enum FromGateway<'a> {
-    /// SESSION_TOKEN: the token, and when it expires.
+    /// `SESSION_TOKEN`: a resumption token and its expiry time.
     Token([u8; 16], UnixMillis),
-    /// ABILITIES.
+    /// ABILITIES: the optional messages that the gateway supports.
     Abilities(Abilities),
-    /// NOTICE.
+    /// NOTICE: the reason why the gateway is restricting its service to a patient client.
     Notice(Refusal),
-    /// LIFE: which one this is. It goes before all but the token and ABILITIES: a client that knows of
-    /// a life takes everything else as said by a gateway that has none.
+    /// LIFE: the gateway's incarnation. Only the token and ABILITIES may precede it; otherwise the client assumes that
+    /// the gateway was never restored.
     Life(Life),
-    /// KEYS.
+    /// KEYS: the gateway's new keys after a key rotation.
     Keys(&'a NextKeys),
-    /// NAMES.
+    /// NAMES: the display names of the clinic and the patient.
     Names(&'a Names),
-    /// OWN_VITALS.
+    /// `OWN_VITALS`: the latest vitals from the patient's own devices.
     OwnVitals(&'a OwnVitals),
-    /// HELP_STATE.
+    /// `HELP_STATE`: the status of a call for help.
     HelpState(&'a HelpState),
-    /// CONSULT.
+    /// CONSULT: a messaging reply or notification.
     Consult(&'a Reply),
-    /// AUDIT.
+    /// AUDIT: a reply with journal proofs.
     Audit(&'a Private),
-    /// GROUP_KEY.
+    /// `GROUP_KEY`: the broadcast key, encrypted for this client.
     GroupKey(&'a WrappedKey),
-    /// DIRECT_MSG.
+    /// `DIRECT_MSG`: an alert sent to this patient alone.
     DirectMsg(&'a Alert),
-    /// VITALS_ACK: everything up to this number is committed.
+    /// `VITALS_ACK`: all samples up to this sequence number are committed.
     VitalsAck(Seq),
-    /// SETTINGS, WAVEFORM_REQUEST, FIRMWARE_OFFER or FIRMWARE_CHUNK, to a wearable.
+    /// An instruction to a wearable, such as SETTINGS or `FIRMWARE_OFFER`.
     Instruction(&'a Instruction),
-    /// HEARTBEAT, with the gateway's clock.
+    /// HEARTBEAT: keeps the session alive and carries the gateway's time.
     Heartbeat(UnixMillis),
-    /// DISCONNECT.
+    /// DISCONNECT: closes the session, with a reason.
     Disconnect(Farewell),
 }
 
-// By hand: a token must not be printed.
+// `Debug` prints only the opcode, so that session tokens are never logged.
 impl fmt::Debug for FromGateway<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "FromGateway({:?})", self.encode().0)

@@ -1,5 +1,6 @@
-//! What a client did wrong, as its gateway tells whoever writes one. The client hears what [`Fault::refusal`](crate::error::Fault::refusal)
-//! gives away. A device never says these, and its image does without the words.
+//! Detailed client errors that the gateway reports to help client developers. The client itself receives only
+//! [`Fault::refusal`](crate::error::Fault::refusal). Devices never raise these errors, so their firmware omits the
+//! texts.
 
 use core::fmt;
 
@@ -7,42 +8,43 @@ use thiserror::Error;
 
 use crate::{message::PATIENTS, opcode::Opcode};
 
-/// A client's mistake.
+/// A client's protocol error, with diagnostic details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Mistake {
-    /// A message is not what its opcode says.
+    /// A message's body does not match the format of its opcode.
     #[error("peer sent a malformed {opcode:?}: {field} at byte {at}")]
     Field {
-        /// What came.
+        /// The opcode of the malformed message.
         opcode: Opcode,
-        /// The field that cannot be read.
+        /// The name of the field that cannot be decoded.
         field: &'static str,
-        /// Where it begins in the body, or in what was sealed in it.
+        /// The field's byte offset in the body, or in its plaintext if the body is encrypted.
         at: usize,
     },
-    /// A key share is not as long as the suites offered say.
-    #[error("key share of {came} bytes; for the suites offered it has {wanted}")]
+    /// A key share has the wrong length for the offered suites.
+    #[error("key share of {came} bytes; the offered suites need {wanted}")]
     Share {
-        /// How long it should be.
+        /// The expected length, in bytes.
         wanted: usize,
-        /// How long it is.
+        /// The received length, in bytes.
         came: usize,
     },
-    /// The login ended in the middle of a frame. Perhaps its length counts itself.
+    /// The login stopped in the middle of a frame, possibly because the client included the length field itself in the
+    /// length.
     #[error("login not complete: {announced} bytes announced, {came} came")]
     Unfinished {
-        /// By the length field.
+        /// The value of the frame's length field.
         announced: usize,
-        /// After it.
+        /// The number of bytes received after the length field.
         came: usize,
     },
-    /// The connection is not what the port takes.
+    /// The client uses the wrong transport for this port.
     #[error("{0}")]
     Channel(&'static str),
-    /// The token is good, and the MAC is not made with its key.
+    /// The resumption token is valid, but the MAC was not made with its key.
     #[error("MAC of RESUME is wrong")]
     ResumeMac,
-    /// One code was typed into two devices, and this was the slower one.
+    /// Another device used the same pairing code first.
     #[error("pairing code was used by another device")]
     CodeUsed,
 }

@@ -1,9 +1,9 @@
-//! Every opcode of the conversation, in one enum with explicit numbers, none of which is ever used again for
-//! something else. The numbers 10 to 60 keep the meaning of the laboratory protocol that this one grew from.
+//! The protocol's opcodes. A number is never reused for another purpose. Opcodes 10 to 60 inherited from the original
+//! laboratory protocol retain their meaning.
 
 macro_rules! opcodes {
     ($($(#[doc = $doc:literal])+ $name:ident = $number:literal,)+) => {
-        /// What a frame is.
+        /// The message type of a frame.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         #[repr(u8)]
         pub enum Opcode {
@@ -14,7 +14,7 @@ macro_rules! opcodes {
             /// All opcodes, in the order of their numbers.
             pub const ALL: &[Self] = &[$(Self::$name),+];
 
-            /// The opcode of a number, if there is one.
+            /// Returns the opcode with this number, if any.
             #[must_use]
             pub const fn from_number(number: u8) -> Option<Self> {
                 match number {
@@ -27,96 +27,99 @@ macro_rules! opcodes {
 }
 
 opcodes! {
-    /// HELLO, client to gateway, clear: opens a full login.
+    /// HELLO, client to gateway, cleartext: starts a full login.
     Hello = 1,
-    /// HELLO_REPLY, gateway to client: the gateway's share in clear, its proof sealed.
+    /// `HELLO_REPLY`, gateway to client: the gateway's cleartext key share and encrypted proof of identity.
     HelloReply = 2,
-    /// RESUME, client to gateway, clear: opens a session with a token of an earlier one.
+    /// RESUME, client to gateway, cleartext: resumes an earlier session with its token.
     Resume = 3,
-    /// RESUME_REPLY, gateway to client, clear.
+    /// `RESUME_REPLY`, gateway to client, cleartext: accepts a resumption.
     ResumeReply = 4,
-    /// PAIR_START, client to gateway, clear: the public part of a code and a PAKE message.
+    /// `PAIR_START`, client to gateway, cleartext: the public part of a pairing code, and a PAKE message.
     PairStart = 5,
-    /// PAIR_REPLY, gateway to client, clear: the gateway's PAKE message.
+    /// `PAIR_REPLY`, gateway to client, cleartext: the gateway's PAKE message.
     PairReply = 6,
-    /// PAIR_ENROL, client to gateway: confirmation and, sealed, the keys to enrol.
+    /// `PAIR_ENROL`, client to gateway: proof of knowing the pairing code, and the encrypted public keys to enrol.
     PairEnrol = 7,
-    /// PAIR_GRANT, gateway to client, sealed: the gateway's keys and the patient's id.
+    /// `PAIR_GRANT`, gateway to client, encrypted: the gateway's public keys and the client's ID.
     PairGrant = 8,
-    /// KEY_VERIFICATION, both ways: the client's proof, then the gateway's confirmation.
+    /// `KEY_VERIFICATION`, both directions: the client's proof of identity, then the gateway's confirmation.
     KeyVerification = 10,
-    /// KEY_UPDATE, both ways, record: the sender's next record is under its next key.
+    /// `KEY_UPDATE`, both directions, in session: the sender switches to its next traffic key.
     KeyUpdate = 11,
-    /// SESSION_TOKEN, gateway to client, record: lets the client resume.
+    /// `SESSION_TOKEN`, gateway to client, in session: a token for resuming later.
     SessionToken = 20,
-    /// ABILITIES, gateway to client, record: which later messages it takes.
+    /// ABILITIES, gateway to client, in session: the optional messages that the gateway supports.
     Abilities = 21,
-    /// NOTICE, gateway to patient, record: what the patient's program does not get, and why.
+    /// NOTICE, gateway to patient, in session: the reason why the gateway is restricting its service.
     Notice = 22,
-    /// LIFE, both ways, record: which life of the gateway this is; from a client, that it knows a later one.
+    /// LIFE, both directions, in session: the gateway's incarnation, or a newer one that the client knows.
     Life = 23,
-    /// NAMES, gateway to patient, record: what people call the clinic and the patient.
+    /// NAMES, gateway to patient, in session: the display names of the clinic and the patient.
     Names = 24,
-    /// OWN_VITALS, gateway to patient, record: how the patient's own devices stand.
+    /// `OWN_VITALS`, gateway to patient, in session: the latest vitals and status of the patient's own devices.
     OwnVitals = 25,
-    /// PROVISION, both ways: a call at a device that shows a code, what is sealed in that pairing, and as a record what keeps it provisioned.
+    /// PROVISION, both directions: starts provisioning a device that shows a code, carries the encrypted provisioning
+    /// exchange, and later carries updates in session.
     Provision = 26,
-    /// AUDIT, both ways between patient and gateway, record: signed heads of the journal, the rows about the patient, and their proofs.
+    /// AUDIT, between patient and gateway, in session: signed journal tree heads, the rows about the patient, and their
+    /// proofs.
     Audit = 27,
-    /// KEYS, gateway to client, record: its newest keys, signed by the pinned ones.
+    /// KEYS, gateway to client, in session: the gateway's newest keys, signed with the pinned alert key.
     Keys = 28,
-    /// GROUP_KEY, gateway to client, record: the wrapped key of a group epoch.
+    /// `GROUP_KEY`, gateway to client, in session: the wrapped broadcast key for an epoch.
     GroupKey = 30,
-    /// ENC_MSG, gateway to client: an alert sealed once under the group key.
+    /// `ENC_MSG`, gateway to client: an alert encrypted once with the group key.
     EncMsg = 40,
-    /// DIRECT_MSG, gateway to client, record: a signed alert in the patient's own session.
+    /// `DIRECT_MSG`, gateway to client, in session: a signed alert for this patient alone.
     DirectMsg = 41,
-    /// PROBE, gateway to client: an alert sealed as in ENC_MSG that is answered and shown to nobody.
+    /// PROBE, gateway to client: a test broadcast, encrypted like `ENC_MSG`. The client confirms it without showing it.
     Probe = 42,
-    /// DEC_MSG, client to gateway, record: the receipt of an alert.
+    /// `DEC_MSG`, client to gateway, in session: a receipt for an alert.
     DecMsg = 50,
-    /// NO_RECEIPT, patient to gateway, record: why there is no receipt of an alert.
+    /// `NO_RECEIPT`, patient to gateway, in session: the reason why an alert has no receipt.
     NoReceipt = 51,
-    /// HELP, patient to gateway, record: the patient calls for help, or needs none any more.
+    /// HELP, patient to gateway, in session: makes or cancels a call for help.
     Help = 52,
-    /// HELP_STATE, gateway to patient, record: whether the call was heard, and who comes.
+    /// `HELP_STATE`, gateway to patient, in session: the status of a call for help, and who is responding.
     HelpState = 53,
-    /// CONSULT, both ways between patient and gateway, record: their conversation, and its files.
+    /// CONSULT, between patient and gateway, in session: conversation messages and their attachments.
     Consult = 54,
-    /// DISCONNECT, both ways, record: the end, with a reason.
+    /// DISCONNECT, both directions, in session: closes the session, with a reason.
     Disconnect = 60,
-    /// VITALS, client to gateway, record: a batch of samples.
+    /// VITALS, client to gateway, in session: a batch of samples.
     Vitals = 70,
-    /// VITALS_ACK, gateway to client, record: what is committed.
+    /// `VITALS_ACK`, gateway to client, in session: acknowledges committed samples.
     VitalsAck = 71,
-    /// DEVICE_STATUS, client to gateway, record: what a wearable tells about itself.
+    /// `DEVICE_STATUS`, client to gateway, in session: a wearable's status report.
     DeviceStatus = 72,
-    /// SETTINGS, gateway to client, record: how often a wearable shall measure and send.
+    /// SETTINGS, gateway to client, in session: sets a wearable's sampling and upload intervals.
     Settings = 73,
-    /// WAVEFORM_REQUEST, gateway to client, record: a signal, and for how long.
+    /// `WAVEFORM_REQUEST`, gateway to client, in session: requests a signal for a given duration.
     WaveformRequest = 74,
-    /// WAVEFORM, client to gateway, record: samples of a signal, packed.
+    /// WAVEFORM, client to gateway, in session: compressed samples of a signal.
     Waveform = 75,
-    /// FIRMWARE_OFFER, gateway to client, record: the header of an image.
+    /// `FIRMWARE_OFFER`, gateway to client, in session: the header of an available firmware image.
     FirmwareOffer = 76,
-    /// FIRMWARE_REQUEST, client to gateway, record: a piece of an image, please.
+    /// `FIRMWARE_REQUEST`, client to gateway, in session: requests a chunk of a firmware image.
     FirmwareRequest = 77,
-    /// FIRMWARE_CHUNK, gateway to client, record: a piece of an image.
+    /// `FIRMWARE_CHUNK`, gateway to client, in session: a chunk of a firmware image.
     FirmwareChunk = 78,
-    /// FIRMWARE_STATUS, client to gateway, record: how far an update has come.
+    /// `FIRMWARE_STATUS`, client to gateway, in session: the progress of a firmware update.
     FirmwareStatus = 79,
-    /// HEARTBEAT, both ways, record.
+    /// HEARTBEAT, both directions, in session: keeps the session alive.
     Heartbeat = 80,
-    /// LIVE_SAMPLE, wearable to gateway, record: its newest sample, ahead of those that wait to be stored.
+    /// `LIVE_SAMPLE`, wearable to gateway, in session: the newest sample, sent ahead of the upload backlog.
     LiveSample = 81,
-    /// CLOCK, gateway to wearable, record: the time, vouched for by a person.
+    /// CLOCK, gateway to wearable, in session: the gateway's time, as confirmed by a user.
     Clock = 82,
-    /// ERROR, gateway to client, clear: why the conversation cannot go on.
+    /// ERROR, gateway to client, cleartext: the reason for refusing the client.
     Error = 90,
 }
 
 impl Opcode {
-    /// Whether it goes only to those who announced that they take it: the first release does not know it.
+    /// Whether this opcode was added after the first release, and so is sent only to peers that announce support for
+    /// it.
     #[must_use]
     pub const fn is_announced(self) -> bool {
         matches!(
@@ -145,7 +148,7 @@ mod tests {
     use super::Opcode;
 
     #[test]
-    fn numbers_are_pinned() {
+    fn opcode_numbers_are_stable() {
         let pinned = [
             1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28, 30, 40, 41, 42, 50, 51, 52,
             53, 54, 60, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 90,

@@ -1,7 +1,7 @@
-//! Sets of numbers that may grow: an unknown number is carried and shown as a number, never refused.
+//! Extensible enumerations. An unknown value is preserved and displayed as a number instead of being rejected.
 
-/// A type of numbers some of which have names: `open_set! { Type, "word": CONSTANT = 0, "name"; .. }`. A number without
-/// a name displays as `word 200`.
+/// Defines a `u8` newtype with named constants: `open_set! { Type, "word": CONSTANT = 0, "name"; .. }`. An unknown
+/// value displays as `word 200`.
 macro_rules! open_set {
     ($(#[$doc:meta])* $set:ident, $word:literal: $($(#[$about:meta])* $constant:ident = $number:literal, $name:literal;)+) => {
         $(#[$doc])*
@@ -11,7 +11,7 @@ macro_rules! open_set {
         impl $set {
             $($(#[$about])* pub const $constant: Self = Self($number);)+
 
-            /// All that have a name here.
+            /// All values known to this version.
             pub const ALL: &[Self] = &[$(Self::$constant),+];
         }
 

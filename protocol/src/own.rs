@@ -1,4 +1,5 @@
-//! What a patient's own screen is told beside alerts: what people call the clinic and the patient, and how the patient's devices stand.
+//! Information for the patient's screen: the names of the clinic and the patient, and the patient's own vitals and
+//! device status.
 
 use alloc::{string::String, vec::Vec};
 use core::fmt;
@@ -10,10 +11,10 @@ use crate::{
     vitals::{MAX_QUANTITIES, Quantity},
 };
 
-/// Longest name or telephone number, in bytes of UTF-8.
+/// The maximum length of a name or telephone number, in UTF-8 bytes.
 pub const MAX_NAME: usize = 200;
 
-/// Body of NAMES. What the clinic has not entered is empty.
+/// Body of NAMES: display names for the patient's screen. Fields that the clinic has not set are empty.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Names {
     /// The clinic's name.
@@ -24,7 +25,7 @@ pub struct Names {
     pub patient: String,
 }
 
-// By hand: names must not reach a log.
+// `Debug` omits the names to keep them out of logs.
 impl fmt::Debug for Names {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Names(..)")
@@ -40,16 +41,16 @@ impl Names {
     }
 }
 
-/// Body of OWN_VITALS.
+/// Body of `OWN_VITALS`: the latest vitals from the patient's own devices.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnVitals {
-    /// How old the newest vitals are, in milliseconds; absent: none have come.
+    /// The age of the newest vitals in milliseconds, or `None` if none have arrived.
     pub age_ms: Option<u64>,
-    /// Charge of the device that they came from, in percent, if it is known.
+    /// The measuring device's battery charge in percent, if known.
     pub battery: Option<u8>,
-    /// Whether they are simulated.
+    /// Whether the vitals are simulated.
     pub simulated: bool,
-    /// The vital signs that are current, or why a device has none now.
+    /// The current vital signs, each with a value or the reason why it has none.
     pub quantities: Vec<Quantity>,
 }
 

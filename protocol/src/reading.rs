@@ -1,6 +1,5 @@
-//! What became of a quantity: a value and what it is worth, or the reason why there is none. Owns the codes of methods and
-//! reasons. Both sets are open: an unknown number is carried and shown as a number. What follows from a reading is the
-//! ward's business.
+//! The result of measuring a quantity: a value with its quality and method, or the reason why there is none. Unknown
+//! method and reason codes are preserved and shown as numbers. Clinical interpretation is left to the ward.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,49 +10,49 @@ use crate::{open_set::open_set, vitals::Decimal};
 pub struct Measurement {
     /// The value, in the quantity's unit.
     pub value: Decimal,
-    /// How far it can be trusted, 0 (not at all) to 100 (clean signal); `None`: not assessed.
+    /// The value's reliability, from 0 (unusable) to 100 (clean signal), or `None` if not assessed.
     pub quality: Option<u8>,
-    /// How it was obtained.
+    /// How the value was obtained.
     pub method: Method,
-    /// Version of the calibration behind it; 0 where none is needed.
+    /// The version of the calibration used, or 0 if none is needed.
     pub calibration: u16,
 }
 
 open_set! {
     /// How a value was obtained.
     Method, "method":
-    /// Read from a sensor as it is.
+    /// Read directly from a sensor.
     DIRECT = 0, "direct";
     /// Counted from beats of the ECG.
     ECG_BEATS = 1, "ECG beats";
-    /// Period of the optical pulse at rest.
+    /// Derived from the period of the optical pulse while the wearer is at rest.
     PULSE_PERIOD = 2, "pulse period";
-    /// Spectrum of the optical pulse less that of the movement.
+    /// Derived from the spectrum of the optical pulse after subtracting the motion spectrum.
     PULSE_SPECTRUM = 3, "pulse spectrum";
-    /// Red over infrared pulse, and a calibration.
+    /// Derived from the calibrated ratio of the red to the infrared pulse.
     RATIO_OF_RATIOS = 4, "ratio of ratios";
-    /// Strength of the optical pulse.
+    /// Derived from the amplitude of the optical pulse.
     PULSE_AMPLITUDE = 5, "pulse amplitude";
-    /// Breathing's traces in the optical pulse.
+    /// Derived from the respiratory modulation of the optical pulse.
     PULSE_MODULATION = 6, "pulse modulation";
-    /// Breathing from the chest's impedance.
+    /// Respiration derived from chest impedance.
     IMPEDANCE = 7, "impedance";
-    /// How much the accelerometer's readings vary.
+    /// Derived from the variation in the accelerometer's readings.
     ACCELERATION = 8, "acceleration";
-    /// How a signal looks to the detectors that use it.
+    /// A signal quality index computed by the detectors that use the signal.
     SIGNAL_INDEX = 9, "signal index";
-    /// Told by an old device, over a link on which it can be altered or played again.
+    /// Reported by a legacy device, over a link that allows tampering and replay.
     INSECURE_LINK = 10, "insecure link";
-    /// The same, and that device has sent these very values before.
+    /// Reported by a legacy device and detected as a replay of earlier values.
     REPLAYED = 11, "insecure link, replayed";
-    /// Calculated by the gateway from other values of its sample.
+    /// Calculated by the gateway from other values in the same sample.
     CALCULATED = 12, "calculated";
-    /// Told by a hospital's monitor.
+    /// Reported by an MQTT monitor.
     MONITOR = 13, "monitor";
 }
 
 impl Method {
-    /// Whether the value came over a link that does not protect it.
+    /// Whether the value arrived over an unauthenticated link.
     #[must_use]
     pub const fn is_insecure(self) -> bool {
         matches!(self, Self::INSECURE_LINK | Self::REPLAYED)
@@ -61,15 +60,15 @@ impl Method {
 }
 
 open_set! {
-    /// Why there is no value.
+    /// The reason why a quantity could not be measured.
     Reason, "reason":
-    /// Signal present, not enough of it yet.
+    /// There is a signal, but not enough data has been collected yet.
     SETTLING = 0, "settling";
-    /// Signal present, no trustworthy value in it.
+    /// There is a signal, but it is too poor for a reliable value.
     LOW_QUALITY = 1, "low quality";
-    /// The body moves too much.
+    /// The wearer is moving too much for a measurement.
     MOTION = 2, "motion";
-    /// The sensor is at the end of its range.
+    /// The sensor is saturated at the limit of its range.
     SATURATED = 3, "saturated";
     /// No tissue in front of the optical sensor.
     FINGER_OFF = 4, "finger off";
@@ -77,11 +76,11 @@ open_set! {
     LEAD_OFF = 5, "lead off";
     /// The pulse is too weak.
     LOW_PERFUSION = 6, "low perfusion";
-    /// Good electrodes and no beat for 4 s.
+    /// The ECG electrodes are attached, but no beat has been detected for 4 s.
     NO_BEAT = 7, "no beat";
-    /// No samples.
+    /// The sensor is delivering no samples.
     NO_SIGNAL = 8, "no signal";
-    /// A score lacks one of its inputs.
+    /// The score cannot be calculated because an input is missing.
     NO_SCORE = 9, "no score";
 }
 
@@ -92,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_number_is_shown_as_one() {
+    fn unknown_codes_display_as_numbers() {
         assert_eq!(
             (Method::ECG_BEATS.to_string(), Method(200).to_string()),
             ("ECG beats".into(), "method 200".into())
@@ -104,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn every_number_has_one_name() {
+    fn codes_are_unique_and_consecutive() {
         for (at, method) in Method::ALL.iter().enumerate() {
             assert_eq!(usize::from(method.0), at);
         }

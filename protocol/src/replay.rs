@@ -1,15 +1,15 @@
-//! Hellos that were used: a bounded memory of fingerprints, twice as long as a timestamp may be off. Freshness itself
-//! comes from the signed nonces of both sides; this only makes a replay visible early.
+//! A bounded cache of used HELLO fingerprints, retained for twice the clock tolerance. It only detects replays early;
+//! the signed nonces of both peers are what guarantees freshness.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
 
 use crate::time::Monotonic;
 
-/// Fingerprints kept at most.
+/// The maximum number of cached fingerprints.
 pub const MAX_REMEMBERED: usize = 65_536;
 
-/// The fingerprints of logins that succeeded lately.
+/// The fingerprints of recent successful logins.
 #[derive(Debug)]
 pub struct ReplayCache {
     window: Duration,
@@ -18,19 +18,19 @@ pub struct ReplayCache {
 }
 
 impl ReplayCache {
-    /// A cache for hellos whose timestamps may be off by `clock_tolerance`.
+    /// Creates a cache for HELLO messages whose timestamps may be off by `clock_tolerance`.
     #[must_use]
     pub const fn new(clock_tolerance: Duration) -> Self {
         Self { window: clock_tolerance.saturating_mul(2), order: VecDeque::new(), seen: BTreeSet::new() }
     }
 
-    /// Whether this fingerprint was used.
+    /// Whether a recent login had this fingerprint.
     #[must_use]
     pub fn contains(&self, fingerprint: &[u8; 32]) -> bool {
         self.seen.contains(fingerprint)
     }
 
-    /// Remembers a fingerprint after its login was verified; `false` if it was used before.
+    /// Records the fingerprint of a verified login. Returns `false` if it is a replay.
     pub fn insert(&mut self, fingerprint: [u8; 32], now: Monotonic) -> bool {
         while let Some((since, oldest)) = self.order.front()
             && (now.since(*since) > self.window || self.order.len() >= MAX_REMEMBERED)
@@ -51,13 +51,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fingerprint_counts_once_within_the_window_and_memory_is_bounded() {
+    fn cache_detects_repeats_within_window_and_stays_bounded() {
         let mut cache = ReplayCache::new(Duration::from_secs(30));
         assert!(cache.insert([1; 32], Monotonic(0)));
         assert!(!cache.insert([1; 32], Monotonic(60_000)));
         assert!(cache.contains(&[1; 32]));
         assert!(cache.insert([2; 32], Monotonic(60_001)));
-        assert!(!cache.contains(&[1; 32]), "forgotten after twice the tolerance");
+        assert!(!cache.contains(&[1; 32]), "evicted after twice the tolerance");
         for n in 0..=MAX_REMEMBERED {
             let mut fingerprint = [0; 32];
             fingerprint[..8].copy_from_slice(&n.to_be_bytes());

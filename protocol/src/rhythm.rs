@@ -12,7 +12,7 @@ open_set! {
     Rhythm, "rhythm":
     /// The ECG was analysed, and shows none of the other findings.
     NO_FINDING = 0, "no finding";
-    /// Irregular intervals for 30 s.
+    /// Irregular beat intervals for 30 s.
     ATRIAL_FIBRILLATION = 1, "atrial fibrillation";
     /// 17 beats above 140 /min. [`KnownQuantity::RHYTHM_RATE`] has their rate.
     TACHYCARDIA = 2, "extreme tachycardia";
@@ -35,7 +35,7 @@ open_set! {
 }
 
 impl Rhythm {
-    /// The rhythm among a sample's quantities; `None` if the device has no rhythm analysis.
+    /// Extracts the rhythm from a sample's quantities. Returns `None` if the device has no rhythm analysis.
     #[must_use]
     pub fn of(quantities: &[Quantity]) -> Option<Result<Self, Reason>> {
         let quantity = quantities.iter().rfind(|quantity| quantity.code == KnownQuantity::RHYTHM.code)?;

@@ -1,9 +1,11 @@
-//! An established session: sealed records in both directions, each with its own key, sequence and key updates. Owns
-//! the nonces; knows no message and no socket.
+//! The record layer of an established session. Each direction has its own key, sequence number and key updates. This
+//! module manages nonces, but neither interprets messages nor does I/O.
 //!
-//! A record is a frame whose body is ciphertext of the suite's cipher. Additional data: version (1 byte), opcode (1), length
-//! field (4, big-endian), session id (16). Nonce: the direction's IV XOR the big-endian sequence number, which is
-//! never sent: a record that is lost, repeated or reordered does not open, and that ends the session.
+//! A record is a frame whose body is encrypted with the suite's cipher. The associated data is the version (1 byte),
+//! opcode (1), length field (4, big-endian) and session ID (16).
+//!
+//! The nonce is the direction's IV XOR the big-endian sequence number, which is never sent. A lost, repeated or
+//! reordered record therefore causes a decryption failure, which ends the session.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -24,11 +26,11 @@ use crate::{
     time::{Monotonic, Now},
 };
 
-/// Records under one key; the next one is a KEY_UPDATE. The receiver enforces it too.
+/// The maximum number of records under one key before a `KEY_UPDATE`. The receiver also enforces this limit.
 pub const MAX_RECORDS_PER_KEY: u64 = 1 << 24;
-/// Time under one key, by the sender's clock.
+/// The maximum age of a traffic key, by the sender's clock.
 pub const MAX_KEY_AGE: Duration = Duration::from_secs(3_600);
-/// Life of a session; then the client resumes with a fresh key exchange.
+/// The maximum age of a session, after which the client resumes with a new key exchange.
 pub const MAX_SESSION_AGE: Duration = Duration::from_secs(24 * 3_600);
 
 /// Which end of the session this is.
@@ -38,7 +40,7 @@ pub(crate) enum Side {
     Gateway,
 }
 
-/// The keys that a login or a resumption ends with.
+/// The session keys produced by a login or resumption.
 #[derive(Debug)]
 pub(crate) struct SessionKeys {
     pub(crate) id: SessionId,
@@ -51,7 +53,7 @@ pub(crate) struct SessionKeys {
 }
 
 impl SessionKeys {
-    /// All keys out of the last pseudo-random key and the hash of everything that was said; `aead` seals the records.
+    /// Derives all session keys from the final pseudo-random key and the transcript hash. `aead` is the record cipher.
     pub(crate) fn derive(prk: &Prk, transcript: &[u8; 32], aead: Aead) -> Self {
         let id: Secret<purpose::ConfirmKey, 16> = prk.expand("session id", &[transcript]);
         Self {
@@ -66,7 +68,7 @@ impl SessionKeys {
     }
 }
 
-/// One direction: key, IV and sequence.
+/// The key, IV and sequence number for one direction of a session.
 #[derive(Debug)]
 struct Direction {
     secret: Secret<purpose::TrafficKey>,
@@ -81,7 +83,7 @@ impl Direction {
     fn new(secret: Secret<purpose::TrafficKey>, aead: Aead, since: Monotonic) -> Self {
         let prk = Prk::from_secret(&secret);
         let key = aead.expand::<purpose::TrafficKey>(&prk, "record key", &[]);
-        // A shorter nonce takes the first bytes: what HKDF gives for its own length.
+        // Ciphers with shorter nonces use a prefix of this IV, which equals HKDF's output for that length.
         let iv: Secret<purpose::TrafficKey, MAX_NONCE_LEN> = prk.expand("record iv", &[]);
         Self { secret, aead, key, iv: *iv.expose(), sequence: 0, since }
     }
@@ -90,7 +92,7 @@ impl Direction {
         *self = Self::new(Prk::from_secret(&self.secret).expand("key update", &[]), self.aead, now);
     }
 
-    /// The nonce of the next record, as long as the cipher wants it, written where it can stay.
+    /// Writes the next record's nonce into `place` and returns it, truncated to the cipher's nonce length.
     fn nonce<'a>(&self, place: &'a mut [u8; MAX_NONCE_LEN]) -> &'a [u8] {
         *place = self.iv;
         let (nonce, _) = place.split_at_mut(self.key.only_nonce().len());
@@ -105,14 +107,14 @@ impl Direction {
     }
 }
 
-/// Both directions of an established session.
+/// The encryption state for both directions of an established session.
 #[derive(Debug)]
 pub struct Session {
     id: SessionId,
     send: Direction,
     receive: Direction,
     since: Monotonic,
-    /// What the other end takes.
+    /// The optional messages that the peer supports.
     pub(crate) peer: Abilities,
 }
 
@@ -131,7 +133,7 @@ impl Session {
         }
     }
 
-    /// What the other end takes beyond the first release, as far as it said so.
+    /// The optional messages that the peer has announced support for.
     #[must_use]
     pub const fn peer(&self) -> &Abilities {
         &self.peer
@@ -143,14 +145,14 @@ impl Session {
         self.id
     }
 
-    /// When the session has to end.
+    /// When the session expires.
     pub(crate) fn expires(&self) -> Monotonic {
         self.since + MAX_SESSION_AGE
     }
 
-    /// The bytes of a record, preceded by a KEY_UPDATE when the key is spent.
+    /// Encrypts a record, preceded by a `KEY_UPDATE` if the key has reached its age or record limit.
     pub(crate) fn seal(&mut self, opcode: Opcode, plaintext: &[u8], now: Now) -> Result<Vec<u8>, Fault> {
-        // Before the key moves on: a KEY_UPDATE that is made must be sent.
+        // Check the length first: failing after a key update would discard a `KEY_UPDATE` that the peer must receive.
         if plaintext.len() + TAG_LEN > frame::MAX_BODY {
             return Err(Fault::LocalTooLong);
         }
@@ -178,7 +180,7 @@ impl Session {
         Ok(())
     }
 
-    /// The plaintext of a record; `None` for a KEY_UPDATE, which it carries out.
+    /// Decrypts a record. A `KEY_UPDATE` is applied here and returns `None`.
     pub(crate) fn open(&mut self, record: &Frame, now: Now) -> Result<Option<Vec<u8>>, Fault> {
         let is_update = record.opcode == Opcode::KeyUpdate;
         if self.receive.sequence >= MAX_RECORDS_PER_KEY && !is_update {
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn records_open_once_and_in_order() {
+    fn records_decrypt_once_and_only_in_order() {
         for aead in AEADS.iter().copied() {
             let (mut client, mut gateway) = pair(aead);
             let first = &frames(&client.seal(Opcode::Vitals, b"one", START).unwrap())[0];
@@ -251,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_bound_to_its_opcode_direction_and_session() {
+    fn record_is_bound_to_opcode_direction_and_session() {
         for aead in AEADS.iter().copied() {
             let (mut client, mut gateway) = pair(aead);
             let record = frames(&client.seal(Opcode::Vitals, b"one", START).unwrap()).remove(0);
@@ -264,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn an_hour_old_key_is_updated_before_the_next_record() {
+    fn key_is_updated_after_an_hour() {
         for aead in AEADS.iter().copied() {
             let (mut client, mut gateway) = pair(aead);
             let records = frames(&client.seal(Opcode::Vitals, b"late", LATER).unwrap());
@@ -278,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_record_counter_is_enforced_on_both_sides() {
+    fn both_sides_enforce_the_record_limit() {
         for aead in AEADS.iter().copied() {
             let (mut client, mut gateway) = pair(aead);
             client.send.sequence = MAX_RECORDS_PER_KEY;

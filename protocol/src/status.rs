@@ -1,4 +1,4 @@
-//! What a wearable tells about itself. What follows from it is the ward's business.
+//! A wearable's status report. Interpreting it is left to the ward.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,40 +8,40 @@ use crate::{
     firmware::{Firmware, FirmwareStatus},
 };
 
-/// Body of DEVICE_STATUS: told after login and when something of it changes.
+/// Body of `DEVICE_STATUS`, which a wearable sends after login and whenever its status changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceStatus {
-    /// How often it measures and sends; the gateway sets its age limits by it.
+    /// The device's sampling and upload intervals, from which the gateway decides when values are stale.
     pub cadence: Cadence,
-    /// Its battery, if it knows.
+    /// The battery state, if the device can measure it.
     pub battery: Option<Battery>,
-    /// How good its link is.
+    /// The quality of the device's network link.
     pub link: LinkQuality,
-    /// Samples that are stored and not acknowledged.
+    /// The number of samples stored on the device that the gateway has not acknowledged.
     pub waiting: u64,
-    /// Samples that were lost over the life of the device: taken and never delivered.
+    /// The number of samples taken but never delivered, over the device's lifetime.
     pub lost: u64,
-    /// What it runs.
+    /// The firmware that the device is running.
     pub firmware: Firmware,
-    /// The last update that it heard of, if any.
+    /// The status of the device's latest firmware update, if any.
     pub update: Option<FirmwareStatus>,
 }
 
-/// A battery.
+/// A wearable's battery state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Battery {
     /// Charge in percent, 0 to 100.
     pub percent: u8,
-    /// Whether it is being charged, if the device can tell.
+    /// Whether the battery is charging, if the device can detect that.
     pub charging: Option<bool>,
 }
 
-/// A link as the device sees it.
+/// Network link quality, as measured by the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LinkQuality {
-    /// Signal strength in dBm, if it is a radio.
+    /// The signal strength in dBm, for wireless links.
     pub signal_dbm: Option<i8>,
-    /// Times that the link was lost and came back since the device's reset.
+    /// The number of reconnections since the device was last reset.
     pub reconnects: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Time as a value. Nothing here reads a clock: every entry point of the protocol is given `now`.
+//! Time types. The protocol never reads a clock; the caller passes `now` to every entry point.
 
 use core::{fmt, ops::Add, time::Duration};
 
@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 pub struct UnixMillis(pub u64);
 
 impl UnixMillis {
-    /// The distance between two times, whichever is earlier.
+    /// The absolute difference between two times.
     #[must_use]
     pub const fn abs_diff(self, other: Self) -> Duration {
         Duration::from_millis(self.0.abs_diff(other.0))
     }
 
-    /// How long ago `earlier` was; zero if it lies in the future.
+    /// The time elapsed since `earlier`, or zero if that is in the future.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
@@ -29,12 +29,12 @@ impl Add<Duration> for UnixMillis {
     }
 }
 
-/// Milliseconds on a clock that never goes back; its zero has no meaning.
+/// Milliseconds on a monotonic clock with an arbitrary origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Monotonic(pub u64);
 
 impl Monotonic {
-    /// How long ago `earlier` was; zero if it lies in the future.
+    /// The time elapsed since `earlier`, or zero if that is in the future.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
@@ -48,27 +48,27 @@ impl Add<Duration> for Monotonic {
     }
 }
 
-/// What both clocks of this machine say at one moment.
+/// The current time by both the wall clock and the monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// For timestamps that leave the machine; may be set by a person, so it may jump.
+    /// Wall-clock time, for timestamps sent to peers. It can jump when the clock is set.
     pub wall: UnixMillis,
-    /// For timeouts.
+    /// Monotonic time, for timeouts.
     pub mono: Monotonic,
 }
 
 /// How far a client trusts its own wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClockFlag {
-    /// It has none (a wearable after a reset): its timestamp is not judged.
+    /// The client has no wall-clock time, like a wearable after a reset. Its timestamp is not checked.
     None,
-    /// It has one that nothing has confirmed since the last reset.
+    /// The client's clock has not been synchronised since the last reset.
     Unsynced,
-    /// It is set by a trusted source.
+    /// The client's clock has been set from a trusted source.
     Synced,
 }
 
-/// A duration as a person reads it: `0.4 s`, `12 s`, `3 min`, `5 h`, `2 d`.
+/// Formats a duration for display, such as `0.4 s`, `12 s`, `3 min`, `5 h` or `2 d`.
 #[derive(Debug, Clone, Copy)]
 pub struct Readable(pub Duration);
 
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_read_like_a_person_says_them() {
+    fn durations_display_in_a_suitable_unit() {
         let said =
             [(412, "0.4 s"), (12_900, "12 s"), (185_000, "3 min"), (7_200_000, "2 h"), (200_000_000, "2 d")];
         for (ms, text) in said {

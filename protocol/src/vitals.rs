@@ -1,6 +1,5 @@
-//! Vitals as they travel: quantities with a code, a unit and a reading, in samples, in batches. The set of quantities is
-//! open: an unknown code is carried like a known one. What a value means for the patient is the ward's business, not this
-//! module's.
+//! The wire format of vitals. A batch contains samples, and a sample contains quantities, each with a code, unit and
+//! reading. Unknown quantity codes are preserved. Clinical interpretation is left to the ward.
 
 use alloc::{string::String, vec::Vec};
 use core::fmt;
@@ -17,19 +16,19 @@ use crate::{
     time::UnixMillis,
 };
 
-/// Most samples in one batch.
+/// The maximum number of samples in a batch.
 pub const MAX_SAMPLES: usize = 64;
-/// Most quantities in one sample.
+/// The maximum number of quantities in a sample.
 pub const MAX_QUANTITIES: usize = 32;
-/// Longest unit or LOINC code, in bytes.
+/// The maximum length of a unit or LOINC code, in bytes.
 pub const MAX_TEXT: usize = 24;
 
-/// The code of a quantity.
+/// The standard code that identifies a measured quantity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Code {
     /// ISO/IEEE 11073-10101, context-free code (partition x 65536 + term).
     Mdc(u32),
-    /// LOINC.
+    /// A LOINC observation code.
     Loinc(String),
 }
 
@@ -45,14 +44,14 @@ impl fmt::Display for Code {
 /// A decimal number: `mantissa` x 10^`exponent`. No rounding happens between a sensor and the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decimal {
-    /// The digits.
+    /// The significant digits, as a signed integer.
     pub mantissa: i32,
-    /// Where the point stands; -9 to 9.
+    /// The power of ten, from -9 to 9.
     pub exponent: i8,
 }
 
 impl Decimal {
-    /// The nearest binary number, for display and comparison.
+    /// Converts to the nearest floating-point number, for display and comparison.
     #[must_use]
     pub fn to_f64(self) -> f64 {
         let power = (0..self.exponent.unsigned_abs()).fold(1.0, |power, _| power * 10.0);
@@ -68,23 +67,23 @@ impl fmt::Display for Decimal {
     }
 }
 
-/// One quantity and what became of it.
+/// A measured quantity, such as heart rate, with its unit and reading.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Quantity {
-    /// What it is.
+    /// The code that identifies the quantity.
     pub code: Code,
-    /// Its unit in UCUM, such as `/min`, `%`, `Cel`.
+    /// The UCUM unit, such as `/min`, `%` or `Cel`.
     pub unit: String,
-    /// Its value, or why there is none.
+    /// The measured value, or the reason why there is none.
     pub reading: Result<Measurement, Reason>,
 }
 
-/// The code of a quantity that has a name here.
+/// The code of a built-in quantity, in a form usable in constants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KnownCode {
-    /// As [`Code::Mdc`].
+    /// An ISO/IEEE 11073 code, like [`Code::Mdc`].
     Mdc(u32),
-    /// As [`Code::Loinc`].
+    /// A LOINC code, like [`Code::Loinc`].
     Loinc(&'static str),
 }
 
@@ -107,12 +106,12 @@ impl PartialEq<KnownCode> for Code {
     }
 }
 
-/// A quantity that has a name here.
+/// The definition of a built-in quantity.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct KnownQuantity {
-    /// Its code.
+    /// The code that identifies the quantity.
     pub code: KnownCode,
-    /// The name that people read.
+    /// The quantity's display name.
     pub name: &'static str,
     /// UCUM unit.
     pub unit: &'static str,
@@ -126,14 +125,14 @@ macro_rules! known {
             $($(#[$doc])* pub const $constant: Self =
                 Self { code: KnownCode::$system($code), name: $name, unit: $unit, plausible: $plausible };)+
 
-            /// All quantities that have a name here.
+            /// All built-in quantities.
             pub const ALL: &[Self] = &[$(Self::$constant),+];
         }
     };
 }
 
-/// First code of the private range of MDC partition 2 (ISO/IEEE 11073-10101, 0xF000 and up): quantities of the
-/// device itself, for which the nomenclature has no term.
+/// The first code in the private range of MDC partition 2 (ISO/IEEE 11073-10101, from 0xF000), used for quantities that
+/// have no standard term.
 const MDC_PRIVATE: u32 = (2 << 16) + 0xf000;
 
 known! {
@@ -143,7 +142,7 @@ known! {
     PULSE_RATE = Mdc 149_530, "pulse rate", "/min", Some((1.0, 400.0));
     /// Oxygen saturation from the oximeter (MDC_PULS_OXIM_SAT_O2).
     SPO2 = Mdc 150_456, "SpO2", "%", Some((1.0, 100.0));
-    /// Strength of the pulse at the oximeter, AC over DC of the infrared light (MDC_BLD_PERF_INDEX).
+    /// Perfusion index: the AC to DC ratio of the oximeter's infrared signal (`MDC_BLD_PERF_INDEX`).
     PERFUSION_INDEX = Mdc 150_488, "perfusion index", "%", None;
     /// Respiration rate (MDC_TTHOR_RESP_RATE).
     RESPIRATION = Mdc 151_562, "respiration", "/min", Some((0.0, 200.0));
@@ -153,13 +152,13 @@ known! {
     RMSSD = Mdc MDC_PRIVATE + 7, "RMSSD", "ms", None;
     /// Body temperature (MDC_TEMP_BODY).
     BODY_TEMPERATURE = Mdc 150_364, "body temperature", "Cel", Some((10.0, 47.0));
-    /// Temperature of the skin under a sensor (MDC_TEMP_SKIN). Earlier wearables send it as that of the body.
+    /// Skin temperature under the sensor (`MDC_TEMP_SKIN`). Older wearables report it as body temperature.
     SKIN_TEMPERATURE = Mdc 150_388, "skin temperature", "Cel", Some((25.0, 45.0));
     /// Whether the wearer moves: 0 still, 1 moving.
     MOTION = Mdc MDC_PRIVATE + 8, "motion", "{0:still,1:moving}", Some((0.0, 1.0));
-    /// Quality of the ECG as a signal, 0 to 100.
+    /// ECG signal quality, 0 to 100.
     ECG_QUALITY = Mdc MDC_PRIVATE + 9, "ECG quality", "%", Some((0.0, 100.0));
-    /// Quality of the light through the finger as a signal, 0 to 100.
+    /// Optical pulse (PPG) signal quality, 0 to 100.
     PPG_QUALITY = Mdc MDC_PRIVATE + 10, "PPG quality", "%", Some((0.0, 100.0));
     /// Temperature of the device's processor.
     MCU_TEMPERATURE = Mdc MDC_PRIVATE + 1, "MCU temperature", "Cel", None;
@@ -171,27 +170,28 @@ known! {
     ACCELERATION_Y = Mdc MDC_PRIVATE + 4, "acceleration y", "[g]", None;
     /// Acceleration along z, gravity included.
     ACCELERATION_Z = Mdc MDC_PRIVATE + 5, "acceleration z", "[g]", None;
-    /// The newest infrared light as the pulse sensor counted it, of 18 bits. Earlier wearables send it as a voltage, in `V`.
+    /// The pulse sensor's latest raw infrared reading, as an 18-bit count. Older wearables send a voltage, in `V`.
     RAW_PULSE = Mdc MDC_PRIVATE + 6, "raw pulse", "1", None;
-    /// The wearer called for help on the device; only in the sample that was taken for it.
+    /// The wearer called for help on the device. Present only in the sample triggered by the call.
     CALL_FOR_HELP = Mdc MDC_PRIVATE + 11, "call for help", "1", None;
-    /// Upper blood pressure (MDC_PRESS_BLD_NONINV_SYS).
+    /// Systolic blood pressure (`MDC_PRESS_BLD_NONINV_SYS`).
     SYSTOLIC = Mdc 150_021, "systolic pressure", "mm[Hg]", None;
-    /// Lower blood pressure (MDC_PRESS_BLD_NONINV_DIA).
+    /// Diastolic blood pressure (`MDC_PRESS_BLD_NONINV_DIA`).
     DIASTOLIC = Mdc 150_022, "diastolic pressure", "mm[Hg]", None;
-    /// Mean blood pressure (MDC_PRESS_BLD_NONINV_MEAN).
+    /// Mean arterial pressure (`MDC_PRESS_BLD_NONINV_MEAN`).
     MEAN_PRESSURE = Mdc 150_023, "mean pressure", "mm[Hg]", None;
-    /// Carbon dioxide at the end of a breath (MDC_CONC_AWAY_CO2_ET).
+    /// End-tidal carbon dioxide (`MDC_CONC_AWAY_CO2_ET`).
     ETCO2 = Mdc 151_708, "EtCO2", "mm[Hg]", None;
-    /// Oxygen in the air that is breathed in.
+    /// Fraction of inspired oxygen.
     FIO2 = Loinc "3150-0", "FiO2", "%", Some((15.0, 100.0));
-    /// Leukocytes in the blood.
+    /// White blood cell count.
     WHITE_CELLS = Loinc "6690-2", "white cells", "10*3/uL", None;
     /// Lactate in serum or plasma.
     LACTATE = Loinc "2524-7", "lactate", "mmol/L", None;
-    /// Glucose in the blood.
+    /// Blood glucose.
     GLUCOSE = Loinc "2339-0", "glucose", "mg/dL", None;
-    /// How unusual a sample's values are together, 0 to 1. The gateway calculates it; no alarm goes by it.
+    /// How unusual a sample's combination of values is, from 0 to 1. The gateway calculates this score, and it triggers
+    /// no alarms.
     ANOMALY_SCORE = Mdc MDC_PRIVATE + 12, "anomaly score", "1", Some((0.0, 1.0));
     /// The finding of the device's rhythm analysis, as the number of a [`Rhythm`](crate::rhythm::Rhythm).
     RHYTHM = Mdc MDC_PRIVATE + 13, "rhythm", "1", None;
@@ -200,19 +200,19 @@ known! {
 }
 
 impl KnownQuantity {
-    /// The known quantity of a code, if it has a name here.
+    /// Looks up the built-in quantity with this code.
     #[must_use]
     pub fn of(code: &Code) -> Option<&'static Self> {
         Self::ALL.iter().find(|known| *code == known.code)
     }
 
-    /// This quantity with a reading.
+    /// Creates a quantity of this kind with the given reading.
     #[must_use]
     pub fn reading(&self, reading: Result<Measurement, Reason>) -> Quantity {
         Quantity { code: self.code.into(), unit: self.unit.into(), reading }
     }
 
-    /// A value of this quantity straight from a sensor, `mantissa` x 10^`exponent` in its unit.
+    /// Creates a directly measured quantity with the value `mantissa` x 10^`exponent`.
     #[must_use]
     pub fn measured(&self, mantissa: i32, exponent: i8) -> Quantity {
         let value = Decimal { mantissa, exponent };
@@ -221,13 +221,14 @@ impl KnownQuantity {
 }
 
 impl Quantity {
-    /// Whether the value can be true. An unknown quantity is believed; without a value there is nothing to doubt.
+    /// Whether the value is physiologically possible. Unknown quantities and missing values count as plausible.
     #[must_use]
     pub fn is_plausible(&self) -> bool {
         let range = KnownQuantity::of(&self.code).and_then(|known| known.plausible);
         self.reading.ok().zip(range).is_none_or(|(Measurement { value, method, .. }, (low, high))| {
             let value = value.to_f64();
-            // The format of a monitor has nothing but the number to say that a heart is failing, or that breathing has stopped.
+            // Accept extreme rates and SpO2 from monitors and legacy devices, whose formats can signal cardiac or
+            // respiratory arrest only through the number.
             (low..=high).contains(&value)
                 || matches!(method, Method::MONITOR | Method::INSECURE_LINK)
                     && value >= 0.0
@@ -236,32 +237,32 @@ impl Quantity {
     }
 }
 
-/// When a sample was taken. A device without a clock never guesses: `wall` is then absent.
+/// When a sample was taken. A device that does not know the time omits `wall` instead of guessing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SampleTime {
     /// Milliseconds since the device's reset.
     pub since_boot_ms: u64,
-    /// Wall-clock time, once this boot has learnt it from a verified gateway.
+    /// The wall-clock time, if an authenticated gateway has provided it since the last reset.
     pub wall: Option<UnixMillis>,
 }
 
-/// What a wearable measured at one moment.
+/// The quantities that a wearable measured at one time.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Sample {
-    /// Its number.
+    /// The sample's sequence number.
     pub seq: Seq,
-    /// The device's run that took it.
+    /// The device boot during which the sample was taken.
     pub boot: BootId,
-    /// When.
+    /// When the sample was taken.
     pub taken: SampleTime,
-    /// Whether it was played from a recording or made up, instead of measured.
+    /// Whether the sample was generated or played from a recording instead of measured.
     pub simulated: bool,
-    /// What the device measures, each once; one that could not be measured now says why.
+    /// One entry for each quantity that the device measures, with a value or the reason why it has none.
     pub quantities: Vec<Quantity>,
 }
 
 impl Sample {
-    /// How it came, if that was a link that does not protect it.
+    /// Returns the method that marks this sample as received over an insecure link, if any.
     #[must_use]
     pub fn insecure_origin(&self) -> Option<Method> {
         let mut methods = self.quantities.iter().filter_map(|quantity| Some(quantity.reading.ok()?.method));
@@ -269,40 +270,40 @@ impl Sample {
     }
 }
 
-/// Samples that travel together. Only [`UnverifiedBatch`] is read from the wire:
+/// A batch of samples. It cannot be deserialised directly, so received data must pass through [`UnverifiedBatch`]:
 /// ```compile_fail,E0277
 /// fn read_from_wire<T: serde::de::DeserializeOwned>() {}
 /// read_from_wire::<vitalward_protocol::vitals::VitalsBatch>();
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct VitalsBatch {
-    /// Hash of the device's previous batch (zeros for its first): a chain that an auditor can follow.
+    /// The hash of the device's previous batch, or zeros for its first. Batches thus form an auditable hash chain.
     pub previous: [u8; 32],
-    /// The samples, their numbers growing.
+    /// The samples, in ascending order of sequence number.
     pub samples: Vec<Sample>,
 }
 
 impl VitalsBatch {
-    /// This batch's link in the chain.
+    /// The batch's hash, which the next batch includes as `previous`.
     #[must_use]
     pub fn hash(&self) -> [u8; 32] {
         sha256("batch", &[&self.encode()])
     }
 
-    /// The batch as its opcode's body.
+    /// Encodes the batch as the body of VITALS.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
-    /// The last number of the batch.
+    /// The sequence number of the batch's last sample.
     #[must_use]
     pub fn last(&self) -> Option<Seq> {
         self.samples.last().map(|sample| sample.seq)
     }
 }
 
-/// A batch as it came, limits unchecked.
+/// A received batch whose limits have not been checked yet.
 #[derive(Debug)]
 pub struct UnverifiedBatch(WireBatch);
 
@@ -313,21 +314,22 @@ struct WireBatch {
 }
 
 impl UnverifiedBatch {
-    /// A device's own sample, before it is kept: what breaks a limit would never be taken.
+    /// Wraps one sample for validation. A device uses this before storing a sample, because the gateway would never
+    /// accept an invalid one.
     #[must_use]
     pub fn of(sample: Sample) -> Self {
         Self(WireBatch { previous: [0; 32], samples: [sample].into() })
     }
 
-    /// Reads the body of a VITALS frame.
+    /// Decodes the body of a VITALS frame.
     ///
     /// # Errors
-    /// [`Fault::Mistake`] if it is none.
+    /// [`Fault::Mistake`] if the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, Fault> {
         codec::read(Opcode::Vitals, body).map(Self)
     }
 
-    /// The batch, if it keeps the limits of this module.
+    /// Checks the batch against the protocol's limits.
     ///
     /// # Errors
     /// [`Fault::PeerLimit`] naming the limit.
@@ -357,7 +359,7 @@ impl UnverifiedBatch {
     }
 }
 
-/// Whether a unit or code is one that may travel.
+/// Whether a unit or code has an allowed length and only visible ASCII characters.
 pub(crate) fn is_short_text(text: &str) -> bool {
     (1..=MAX_TEXT).contains(&text.len()) && text.chars().all(|c| c.is_ascii_graphic())
 }
@@ -396,13 +398,13 @@ mod tests {
     }
 
     #[test]
-    fn a_good_batch_arrives_as_it_was_sent() {
+    fn valid_batch_round_trips() {
         let samples = vec![sample(7), sample(8)];
         assert_eq!(received(samples.clone()).unwrap().samples, samples);
     }
 
     #[test]
-    fn every_limit_is_enforced() {
+    fn batch_limits_are_enforced() {
         let bad_unit = |unit: &str| {
             let mut one = sample(1);
             one.quantities[0].unit = unit.into();
@@ -429,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn every_quantity_travels_with_its_truth() {
+    fn quality_method_and_missing_reason_round_trip() {
         let quantities = vec![
             KnownQuantity::SPO2.reading(Ok(of_quality(100))),
             KnownQuantity::HEART_RATE.reading(Err(Reason::NO_BEAT)),
@@ -440,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_is_carried() {
+    fn unknown_codes_round_trip() {
         let value = Decimal { mantissa: 11, exponent: -1 };
         let measured = Measurement { value, quality: Some(0), method: Method(255), calibration: u16::MAX };
         let potassium =
@@ -461,14 +463,14 @@ mod tests {
     }
 
     #[test]
-    fn decimals_keep_their_digits() {
+    fn decimal_display_preserves_precision() {
         assert_eq!(Decimal { mantissa: 370, exponent: -1 }.to_string(), "37.0");
         assert_eq!(Decimal { mantissa: -105, exponent: -2 }.to_string(), "-1.05");
         assert_eq!(Decimal { mantissa: 72, exponent: 0 }.to_string(), "72");
     }
 
     #[test]
-    fn impossible_values_are_told_apart() {
+    fn impossible_values_are_flagged_as_implausible() {
         assert!(KnownQuantity::SPO2.measured(84, 0).is_plausible());
         assert!(!KnownQuantity::SPO2.measured(101, 0).is_plausible());
         assert!(!KnownQuantity::HEART_RATE.measured(0, 0).is_plausible());

@@ -1,16 +1,15 @@
-//! Signals as they are sampled, on request: who asks for what, and batches of samples packed without loss. Owns the
-//! packing: differences, then Rice codes, in blocks. Reading is bounded: at most [`MAX_SAMPLES`] samples come out of at
-//! most [`MAX_PACKED`] bytes, whatever these say.
+//! Waveform requests and losslessly compressed waveform batches. Samples are delta-encoded, then Rice-coded in blocks.
+//! For any input, decoding reads at most [`MAX_PACKED`] bytes and yields at most [`MAX_SAMPLES`] samples.
 //!
 //! ```text
-//! bits, the highest of a byte first; up to 32 samples in a block, the last block has what is left
-//! block:  order (2): 0 the value, 1 its difference, 2 the difference of its difference
-//!         k (5): 0 to 24
+//! most significant bit first; 32 samples per block, except that the last may have fewer
+//! block:  order (2 bits): 0 raw value, 1 first difference, 2 second difference
+//!         k (5 bits): 0 to 24
 //!         per sample: the residual r as zigzag z; z >> k ones, a zero, the low k bits of z;
-//!                     or, where z >> k is 24 or more: 24 ones and the 32 bits of z
-//! end:    zeros up to the next byte
+//!                     or, if z >> k is 24 or more: 24 ones and the 32 bits of z
+//! end:    zero padding to the next byte
 //! ```
-//! Differences wrap at 32 bits; before the first sample stand two zeros.
+//! Differences wrap at 32 bits. The two samples before the first are taken to be zero.
 
 use alloc::{string::String, vec::Vec};
 
@@ -23,31 +22,32 @@ use crate::{
     vitals::{Decimal, SampleTime, is_short_text},
 };
 
-/// Longest request, in seconds.
+/// The maximum duration of a waveform request, in seconds.
 pub const MAX_SECONDS: u16 = 600;
-/// Most samples in one batch.
+/// The maximum number of samples in a waveform batch.
 pub const MAX_SAMPLES: usize = 512;
-/// Most bytes of packed samples in one batch.
+/// The maximum size of a batch's compressed samples, in bytes.
 pub const MAX_PACKED: usize = 1536;
-/// Highest sampling rate, in samples per 1000 s.
+/// The maximum sampling rate, in millihertz.
 pub const MAX_RATE_MILLIHERTZ: u32 = 10_000_000;
-/// First number that no sample of a signal has: at the highest rate, 891 years after the device's reset.
+/// The exclusive upper bound of waveform sample numbers. At the maximum rate, a device would reach it 891 years after a
+/// reset.
 pub const MAX_FIRST: u64 = 1 << 48;
 
 const BLOCK: usize = 32;
 const ORDERS: u32 = 3;
 const MAX_K: u32 = 24;
-/// This many ones say that 32 plain bits follow.
+/// The escape code: this many one bits mean that an uncompressed 32-bit value follows.
 const ESCAPE: u32 = 24;
 
 open_set! {
-    /// What is sampled.
+    /// The kind of signal in a waveform.
     Signal, "signal":
     /// The electrocardiogram.
     ECG = 0, "ecg";
-    /// Infrared light through the finger.
+    /// The infrared channel of the optical pulse sensor (PPG).
     PPG_INFRARED = 1, "ppg-infrared";
-    /// Red light through the finger.
+    /// The red channel of the optical pulse sensor (PPG).
     PPG_RED = 2, "ppg-red";
     /// Acceleration along x.
     ACCELERATION_X = 3, "acceleration-x";
@@ -55,7 +55,7 @@ open_set! {
     ACCELERATION_Y = 4, "acceleration-y";
     /// Acceleration along z.
     ACCELERATION_Z = 5, "acceleration-z";
-    /// The voltage of an old device's pulse sensor.
+    /// The voltage of a legacy device's pulse sensor.
     PULSE = 6, "pulse";
 }
 
@@ -64,7 +64,7 @@ impl Signal {
     pub const ECG_STRIPS: Self = Self(7);
 }
 
-/// What nurses and patients call the signal of this name; one of a later release keeps its name.
+/// Maps a signal name to the label shown to nurses and patients. Unknown names are returned unchanged.
 #[must_use]
 pub fn signal_in_words(name: &str) -> &str {
     match name {
@@ -75,44 +75,45 @@ pub fn signal_in_words(name: &str) -> &str {
     }
 }
 
-/// Body of WAVEFORM_REQUEST: send this signal from now on.
+/// Body of `WAVEFORM_REQUEST`: asks a wearable to start or stop streaming a signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaveformRequest {
-    /// Which signal.
+    /// The signal to stream.
     pub signal: Signal,
-    /// For how long, at most 600 s; 0: stop.
+    /// The streaming duration in seconds, at most 600. Zero stops the stream.
     pub seconds: u16,
 }
 
 impl WaveformRequest {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         if self.seconds > MAX_SECONDS {
-            return Err(Fault::PeerLimit("a waveform is asked for for at most 600 s"));
+            return Err(Fault::PeerLimit("a waveform request lasts at most 600 s"));
         }
         Ok(self)
     }
 }
 
-/// Body of WAVEFORM: samples of one signal, one after the other. Without samples: the device has no such signal.
+/// Body of WAVEFORM: consecutive samples of one signal. An empty batch means that the device does not have the signal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waveform {
-    /// Which signal.
+    /// The signal that was sampled.
     pub signal: Signal,
-    /// The device's run that took them.
+    /// The device boot during which the samples were taken.
     pub boot: BootId,
-    /// Number of the first sample among the signal's samples of this run, below 2^48; a gap in the numbers is a gap in the signal.
+    /// The index of the first sample, counted per signal since boot and below 2^48. Skipped indices mean a gap in the
+    /// signal.
     pub first: u64,
-    /// When the first was taken.
+    /// When the first sample was taken.
     pub taken: SampleTime,
-    /// Samples per 1000 s, at most 10 kHz.
+    /// The sampling rate in millihertz, at most 10 kHz.
     pub rate_millihertz: u32,
-    /// What 1 of a sample is worth, in `unit`.
+    /// The factor that converts a raw sample to `unit`.
     pub scale: Decimal,
     /// UCUM unit.
     pub unit: String,
-    /// Whether it was played from a recording or made up, instead of measured.
+    /// Whether the waveform was generated or played from a recording instead of measured.
     pub simulated: bool,
-    /// The samples.
+    /// The compressed samples.
     pub samples: Packed,
 }
 
@@ -126,7 +127,7 @@ impl Waveform {
     }
 }
 
-/// Samples, packed. Those that come from a wire were unpacked once to see that they can be.
+/// Compressed waveform samples. Deserialisation validates them by decompressing them once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "(u16, Vec<u8>)")]
 pub struct Packed {
@@ -135,8 +136,8 @@ pub struct Packed {
 }
 
 impl Packed {
-    /// Packs the first of these samples, as many as a batch takes, and tells how many these are: all of them up to 128,
-    /// whatever their values.
+    /// Compresses as many leading samples as fit in one batch, and returns the batch and their count. Any 128 samples
+    /// always fit.
     #[must_use]
     pub fn pack(samples: &[i32]) -> (Self, usize) {
         let mut bits = BitWriter::default();
@@ -153,25 +154,25 @@ impl Packed {
         (Self { count: u16::try_from(count).unwrap_or(u16::MAX), bytes: bits.bytes }, count)
     }
 
-    /// The samples.
+    /// Decompresses the samples.
     #[must_use]
     pub fn unpack(&self) -> Vec<i32> {
         unpack(usize::from(self.count), &self.bytes).unwrap_or_default()
     }
 
-    /// How many samples.
+    /// The number of samples.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count.into()
     }
 
-    /// Whether there are none.
+    /// Whether there are no samples.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// How many bytes they take up.
+    /// The compressed size, in bytes.
     #[must_use]
     pub const fn packed_len(&self) -> usize {
         self.bytes.len()
@@ -207,7 +208,7 @@ fn unpack(count: usize, bytes: &[u8]) -> Result<Vec<i32>, Malformed> {
     bits.ends_with_zeros().then_some(samples).ok_or(Malformed)
 }
 
-/// How a block is coded.
+/// A block's compression parameters: the difference order and the Rice parameter.
 #[derive(Debug, Clone, Copy)]
 struct Coding {
     order: u32,
@@ -215,7 +216,7 @@ struct Coding {
 }
 
 impl Coding {
-    /// The coding that takes the fewest bits.
+    /// Selects the parameters that compress `block` to the fewest bits.
     fn best(history: [i32; 2], block: &[i32]) -> Self {
         let all = (0..ORDERS).flat_map(|order| (0..=MAX_K).map(move |k| Self { order, k }));
         all.min_by_key(|coding| coding.cost(history, block)).unwrap_or(Self { order: 0, k: MAX_K })
@@ -229,7 +230,7 @@ impl Coding {
         }
     }
 
-    /// The residuals of a block, zigzag, and at last the history after it.
+    /// The zigzag-encoded prediction residuals of a block.
     fn residuals(self, mut history: [i32; 2], block: &[i32]) -> impl Iterator<Item = u32> {
         block.iter().map(move |sample| {
             let residual = sample.wrapping_sub(self.expected(history));
@@ -238,7 +239,7 @@ impl Coding {
         })
     }
 
-    /// Bits of a block in this coding.
+    /// The encoded size of a block with these parameters, in bits.
     fn cost(self, history: [i32; 2], block: &[i32]) -> usize {
         let bits = |z: u32| match z >> self.k {
             quotient if quotient < ESCAPE => quotient + 1 + self.k,
@@ -287,7 +288,7 @@ const fn unzigzag(value: u32) -> i32 {
 #[derive(Debug, Default)]
 struct BitWriter {
     bytes: Vec<u8>,
-    /// Bits of the last byte that are used; 0 where there is none or it is full.
+    /// The number of bits used in the last byte, or 0 if that byte is full or the buffer is empty.
     used: u32,
 }
 
@@ -313,7 +314,7 @@ impl BitWriter {
 
 struct BitReader<'a> {
     bytes: &'a [u8],
-    /// Bits that were taken.
+    /// The number of bits read so far.
     at: usize,
 }
 
@@ -328,7 +329,7 @@ impl BitReader<'_> {
         Ok(value)
     }
 
-    /// Whether nothing is left but the zeros that fill the last byte.
+    /// Whether only the last byte's zero padding remains.
     fn ends_with_zeros(mut self) -> bool {
         let left = self.bytes.len() * 8 - self.at;
         left < 8 && (0..left).all(|_| self.take(1) == Ok(0))
@@ -349,44 +350,44 @@ mod tests {
     }
 
     #[test]
-    fn whatever_was_sampled_comes_back() {
+    fn samples_round_trip() {
         let ramp: Vec<i32> = (0..MAX_SAMPLES).map(|n| 100_000 + 3 * i32::try_from(n).unwrap()).collect();
         let jumps: Vec<i32> =
             (0..MAX_SAMPLES).map(|n| if n % 2 == 0 { i32::MIN } else { i32::MAX }).collect();
         assert_eq!(round_trip(&[]), 0);
         assert_eq!(round_trip(&[i32::MIN]), 1);
         assert_eq!(round_trip(&ramp), MAX_SAMPLES);
-        assert_eq!(round_trip(&[0; MAX_SAMPLES + 1]), MAX_SAMPLES, "a batch ends at its most samples");
-        assert!(round_trip(&jumps) >= 128, "at least this many fit, whatever they are");
+        assert_eq!(round_trip(&[0; MAX_SAMPLES + 1]), MAX_SAMPLES, "a batch stops at the sample limit");
+        assert!(round_trip(&jumps) >= 128, "any 128 samples must fit");
     }
 
     #[test]
-    fn what_changes_evenly_takes_a_bit_a_sample() {
+    fn linear_ramp_compresses_to_about_one_bit_per_sample() {
         let ramp: Vec<i32> = (0..MAX_SAMPLES).map(|n| 100_000 + 3 * i32::try_from(n).unwrap()).collect();
         let (packed, _) = Packed::pack(&ramp);
         assert!(packed.packed_len() < MAX_SAMPLES / 8 + 32, "{}", packed.packed_len());
     }
 
     #[test]
-    fn hostile_bytes_are_refused() {
+    fn malformed_packed_samples_are_rejected() {
         let (Packed { count, bytes }, _) = Packed::pack(&[5, 6, 7]);
         let read = |count: u16, bytes: &[u8]| Packed::try_from((count, bytes.to_vec()));
         assert!(read(count, &bytes).is_ok());
-        assert!(read(u16::MAX, &bytes).is_err(), "more samples than a batch has");
-        assert!(read(count + 33, &bytes).is_err(), "samples that are not there");
+        assert!(read(u16::MAX, &bytes).is_err(), "too many samples");
+        assert!(read(count + 33, &bytes).is_err(), "count exceeds the encoded samples");
         assert!(read(count, &[&bytes[..], &[0]].concat()).is_err(), "a byte too many");
         assert!(read(0, &[0]).is_err(), "bytes without samples");
         assert!(read(count, &bytes[..bytes.len() - 1]).is_err(), "a byte too few");
-        assert!(read(1, &[0xc0, 0]).is_err(), "an order that there is not");
-        assert!(read(1, &[0x3e, 0]).is_err(), "a k that there is not");
-        assert!(read(512, &vec![0; MAX_PACKED + 1]).is_err(), "more bytes than a batch has");
+        assert!(read(1, &[0xc0, 0]).is_err(), "invalid order");
+        assert!(read(1, &[0x3e, 0]).is_err(), "invalid k");
+        assert!(read(512, &vec![0; MAX_PACKED + 1]).is_err(), "too many bytes");
         let mut unclean = bytes;
         *unclean.last_mut().unwrap() |= 1;
-        assert!(read(count, &unclean).is_err(), "ones after the end");
+        assert!(read(count, &unclean).is_err(), "non-zero padding");
     }
 
     #[test]
-    fn a_sample_number_that_no_device_reaches_is_refused() {
+    fn out_of_range_sample_number_is_rejected() {
         let wave = |first| Waveform {
             signal: Signal::ECG,
             boot: BootId(1),
@@ -404,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outlier_costs_itself_alone() {
+    fn outlier_does_not_inflate_the_rest_of_its_block() {
         let mut samples = vec![1_000; 64];
         samples[40] = i32::MAX;
         let (packed, _) = Packed::pack(&samples);

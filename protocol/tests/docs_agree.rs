@@ -1,9 +1,9 @@
-//! `docs/protocol.md` says what the code does: its tables, labels, limits and worked bytes are compared here.
+//! Checks that the tables, labels, limits and worked examples in `docs/protocol.md` match the code.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 use std::{fs, path::Path, process::Command};
@@ -50,7 +50,7 @@ fn rows(document: &str, heading: &str) -> Vec<Vec<String>> {
         .collect()
 }
 
-/// `HelloReply` as the document writes it: `HELLO_REPLY`.
+/// Converts a name such as `HelloReply` to the document's form, `HELLO_REPLY`.
 fn shouted(name: &str) -> String {
     let mut text = String::new();
     for c in name.chars() {
@@ -63,7 +63,7 @@ fn shouted(name: &str) -> String {
 }
 
 #[test]
-fn the_opcode_table_is_the_enum() {
+fn opcode_table_matches_code() {
     let documented: Vec<(String, String, bool)> = rows(&document(), "## Opcodes")
         .into_iter()
         .map(|row| (row[0].clone(), row[1].clone(), row[4].ends_with("announced")))
@@ -75,9 +75,9 @@ fn the_opcode_table_is_the_enum() {
     assert_eq!(documented, coded);
 }
 
-/// With the numbers that stand on the page, and SPAKE2 written out from it.
+/// Runs an independent Python implementation that takes its constants and SPAKE2 from the protocol document alone.
 #[test]
-fn a_stranger_reads_the_vectors_with_the_page_alone() {
+fn independent_implementation_verifies_the_vectors() {
     let python = |arguments: &[&str]| Command::new("python3").args(arguments).output();
     let needs = python(&["-c", "from cryptography.hazmat.primitives.asymmetric import mlkem"]);
     if !needs.is_ok_and(|tried| tried.status.success()) {
@@ -89,7 +89,7 @@ fn a_stranger_reads_the_vectors_with_the_page_alone() {
 }
 
 #[test]
-fn the_numbers_of_suite_1_are_the_codes() {
+fn suite_1_parameters_match_code() {
     let document = document();
     let block = document.split("\n```numbers\n").nth(1).unwrap().split("\n```").next().unwrap();
     let documented: String = block.split_whitespace().collect();
@@ -97,7 +97,7 @@ fn the_numbers_of_suite_1_are_the_codes() {
 }
 
 #[test]
-fn the_table_of_quantities_is_the_code() {
+fn quantity_table_matches_code() {
     let coded: Vec<Vec<String>> = KnownQuantity::ALL
         .iter()
         .map(|known| {
@@ -111,7 +111,7 @@ fn the_table_of_quantities_is_the_code() {
 }
 
 #[test]
-fn the_tables_of_methods_reasons_and_rhythms_are_the_code() {
+fn method_reason_and_rhythm_tables_match_code() {
     let methods: Vec<Vec<String>> =
         Method::ALL.iter().map(|m| vec![m.0.to_string(), m.to_string()]).collect();
     let reasons: Vec<Vec<String>> =
@@ -126,7 +126,7 @@ fn the_tables_of_methods_reasons_and_rhythms_are_the_code() {
 }
 
 #[test]
-fn the_tables_of_signals_states_and_refusals_are_the_code() {
+fn signal_state_and_refusal_tables_match_code() {
     let named = |heading: &str, lists: &str| -> Vec<Vec<String>> {
         let document = document();
         let section = document.split(&format!("\n{heading}\n")).nth(1).expect(heading);
@@ -152,7 +152,7 @@ fn the_tables_of_signals_states_and_refusals_are_the_code() {
 }
 
 #[test]
-fn the_limits_are_the_constants() {
+fn limits_table_matches_constants() {
     let seconds = |duration: std::time::Duration| format!("{} s", duration.as_secs());
     let coded = [
         ("largest body before a session", format!("{MAX_BODY_BEFORE_LOGIN} bytes")),
@@ -198,7 +198,7 @@ fn the_limits_are_the_constants() {
 }
 
 #[test]
-fn every_label_of_the_key_schedule_is_documented_and_used() {
+fn key_schedule_labels_are_documented_and_used() {
     let labels = [
         "th1",
         "th2",
@@ -261,7 +261,7 @@ fn every_label_of_the_key_schedule_is_documented_and_used() {
     assert!(document.contains(&format!("`{alphabet}`")));
 }
 
-/// All of the source below a folder, the testkit left out.
+/// Concatenates all source files under a directory, except the testkit.
 fn source(folder: &Path) -> String {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     entries
@@ -270,10 +270,10 @@ fn source(folder: &Path) -> String {
         .collect()
 }
 
-/// Blocks "```fields FILE LINE" hold rows of hex and meaning; together they are that line of the golden file. `*n`
-/// stands for n bytes that are not shown.
+/// Each `fields FILE LINE` code block in the document lists annotated hex bytes, which together must equal that line of
+/// the golden file. `*n` stands for n omitted bytes.
 #[test]
-fn the_worked_bytes_are_the_golden_ones() {
+fn worked_examples_match_golden_files() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let document = document();
     let mut blocks = 0;

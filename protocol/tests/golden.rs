@@ -1,15 +1,16 @@
-//! The bytes on the wire, pinned. `tests/golden/NN-NAME.hex` holds one frame per opcode; `tests/golden/session.json`
-//! holds whole conversations with every random draw, frame, key and hash, `suites.json` those of the wearables' suites 3 and
-//! 4, so that a stranger can write a client in
-//! another language and compare. The values are recomputed here from the frames and the draws alone, by the formulas of
-//! `docs/protocol.md`, and not taken from the code under test.
+//! Golden tests of the wire format, which also serve as test vectors for third-party clients.
 //!
-//! `BLESS=1 cargo test -p vitalward-protocol --test golden` rewrites the files; review the difference.
+//! `tests/golden/NN-NAME.hex` holds one frame per opcode. `tests/golden/session.json` holds complete exchanges with
+//! every random value, frame, key and hash, and `suites.json` does the same for suites 3 and 4. Keys and hashes are
+//! recomputed from the frames and random values with the formulas in `docs/protocol.md`, independently of the code
+//! under test.
+//!
+//! `BLESS=1 cargo test -p vitalward-protocol --test golden` rewrites the files; review the diff.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 mod common;
@@ -94,13 +95,13 @@ fn matches_golden(file: &str, text: &str) {
 }
 
 #[test]
-fn the_session_vectors_are_these_bytes() {
+fn session_vectors_match_golden_file() {
     let text = serde_json::to_string_pretty(&play().json).unwrap();
     matches_golden("session.json", &(text + "\n"));
 }
 
 #[test]
-fn the_vectors_of_suites_3_and_4_are_these_bytes() {
+fn suite_3_and_4_vectors_match_golden_file() {
     let hybrid = [Suite::Hybrid, Suite::Wearable, Suite::Ascon];
     let scenes = [play_suite(Suite::Ascon, &[Suite::Ascon]), play_suite(Suite::Hybrid, &hybrid)].concat();
     let json = json!({ "protocol": VERSION, "now_ms": START.wall.0, "scenes": scenes });
@@ -113,7 +114,7 @@ fn every_opcode_has_a_golden_frame() {
     for opcode in Opcode::ALL {
         let number = *opcode as u8;
         let (frame, plaintext) =
-            recording.frames.get(&number).unwrap_or_else(|| panic!("no {opcode:?} was played"));
+            recording.frames.get(&number).unwrap_or_else(|| panic!("no {opcode:?} frame was recorded"));
         let mut text = format!("frame {}\n", hex::encode(frame));
         if let Some(plaintext) = plaintext {
             text.push_str(&format!("plain {}\n", hex::encode(plaintext)));
@@ -123,7 +124,7 @@ fn every_opcode_has_a_golden_frame() {
 }
 
 #[test]
-fn every_refusal_and_farewell_keeps_its_number() {
+fn refusal_and_disconnect_codes_are_stable() {
     let since = UnixMillis(1);
     let clock = Fault::DeniedClock { client: since, gateway: UnixMillis(2), tolerance: TOLERANCE };
     let refusals = [

@@ -1,9 +1,9 @@
-//! What holds for all inputs: framing, encodings, and endpoints that take whatever comes.
+//! Property tests of framing, encodings and the endpoints' handling of arbitrary input.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 mod common;
@@ -34,7 +34,7 @@ fn frame_list() -> impl Strategy<Value = Vec<(Opcode, Vec<u8>)>> {
     vec((opcode(), vec(any::<u8>(), 0..300)), 0..12)
 }
 
-/// Bytes, and frames of known opcodes with whatever inside: the second get further.
+/// Generates random bytes, or valid frames with random bodies, which reach deeper into the decoders.
 fn garbage() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         vec(any::<u8>(), 0..600),
@@ -93,7 +93,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_split_of_a_stream_gives_the_same_frames(list in frame_list(), cuts in vec(1_usize..40, 1..60)) {
+    fn any_stream_split_yields_the_same_frames(list in frame_list(), cuts in vec(1_usize..40, 1..60)) {
         let stream: Vec<u8> = list.iter().flat_map(|(o, body)| frame::encode(*o, body)).collect();
         let mut reader = FrameReader::new(MAX_BODY);
         let (mut rest, mut found) = (&stream[..], Vec::new());
@@ -113,7 +113,7 @@ proptest! {
     }
 
     #[test]
-    fn every_signal_comes_back_as_it_was_sampled(
+    fn waveform_compression_round_trips(
         start in any::<i32>(),
         steps in vec(prop_oneof![5 => -20..=20, 1 => any::<i32>()], 0..700),
     ) {
@@ -138,7 +138,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_claims_to_be_packed_stays_in_its_bounds(count in any::<u16>(), bytes in vec(any::<u8>(), 0..1_700)) {
+    fn waveform_decoding_is_bounded_for_any_input(count in any::<u16>(), bytes in vec(any::<u8>(), 0..1_700)) {
         let claimed = postcard::to_allocvec(&(count, bytes)).unwrap();
         if let Ok(packed) = postcard::from_bytes::<Packed>(&claimed) {
             prop_assert_eq!(packed.unpack().len(), usize::from(count));
@@ -147,8 +147,8 @@ proptest! {
     }
 
     #[test]
-    fn decoders_take_any_bytes_without_panic(bytes in vec(any::<u8>(), 0..400), kind in prop_oneof![Just(ClientKind::Patient), Just(ClientKind::Wearable)]) {
-        // What decodes by chance must be refused by its signature or limits, or encode to something that decodes.
+    fn decoders_never_panic_on_arbitrary_bytes(bytes in vec(any::<u8>(), 0..400), kind in prop_oneof![Just(ClientKind::Patient), Just(ClientKind::Wearable)]) {
+        // Random input that happens to decode must fail signature verification or, for a batch, satisfy the limits.
         if let Ok(alert) = UnverifiedAlert::decode(&bytes) {
             prop_assert!(alert.verify(&signing_key().verifying_key()).is_err());
         }
@@ -170,7 +170,7 @@ proptest! {
     }
 
     #[test]
-    fn a_gateway_takes_any_bytes_in_any_state(bytes in garbage(), state in 0..4, split in 1_usize..50) {
+    fn gateway_handles_arbitrary_bytes_in_any_state(bytes in garbage(), state in 0..4, split in 1_usize..50) {
         let mut clinic = Clinic::new(1);
         let identity = clinic.enrolled(wearable(1));
         let conn = match state {
@@ -187,7 +187,7 @@ proptest! {
         for piece in bytes.chunks(split) {
             clinic.send(conn, piece);
         }
-        // Garbage never makes a session; it ends one at the first whole frame.
+        // Garbage never opens a session, and its first complete frame ends an existing one.
         let whole_frame = bytes.len() >= HEADER_LEN
             && usize::try_from(u32::from_be_bytes(bytes[..4].try_into().unwrap())).unwrap() <= bytes.len() - 4;
         prop_assert_eq!(clinic.gateway.in_session().len(), usize::from(state == 3 && !whole_frame && !is_refused(&bytes)));
@@ -195,7 +195,7 @@ proptest! {
     }
 
     #[test]
-    fn a_client_takes_any_bytes_in_any_state(bytes in garbage(), state in 0..4, split in 1_usize..50) {
+    fn client_handles_arbitrary_bytes_in_any_state(bytes in garbage(), state in 0..4, split in 1_usize..50) {
         let mut clinic = Clinic::new(2);
         let identity = clinic.enrolled(wearable(1));
         let ticket = Ticket { token: [1; 16], suite: Suite::Wearable, key: Secret::new([1; 32]) };
@@ -218,11 +218,11 @@ proptest! {
         let fault = talk.fault().cloned();
         prop_assert_eq!(talk.endpoint.is_closed(), fault.is_some());
         prop_assert!(!talk.endpoint.is_established() || state == 3);
-        prop_assert!(talk.events.len() <= 1, "nothing but the end comes of garbage");
+        prop_assert!(talk.events.len() <= 1, "garbage may produce only a close event");
     }
 
     #[test]
-    fn vitals_arrive_as_they_were_sent(mut samples in vec(sample(), 1..10), first in 0..u64::MAX / 2, previous in any::<[u8; 32]>()) {
+    fn vitals_round_trip(mut samples in vec(sample(), 1..10), first in 0..u64::MAX / 2, previous in any::<[u8; 32]>()) {
         for (seq, sample) in (first..).zip(&mut samples) {
             sample.seq = Seq(seq);
         }
@@ -233,7 +233,7 @@ proptest! {
     }
 
     #[test]
-    fn alerts_and_receipts_arrive_as_they_were_signed(draft in draft(), time in any::<u64>(), acknowledged in any::<bool>()) {
+    fn signed_alerts_and_receipts_round_trip(draft in draft(), time in any::<u64>(), acknowledged in any::<bool>()) {
         let (key, public) = (signing_key(), signing_key().verifying_key());
         let alert = draft.sign(&key).unwrap();
         let arrived = UnverifiedAlert::decode(&alert.encode()).unwrap().verify(&public).unwrap();
@@ -247,7 +247,7 @@ proptest! {
     }
 
     #[test]
-    fn a_signature_covers_every_byte_of_an_alert(draft in draft(), at in any::<prop::sample::Index>(), bit in 0..8) {
+    fn alert_signature_covers_every_byte(draft in draft(), at in any::<prop::sample::Index>(), bit in 0..8) {
         let alert = draft.sign(&signing_key()).unwrap();
         let mut bytes = alert.encode();
         let at = at.index(bytes.len());
@@ -257,7 +257,7 @@ proptest! {
     }
 
     #[test]
-    fn a_code_reads_as_it_was_shown(seed in any::<u64>()) {
+    fn pairing_codes_round_trip_as_text(seed in any::<u64>()) {
         let mut rng = Clinic::new(seed).rng;
         let code = PairingCode::generate(&mut rng);
         prop_assert_eq!(code.to_string().parse(), Ok(code));
@@ -265,14 +265,14 @@ proptest! {
     }
 
     #[test]
-    fn text_ids_read_back_or_are_refused(text in "\\PC{0,40}") {
+    fn valid_text_ids_round_trip(text in "\\PC{0,40}") {
         if let Ok(id) = text.parse::<PatientId>() {
             prop_assert_eq!(id.to_string(), text);
         }
     }
 }
 
-/// Whether the bytes are refused before a whole frame came: an impossible length or an unknown opcode.
+/// Whether the first frame header is rejected for an invalid length or unknown opcode.
 fn is_refused(bytes: &[u8]) -> bool {
     let mut reader = FrameReader::new(MAX_BODY);
     reader.push(bytes);
@@ -280,7 +280,7 @@ fn is_refused(bytes: &[u8]) -> bool {
 }
 
 #[test]
-fn nothing_is_said_before_a_session() {
+fn messages_are_not_sent_before_a_session_is_established() {
     let mut clinic = Clinic::new(3);
     let identity = clinic.enrolled(wearable(1));
     let mut talk = clinic.connect(&identity, None);

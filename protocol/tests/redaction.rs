@@ -1,9 +1,9 @@
-//! No `Debug` shows a secret: every public type that holds one is formatted and searched for its bytes.
+//! Checks that the `Debug` output of every public type that holds a secret omits the secret's bytes.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 mod common;
@@ -22,7 +22,7 @@ use vitalward_protocol::{
     pairing::initiator::Candidate,
 };
 
-/// Fails if the text of a value has four of these bytes in a row, in decimal or in hexadecimal.
+/// Fails if the value's `Debug` output contains four consecutive bytes of `secret`, in decimal or hexadecimal.
 fn assert_hidden(what: &str, value: &impl Debug, secret: &[u8]) {
     for text in [format!("{value:?}"), format!("{value:#?}").split_whitespace().collect::<String>()] {
         for four in secret.windows(4) {
@@ -40,12 +40,12 @@ fn assert_hidden(what: &str, value: &impl Debug, secret: &[u8]) {
 
 #[test]
 #[should_panic(expected = "shows a secret")]
-fn a_secret_that_is_shown_is_found() {
+fn redaction_check_detects_a_leaked_secret() {
     assert_hidden("an array", &[0x5b; 32], &[0x5b; 32]);
 }
 
 #[test]
-fn keys_and_what_holds_them_are_redacted() {
+fn keys_identities_and_endpoints_are_redacted() {
     let login = [0x5b; 32];
     let receipts = [0x6c; 32];
     for kind in [ClientKind::Patient, ClientKind::Wearable] {

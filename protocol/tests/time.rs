@@ -1,9 +1,9 @@
-//! What a session tells besides what its ends want to say.
+//! Tests that the gateway sends its time to clients regularly.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 mod common;
@@ -14,7 +14,7 @@ use common::*;
 use vitalward_protocol::{endpoint::client::Event, time::UnixMillis};
 
 #[test]
-fn the_gateway_s_time_reaches_a_busy_client_every_five_seconds_however_its_clock_was_set() {
+fn gateway_sends_time_every_5_s_despite_traffic_and_clock_jumps() {
     let mut clinic = Clinic::new(1);
     let identity = clinic.enrolled(wearable(1));
     let mut talk = clinic.session(&identity, None);

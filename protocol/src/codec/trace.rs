@@ -1,12 +1,12 @@
-//! Where bytes cease to be a message. What the codec has refused is read once more, field by field, so that whoever writes a client is
-//! told the place. Only what a gateway reads is traced: a device carries none of this.
+//! Locates the error in a malformed message by decoding it again field by field, to help client developers. Only the
+//! gateway uses this, so it is not linked into device firmware.
 
 use core::slice;
 
 use postcard::{Deserializer as Values, Result, de_flavors::Slice};
 use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, SeqAccess, Visitor};
 
-/// The innermost field of a `T` that cannot be read, and the byte at which it begins.
+/// Returns the innermost field of `T` that fails to decode, and its byte offset.
 pub(super) fn trace<T: DeserializeOwned>(bytes: &[u8]) -> (&'static str, usize) {
     let mut trace = Trace { rest: bytes, field: "body", left: bytes.len() };
     if T::deserialize(&mut trace).is_ok() {
@@ -18,12 +18,12 @@ pub(super) fn trace<T: DeserializeOwned>(bytes: &[u8]) -> (&'static str, usize) 
 struct Trace<'de> {
     rest: &'de [u8],
     field: &'static str,
-    /// Bytes that were left when the field began.
+    /// The number of unread bytes at the start of the current field.
     left: usize,
 }
 
 impl<'de> Trace<'de> {
-    /// Reads a value without looking into it.
+    /// Decodes a value without tracing its inner fields.
     fn whole<T>(&mut self, read: impl FnOnce(&mut Values<'de, Slice<'de>>) -> Result<T>) -> Result<T> {
         let mut values = Values::from_bytes(self.rest);
         let value = read(&mut values)?;
@@ -102,7 +102,7 @@ impl<'de> Deserializer<'de> for &mut Trace<'de> {
     }
 }
 
-/// The fields of a struct, or what else stands in a row.
+/// Iterates over the fields of a struct or the elements of a sequence or tuple.
 struct Items<'t, 'de> {
     trace: &'t mut Trace<'de>,
     names: slice::Iter<'static, &'static str>,

@@ -1,4 +1,5 @@
-//! A picture or document beside a message. What it is follows from its bytes, never from its name or its sender's word.
+//! Pictures and documents attached to messages. The file type is detected from the content, never trusted from the name
+//! or the sender.
 
 use alloc::{format, string::String};
 
@@ -6,15 +7,15 @@ use crypto::sha256;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Largest file, in bytes.
+/// The maximum attachment size, in bytes.
 pub const MAX_FILE: u32 = 20 << 20;
-/// Characters of a file's name that are kept.
+/// File names are truncated to this many characters.
 const NAME: usize = 50;
 
-/// What can be attached. None of these is a program, an archive or a page.
+/// The allowed attachment types. Executables, archives and web pages are excluded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "formats are known by their names")]
+#[expect(missing_docs, reason = "the format names are self-explanatory")]
 pub enum FileKind {
     Jpeg,
     Png,
@@ -39,19 +40,19 @@ impl FileKind {
         })
     }
 
-    /// Its media type.
+    /// The file's MIME type.
     #[must_use]
     pub const fn media_type(self) -> &'static str {
         self.facts().1
     }
 
-    /// Whether browsers draw it.
+    /// Whether browsers can display this file type as an image.
     #[must_use]
     pub const fn is_drawn(self) -> bool {
         matches!(self, Self::Jpeg | Self::Png | Self::Webp)
     }
 
-    /// What people call it: `picture` or `document`.
+    /// The word for this file type in user-facing text: `picture` or `document`.
     #[must_use]
     pub const fn said(self) -> &'static str {
         if matches!(self, Self::Pdf | Self::Text) { "document" } else { "picture" }
@@ -72,28 +73,28 @@ impl FileKind {
 /// Why a file cannot be attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadFile {
-    /// It has no bytes.
+    /// The file is empty.
     #[error("the file is empty")]
     Empty,
-    /// It has more than [`MAX_FILE`].
+    /// The file is larger than [`MAX_FILE`].
     #[error("the file is larger than 20 MB; make it smaller, or send it in parts")]
     Large,
-    /// It is of no [`FileKind`].
-    #[error("this is no picture (JPEG, PNG, WebP, HEIC), PDF or .txt file in UTF-8; save it as one of these")]
+    /// The file is not a supported [`FileKind`].
+    #[error("unsupported file type; save it as a picture (JPEG, PNG, WebP, HEIC), PDF or .txt file in UTF-8")]
     Kind,
 }
 
-/// What a message says of its file. The file itself travels in chunks.
+/// The metadata of a message's attachment. The file content is sent separately, in chunks.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attachment {
-    /// Without an ending, and as its sender says: people get [`Self::file_name`].
+    /// The sender's unsanitised file name, without its extension. Show [`Self::file_name`] to users instead.
     name: String,
     kind: FileKind,
     size: u32,
     hash: [u8; 32],
 }
 
-// By hand: a file's name may tell what somebody has.
+// `Debug` omits the file name, which could reveal a medical condition.
 impl core::fmt::Debug for Attachment {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "Attachment({:?}, {} bytes)", self.kind, self.size)
@@ -101,21 +102,21 @@ impl core::fmt::Debug for Attachment {
 }
 
 impl Attachment {
-    /// Of a file with this name or path, and these bytes.
+    /// Builds attachment metadata from a file's name or path and its content.
     ///
     /// # Errors
-    /// [`BadFile`].
+    /// [`BadFile`] if the file is empty, too large or of an unsupported type.
     pub fn of(name: &str, bytes: &[u8]) -> Result<Self, BadFile> {
         let size = Self::size_of(bytes.len() as u64)?;
         let name = name.rsplit(['/', '\\']).next().unwrap_or_default();
         let (name, ending) = name.rsplit_once('.').unwrap_or((name, ""));
-        // Scripts and pages are text, too: who sends one does not mean it to be read as such.
+        // Scripts and web pages are also valid text, so accept text only from `.txt` files.
         let is_meant = |kind: &FileKind| *kind != FileKind::Text || ending.eq_ignore_ascii_case("txt");
         let kind = FileKind::of(bytes).filter(is_meant).ok_or(BadFile::Kind)?;
         Ok(Self { name: name.chars().take(NAME).collect(), kind, size, hash: sha256("attachment", &[bytes]) })
     }
 
-    /// The size of a file that is not too large, and not empty.
+    /// Checks that a file size is allowed, and returns it as a `u32`.
     ///
     /// # Errors
     /// [`BadFile::Empty`], [`BadFile::Large`].
@@ -128,7 +129,7 @@ impl Attachment {
         Self::size_of(self.size.into()).is_ok() && self.name.chars().count() <= NAME
     }
 
-    /// Whether these are its bytes, and of the kind that was said.
+    /// Whether `bytes` match the attachment's declared size, hash and file type.
     #[must_use]
     pub fn is(&self, bytes: &[u8]) -> bool {
         bytes.len() as u64 == u64::from(self.size)
@@ -136,7 +137,8 @@ impl Attachment {
             && FileKind::of(bytes) == Some(self.kind)
     }
 
-    /// A name under which it is safe to show and to save: letters, digits, `-` and `_`, and the ending of its kind.
+    /// A file name that is safe to show and save: only letters, digits, `-` and `_`, plus the extension of the file
+    /// type.
     #[must_use]
     pub fn file_name(&self) -> String {
         let safe = |c: char| if c.is_alphanumeric() || c == '-' { c } else { '_' };
@@ -145,13 +147,13 @@ impl Attachment {
         format!("{}.{}", name.unwrap_or_else(|| self.kind.said()), self.kind.facts().0)
     }
 
-    /// What it is.
+    /// The attachment's file type.
     #[must_use]
     pub const fn kind(&self) -> FileKind {
         self.kind
     }
 
-    /// Its bytes: 1 to [`MAX_FILE`].
+    /// The file size in bytes, from 1 to [`MAX_FILE`].
     #[must_use]
     pub const fn size(&self) -> u32 {
         self.size
@@ -167,7 +169,7 @@ mod tests {
     const PNG: &[u8] = b"\x89PNG\r\n\x1a\n....";
 
     #[test]
-    fn a_file_is_named_after_what_it_is_and_its_name_leads_nowhere() {
+    fn file_name_is_sanitised_and_extension_matches_content() {
         for (name, bytes, saved) in [
             ("/home/a/Wunde groß.PNG", PNG, "Wunde_groß.png"),
             ("..\\..\\run.exe.jpg", PNG, "run_exe.png"),
@@ -182,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_archives_and_pages_are_refused_under_any_name() {
+    fn executables_archives_and_web_pages_are_rejected() {
         for (name, bytes) in [
             ("a.png", &b"\x7fELF\x02\x01"[..]),
             ("a.txt", b"MZ\x90\0"),
@@ -198,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_or_another_kind_than_was_said_are_not_the_file() {
+    fn attachment_rejects_mismatched_content_or_type() {
         let picture = Attachment::of("a.png", PNG).unwrap();
         assert!(picture.is(PNG) && !picture.is(b"\x89PNG\r\n\x1a\n...!"));
         assert!(!Attachment { kind: FileKind::Pdf, ..picture }.is(PNG));

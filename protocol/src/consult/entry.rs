@@ -1,4 +1,5 @@
-//! What is said in a conversation. Its signature names gateway and patient: it is worth nothing in anybody else's.
+//! The signed entries of a conversation. Each signature covers the gateway and the patient, so an entry is invalid in
+//! any other conversation.
 
 use alloc::{string::String, vec::Vec};
 use core::fmt;
@@ -16,48 +17,49 @@ use crate::{
     time::UnixMillis,
 };
 
-/// Longest text, in bytes of UTF-8. With a name and a remark it fits into an alert, as which the first release gets it.
+/// The maximum message length, in UTF-8 bytes. First-release clients receive messages as alerts, so this leaves room in
+/// an alert for the author's name and a note.
 pub const MAX_TEXT: usize = 3_500;
 
-/// Who says it.
+/// The author of a conversation entry.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Author {
-    /// The patient; their computer signs.
+    /// The patient, whose computer signs the entry.
     Patient,
-    /// Somebody at the clinic, as people call them; empty: somebody without a name. The gateway signs.
+    /// A staff member's display name, which is empty if they have none. The gateway signs the entry.
     Staff(String),
 }
 
-/// What is said.
+/// The payload of a conversation entry.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// A message.
+    /// A text message with an optional attachment.
     Text {
-        /// Up to [`MAX_TEXT`] bytes; empty only beside a file.
+        /// The text, up to [`MAX_TEXT`] bytes. It may be empty only if there is an attachment.
         text: String,
-        /// Its file.
+        /// The attached file, if any.
         attachment: Option<Attachment>,
     },
-    /// This message of the same side is shown no more.
+    /// Withdraws an earlier message from the same party (patient or clinic), so that it is no longer shown.
     Withdrawal(MessageId),
-    /// The author has taken access to the patient's record in an emergency, for this reason.
+    /// Records that the author used emergency access to the patient's record, with the reason.
     EmergencyAccess(String),
 }
 
-/// An entry without its signature.
+/// A conversation entry without its signature.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
-    /// Chosen by who writes: said again, it is the same entry.
+    /// An ID chosen by the author, so that a resent entry is recognised as a duplicate.
     pub id: MessageId,
-    /// When it was written, by its author's clock. It orders nothing.
+    /// When the entry was written, by its author's clock. Not used for ordering.
     pub time: UnixMillis,
-    /// Who says it.
+    /// The entry's author.
     pub author: Author,
-    /// What.
+    /// The entry's payload.
     pub body: Body,
 }
 
-// By hand: what is confidential must not reach a log.
+// `Debug` prints only the ID, to keep confidential content out of logs.
 impl fmt::Debug for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Content({})", self.id)
@@ -76,17 +78,17 @@ macro_rules! hidden {
 hidden!(Author, Body);
 
 impl Content {
-    /// Signs it for the conversation of `patient` with the gateway of this alert key.
+    /// Signs the entry for the conversation between `patient` and the gateway whose alert key is `gateway`.
     ///
     /// # Errors
-    /// [`Fault::PeerLimit`].
+    /// [`Fault::PeerLimit`] if the content is invalid or too long.
     pub fn sign(self, gateway: &VerifyingKey, patient: &PatientId, key: &SigningKey) -> Result<Entry, Fault> {
         self.check()?;
         let signature = key.sign("consultation", &[&self.signed_bytes(gateway, patient)]).to_bytes();
         Ok(Entry { content: self, signature })
     }
 
-    /// Its file.
+    /// The attached file, if any.
     #[must_use]
     pub const fn attachment(&self) -> Option<&Attachment> {
         match &self.body {
@@ -95,7 +97,7 @@ impl Content {
         }
     }
 
-    /// Whether the patient says it.
+    /// Whether the patient wrote the entry.
     #[must_use]
     pub const fn is_patients(&self) -> bool {
         matches!(self.author, Author::Patient)
@@ -108,7 +110,7 @@ impl Content {
     fn check(&self) -> Result<(), Fault> {
         let limit = match (&self.author, &self.body) {
             (Author::Staff(name), _) if name.len() > MAX_NAME => "a name has at most 200 bytes",
-            (Author::Patient, Body::EmergencyAccess(_)) => "only staff take emergency access",
+            (Author::Patient, Body::EmergencyAccess(_)) => "only staff use emergency access",
             (_, Body::Text { text, .. } | Body::EmergencyAccess(text))
                 if text.len() > MAX_TEXT || text.trim().is_empty() && self.attachment().is_none() =>
             {
@@ -123,18 +125,18 @@ impl Content {
     }
 }
 
-/// Whose conversation it is, and whose signatures count in it.
+/// The parties to a conversation and the keys that verify their entries.
 #[derive(Debug, Clone)]
 pub struct Parties {
     /// The gateway's alert key.
     pub gateway: VerifyingKey,
-    /// The patient.
+    /// The patient's ID.
     pub patient: PatientId,
     /// The receipt key of the patient's computer.
     pub computer: VerifyingKey,
 }
 
-/// An entry whose signature this program made or checked.
+/// A conversation entry whose signature this program has created or verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     content: Content,
@@ -142,29 +144,29 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// What it says.
+    /// The entry's signed content.
     #[must_use]
     pub const fn content(&self) -> &Content {
         &self.content
     }
 
-    /// Content and signature as bytes, for the wire or a store.
+    /// Encodes the content and signature for transmission or storage.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         [&codec::encode(&self.content), &self.signature[..]].concat()
     }
 
-    /// Reads what this program has put into its own store. For what a peer sends there is [`UnverifiedEntry`].
+    /// Decodes an entry from trusted local storage, without verifying it. Use [`UnverifiedEntry`] for data from a peer.
     ///
     /// # Errors
-    /// [`Malformed`] if it is none.
+    /// [`Malformed`] if the bytes are not an encoded entry.
     pub fn from_store(bytes: &[u8]) -> Result<Self, Malformed> {
         let (content, signature) = codec::decode_prefix(bytes)?;
         Ok(Self { content, signature: signature.try_into().map_err(|_| Malformed)? })
     }
 }
 
-/// An entry as it travels.
+/// An encoded conversation entry whose signature is not yet verified.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnverifiedEntry(Vec<u8>);
 hidden!(UnverifiedEntry);
@@ -176,15 +178,15 @@ impl From<&Entry> for UnverifiedEntry {
 }
 
 impl UnverifiedEntry {
-    /// Whether it says that it is the patient's.
+    /// Whether the entry claims to be written by the patient.
     pub(super) fn claims_the_patient(&self) -> bool {
         Entry::from_store(&self.0).is_ok_and(|entry| entry.content.is_patients())
     }
 
-    /// The entry, if its author has signed it for this conversation.
+    /// Verifies that the entry's author signed it for this conversation.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`] if not; [`Fault::PeerLimit`].
+    /// [`Fault::DeniedProof`] for an invalid signature; [`Fault::PeerLimit`] for invalid content.
     pub fn verify(&self, parties: &Parties) -> Result<Entry, Fault> {
         const WRONG: Fault = Fault::DeniedProof("signature of an entry of CONSULT");
         let entry = Entry::from_store(&self.0).map_err(|_| WRONG)?;
@@ -223,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_counts_only_unchanged_from_its_author_and_in_its_own_conversation() {
+    fn signature_binds_content_author_and_conversation() {
         let staff = || Author::Staff("A".into());
         for (author, signer, forger) in [(Author::Patient, 2, 1), (staff(), 1, 2)] {
             let entry = said(author.clone(), "It itches", signer).unwrap();
@@ -240,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_neither_blank_nor_too_long() {
+    fn blank_or_overlong_text_is_rejected() {
         assert!(said(Author::Patient, &"a".repeat(MAX_TEXT), 2).is_ok());
         for text in [" \n", &"a".repeat(MAX_TEXT + 1)] {
             assert!(matches!(said(Author::Patient, text, 2), Err(Fault::PeerLimit(_))));

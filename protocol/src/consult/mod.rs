@@ -1,8 +1,9 @@
-//! The conversation of one patient with a clinic: signed [`Entry`]s that are only ever added, some with an [`Attachment`].
+//! Messaging between a patient and the clinic: an append-only list of signed [`Entry`]s, each with an optional
+//! [`Attachment`].
 //!
-//! The gateway gives each entry its number. The patient's program asks ([`Request`]), one thing at a time, and the gateway answers
-//! ([`Reply`]) without remembering anything of the session. [`Thread`] is the patient's side of it. Both keep every entry, so a gateway
-//! that comes back from a backup is given again what it has lost.
+//! The gateway numbers the entries. The patient client, implemented by [`Thread`], sends one [`Request`] at a time, and
+//! the gateway sends a [`Reply`] without holding session state. Both sides store every entry, so the client can resend
+//! entries that the gateway lost in a restore.
 
 mod attachment;
 mod entry;

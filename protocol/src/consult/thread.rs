@@ -1,5 +1,5 @@
-//! The patient's side of a conversation, as a value. What it knows is made of [`Record`]s: its owner puts each on the disk, and only then
-//! gives it to [`Thread::apply`], so nothing is confirmed that a crash would lose.
+//! The patient client's state machine for a conversation. The caller must write each [`Record`] to disk before passing
+//! it to [`Thread::apply`], so that nothing is acknowledged that a crash could lose.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -22,11 +22,11 @@ use crate::{
     time::UnixMillis,
 };
 
-/// A change to a [`Thread`], for its owner's disk.
+/// A change to a [`Thread`], which the caller must store on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record(Change);
 
-/// The order of these is a format: new ones go to the end.
+/// The order of these variants is part of the storage format. Add new ones at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Change {
     Kept(Private),
@@ -39,97 +39,99 @@ enum Change {
 }
 
 impl Record {
-    /// As bytes.
+    /// Encodes the record for storage.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
-    /// Reads what [`Self::encode`] wrote on this computer.
+    /// Decodes a locally stored record written by [`Self::encode`].
     ///
     /// # Errors
-    /// [`Malformed`].
+    /// [`Malformed`] if the bytes are not an encoded record.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         codec::decode(bytes)
     }
 }
 
-/// How far a message has come.
+/// A message's delivery status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
-    /// The patient's, and only on this computer so far.
+    /// The patient's message has not reached the gateway yet.
     Waiting,
-    /// It is with the other side, and nobody has read it.
+    /// The message has been delivered but not read.
     Delivered,
-    /// Somebody there has.
+    /// The recipient has read the message.
     Read,
-    /// The gateway does not take it, or its file.
+    /// The gateway rejected the message or its attachment.
     Rejected(Rejection),
-    /// Its author took it back.
+    /// The author withdrew the message.
     Withdrawn,
 }
 
-/// How far the file of a message has come.
+/// The transfer progress of an attachment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileState {
-    /// So many bytes are with the other side.
+    /// Uploading, with the number of bytes that the gateway has received.
     Sending(u32),
-    /// So many bytes are here.
+    /// Downloading, with the number of bytes received.
     Receiving(u32),
-    /// All of it.
+    /// The transfer is complete.
     Whole,
 }
 
-/// What a screen shows of a message.
+/// A message prepared for display.
 #[derive(Debug, Clone, Copy)]
 pub struct Line<'a> {
-    /// The message.
+    /// The message's ID.
     pub id: MessageId,
-    /// When it was written, by its author's clock.
+    /// When the message was written, by its author's clock.
     pub time: UnixMillis,
-    /// Who says it.
+    /// The message's author.
     pub author: &'a Author,
-    /// [`Body::Text`] or [`Body::EmergencyAccess`]; absent: it was withdrawn.
+    /// [`Body::Text`] or [`Body::EmergencyAccess`], or `None` if the message was withdrawn.
     pub body: Option<&'a Body>,
-    /// How far it has come.
+    /// The message's delivery status.
     pub status: Status,
-    /// How far its file has.
+    /// The transfer progress of the attachment, if any.
     pub file: Option<FileState>,
 }
 
-/// What the owner of a thread does next.
+/// The next action that the caller must perform for a conversation.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Say this.
+    /// Send this request to the gateway.
     Say(Request),
-    /// Say [`Request::Put`] with the chunk of this message's file at this offset; if that cannot be read, [`Thread::pause`].
+    /// Send [`Request::Put`] with the chunk of this message's attachment at this offset. If the file cannot be read,
+    /// call [`Thread::pause`].
     Upload(MessageId, u32),
 }
 
-/// What the owner of a thread does with a reply. If the disk does not take it: [`Thread::pause`].
+/// The data that the caller must store after a reply. If the write fails, call [`Thread::pause`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// Keep these, all or none, and apply them.
+    /// Store these records atomically, then apply them.
     Records(Vec<Record>),
-    /// Keep this, and say [`Thread::holds`]; of the last one only if the [`Attachment`] is what came.
+    /// Store this chunk, then call [`Thread::holds`]. After the last chunk, do so only if the file matches its
+    /// [`Attachment`].
     Chunk(Chunk),
 }
 
-/// The gateway's number, and the order in which those without one came.
+/// An entry's sort key: the number assigned by the gateway, then the local arrival order for unnumbered entries.
 type Place = (u64, u64);
 const UNNUMBERED: u64 = u64::MAX;
 
-/// What holds for one session.
+/// Conversation state that is reset for each session.
 #[derive(Debug, Default)]
 struct Session {
     is_asking: bool,
     is_paused: bool,
-    /// Whether the gateway has told all that it has, and knows how far this side is.
+    /// Whether the client is in sync: the gateway has sent all its entries and knows the client's cursor.
     is_level: bool,
-    /// Whether it has news that the answer under way may lack.
+    /// Whether another sync is needed, for changes that the reply in flight may not include.
     has_news: bool,
     no_file: BTreeSet<MessageId>,
-    /// What the gateway had lost, and does not take back today.
+    /// Entries to retry in the next session, because the gateway's daily quota is used up.
     put_off: BTreeSet<MessageId>,
 }
 
@@ -137,7 +139,8 @@ struct Session {
 #[derive(Debug)]
 pub struct Thread {
     parties: Parties,
-    /// The gateway's earlier keys: the patient's own entries of their time name them.
+    /// The gateway's previous alert keys, needed to verify the patient's own older entries, whose signatures cover
+    /// them.
     former: Vec<VerifyingKey>,
     entries: BTreeMap<Place, Entry>,
     places: BTreeMap<MessageId, Place>,
@@ -145,20 +148,20 @@ pub struct Thread {
     cursor: Cursor,
     clinic_read: u64,
     unread: BTreeMap<Place, MessageId>,
-    /// With whether the patient did it.
+    /// The IDs of withdrawn messages, each with whether the patient withdrew it.
     withdrawn: BTreeSet<(MessageId, bool)>,
     rejected: BTreeMap<MessageId, Rejection>,
-    /// What had a number before a gateway came back from its backup.
+    /// Entries that the gateway had numbered before it was restored from a backup.
     rewound: BTreeSet<MessageId>,
-    /// Bytes of each file that are on this computer.
+    /// The number of bytes stored locally for each attachment.
     held: BTreeMap<MessageId, u32>,
-    /// Bytes that the gateway has of those that it lacks.
+    /// The number of bytes that the gateway has received of each incomplete attachment.
     lacks: BTreeMap<MessageId, u32>,
     session: Session,
 }
 
 impl Thread {
-    /// An empty one.
+    /// Creates an empty conversation.
     #[must_use]
     pub fn new(parties: Parties) -> Self {
         Self {
@@ -179,14 +182,14 @@ impl Thread {
         }
     }
 
-    /// From now on this is the gateway's alert key; those before it sign nothing any more.
+    /// Sets the gateway's current alert key. Signatures by earlier keys are no longer accepted.
     pub fn trust(&mut self, gateway: &VerifyingKey) {
         if self.parties.gateway != *gateway {
             self.former.push(core::mem::replace(&mut self.parties.gateway, gateway.clone()));
         }
     }
 
-    /// Takes in what is on the disk.
+    /// Applies a record that has already been stored on disk.
     pub fn apply(&mut self, Record(change): Record) {
         match change {
             Change::Kept(bytes) => Entry::from_store(&bytes.0).into_iter().for_each(|entry| self.keep(entry)),
@@ -238,7 +241,7 @@ impl Thread {
         self.unread.extend(is_news.then_some(((UNNUMBERED, self.turns), id)));
     }
 
-    /// It is not unread any more; false if it was not before.
+    /// Marks a message as read, and returns whether it was unread.
     fn strike(&mut self, id: MessageId) -> bool {
         self.places.get(&id).and_then(|place| self.unread.remove(place)).is_some()
     }
@@ -265,24 +268,25 @@ impl Thread {
         self.withdrawn.contains(&(content.id, content.is_patients()))
     }
 
-    /// Whether the patient took it back before it had come anywhere, as far as this side knows. It is never sent.
+    /// Whether the patient withdrew the message before the gateway confirmed receiving it. Such a message is never
+    /// sent.
     fn is_held_back(&self, id: MessageId) -> bool {
         let is_unnumbered = self.places.get(&id).is_some_and(|(number, _)| *number == UNNUMBERED);
         self.withdrawn.contains(&(id, true)) && is_unnumbered && !self.rewound.contains(&id)
     }
 
-    /// What a message says of its file, unless it was withdrawn.
+    /// Returns a message's attachment metadata, unless the message was withdrawn.
     #[must_use]
     pub fn attachment(&self, id: MessageId) -> Option<&Attachment> {
         self.get(id).filter(|content| !self.is_withdrawn(content))?.attachment()
     }
 
-    /// So many bytes of a message's file are on this computer.
+    /// Records how many bytes of a message's attachment are stored locally.
     pub fn holds(&mut self, id: MessageId, bytes: u32) {
         self.held.insert(id, bytes);
     }
 
-    /// The patient says something. A file must be on the disk before the record is.
+    /// Signs a new entry by the patient and returns the record to store. Store any attachment before the record.
     ///
     /// # Errors
     /// [`Fault::PeerLimit`] for a text that is blank or too long.
@@ -298,18 +302,18 @@ impl Thread {
         Ok(Record(Change::Kept(Private(entry.encode()))))
     }
 
-    /// The patient has seen a message; nothing if they had before.
+    /// Returns the record that marks a message as read by the patient, or `None` if it is already read.
     #[must_use]
     pub fn read(&self, id: MessageId) -> Option<Record> {
         self.is_unread(id).then_some(Record(Change::Read(id)))
     }
 
-    /// What the clinic has written and the patient has not seen, in order.
+    /// The clinic's messages that the patient has not read, in order.
     pub fn unread(&self) -> impl ExactSizeIterator<Item = MessageId> {
         self.unread.values().copied()
     }
 
-    /// All messages in the gateway's order; last those that it does not have yet.
+    /// All messages in the gateway's order, followed by those not yet delivered to the gateway.
     pub fn lines(&self) -> impl DoubleEndedIterator<Item = Line<'_>> {
         self.entries.iter().filter_map(|((number, _), entry)| self.line(*number, entry.content()))
     }
@@ -342,23 +346,23 @@ impl Thread {
         Some(Line { body: Some(body), status, file, ..gone })
     }
 
-    /// A session has begun with a gateway that takes CONSULT.
+    /// Resets the session state. Call this when a session starts with a gateway that supports CONSULT.
     pub fn begin(&mut self) {
         self.session = Session::default();
     }
 
-    /// What was asked or heard last came to nothing: ask no more until [`Self::resume`].
+    /// Suspends requests after a failed request or reply, until [`Self::resume`] is called.
     pub const fn pause(&mut self) {
         let session = &mut self.session;
         (session.is_asking, session.is_paused, session.is_level) = (false, true, false);
     }
 
-    /// Some seconds have passed.
+    /// Allows requests again. Call this a few seconds after pausing.
     pub const fn resume(&mut self) {
         self.session.is_paused = false;
     }
 
-    /// What to ask now, if anything: words go before files.
+    /// Returns the next request to send, if any. Messages take priority over file transfers.
     pub fn next_step(&mut self) -> Option<Step> {
         if self.session.is_asking || self.session.is_paused {
             return None;
@@ -384,7 +388,7 @@ impl Thread {
         Some(Step::Say(Request::Post(entry.into())))
     }
 
-    /// The size of a file that may travel.
+    /// Returns an attachment's size, unless it is withdrawn or cannot be transferred in this session.
     fn wanted(&self, id: MessageId) -> Option<u32> {
         self.attachment(id).filter(|_| !self.session.no_file.contains(&id)).map(Attachment::size)
     }
@@ -401,16 +405,17 @@ impl Thread {
         Some(Step::Say(Request::Get(*id, *held)))
     }
 
-    /// Takes the body of a CONSULT.
+    /// Handles the body of a CONSULT message from the gateway.
     ///
     /// # Errors
-    /// It is malformed, or not signed for this conversation: [`Self::pause`].
+    /// Fails if the body is malformed or not signed for this conversation. The caller must then call [`Self::pause`].
     pub fn hear(&mut self, body: &Private) -> Result<Heard, Fault> {
         let reply = codec::decode(&body.0).map_err(|_| Fault::PeerMalformed(Opcode::Consult))?;
         self.session.is_asking &= reply == Reply::News;
         let mut changes = Vec::new();
         match reply {
-            // A number counts only below a cursor, which tells when the gateway has lost it.
+            // Accept an entry's number only if the cursor covers it, because only the cursor can reveal that the
+            // gateway later lost it.
             Reply::Posted(id, number) if number <= self.cursor.number => {
                 changes.push(Change::Numbered(id, number));
             }
@@ -419,13 +424,13 @@ impl Thread {
             Reply::Stored(id, there) if self.attachment(id).is_some_and(|file| there < file.size()) => {
                 self.lacks.insert(id, there);
             }
-            // The gateway names only some that it lacks.
+            // Sync again, because a page lists only some of the attachments that the gateway lacks.
             Reply::Stored(..) => self.session.has_news = true,
             Reply::Chunk(chunk) if self.is_next(&chunk) => return Ok(Heard::Chunk(chunk)),
             Reply::Chunk(Chunk { message: id, .. }) | Reply::NoFile(id) => {
                 self.session.no_file.extend(self.places.contains_key(&id).then_some(id));
             }
-            // A withdrawal, and what was taken once, is never given up.
+            // Withdrawals and previously accepted entries are retried later instead of being marked as rejected.
             Reply::Rejected(id, Rejection::TOO_MUCH)
                 if self.rewound.contains(&id)
                     || self.get(id).is_some_and(|said| matches!(said.body, Body::Withdrawal(_))) =>
@@ -451,7 +456,8 @@ impl Thread {
                 entry.verify(&Parties { gateway: gateway.clone(), ..self.parties.clone() }).ok()
             };
             let entry = match entry.verify(&self.parties) {
-                // It may name a key of the gateway that this computer has forgotten by a restore; that must not hold up what follows.
+                // The patient's entry may refer to a gateway key that this client lost in a restore. Skip it then, so
+                // that later entries still arrive.
                 Err(_) if entry.claims_the_patient() => self.former.iter().find_map(of_then),
                 verified => Some(verified?),
             };
@@ -477,7 +483,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_earlier_key_of_the_gateway_signs_nothing_but_the_patients_own_entries_may_name_it() {
+    fn former_gateway_key_is_valid_only_in_patient_entries() {
         let [old, new, own] = [1, 2, 3].map(|n| SigningKey::from_secret(&Secret::new([n; 32])));
         let patient: crate::id::PatientId = "P001".parse().unwrap();
         let parties =
@@ -497,8 +503,8 @@ mod tests {
                 .map(|heard| heard != Heard::Records(Vec::new()))
         };
         assert_eq!(is_taken(Author::Patient, &old, &own), Some(true));
-        assert_eq!(is_taken(Author::Patient, &own, &own), Some(false), "passed over");
-        assert_eq!(is_taken(Author::Patient, &new, &new), Some(false), "nobody writes in the patient's name");
+        assert_eq!(is_taken(Author::Patient, &own, &own), Some(false), "an unknown gateway key is skipped");
+        assert_eq!(is_taken(Author::Patient, &new, &new), Some(false), "the gateway cannot sign as the patient");
         assert_eq!(is_taken(Author::Staff("A".into()), &new, &new), Some(true));
         assert_eq!(is_taken(Author::Staff("A".into()), &old, &old), None);
     }

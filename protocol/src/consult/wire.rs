@@ -1,4 +1,4 @@
-//! The bodies of CONSULT.
+//! The bodies of CONSULT messages, which carry a patient's conversation with the clinic.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::UnverifiedEntry;
 use crate::{id::MessageId, open_set::open_set};
 
-/// Bytes of a chunk, unless it is a file's last. An alert or a call for help waits behind one at most.
+/// The size in bytes of each file chunk except the last. An alert or a call for help is delayed by at most one chunk.
 pub const CHUNK: u32 = 32 << 10;
-/// Entries in a page, at most: so many of the longest fit into a frame.
+/// The maximum number of entries in a page, chosen so that even the longest entries fit in one frame.
 pub const PAGE: u32 = 14;
 
-/// Bytes that no log shows.
+/// Confidential bytes. `Debug` prints only their length, to keep them out of logs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Private(pub Vec<u8>);
 
@@ -24,97 +24,99 @@ impl fmt::Debug for Private {
     }
 }
 
-/// A place in a conversation, and all that came before it. A gateway that has lost some of that does not know it any more.
+/// A position in a conversation, with a hash of the history up to it. A gateway that has lost part of that history no
+/// longer recognises the cursor.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
-    /// The number of the last entry, from 1 on.
+    /// The number of the last entry, counting from 1.
     pub number: u64,
-    /// A hash over the ids up to there.
+    /// A hash chain over the IDs of all entries up to this position.
     pub chain: [u8; 32],
 }
 
 impl Cursor {
-    /// After one more entry.
+    /// Returns the cursor after appending the entry `id`.
     #[must_use]
     pub fn after(self, id: MessageId) -> Self {
         Self { number: self.number + 1, chain: sha256("consultation chain", &[&self.chain, id.as_bytes()]) }
     }
 }
 
-/// A part of the file of a message.
+/// A chunk of a message's attachment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
-    /// The message.
+    /// The ID of the message that has the attachment.
     pub message: MessageId,
-    /// Where in the file it begins.
+    /// The chunk's byte offset in the file.
     pub offset: u32,
-    /// Up to [`CHUNK`].
+    /// The chunk's content, at most [`CHUNK`] bytes.
     pub bytes: Private,
 }
 
-/// What a patient's program asks. It asks the next when it has the answer.
+/// A messaging request from a patient client. The client waits for the reply before sending another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// What comes after this? Answered by [`Reply::Page`].
+    /// Requests the entries after `cursor`. The reply is [`Reply::Page`].
     Sync {
-        /// All up to here is on the patient's disk.
+        /// The position up to which the patient client has stored all entries.
         cursor: Cursor,
-        /// The patient has seen all up to this number.
+        /// The patient has read all entries up to this number.
         read: u64,
     },
-    /// Keep this entry. Answered by [`Reply::Posted`].
+    /// Submits an entry for the gateway to store. The reply is [`Reply::Posted`].
     Post(UnverifiedEntry),
-    /// Keep this part of a file that you lack. Answered by [`Reply::Stored`].
+    /// Uploads a chunk of an attachment. The reply is [`Reply::Stored`].
     Put(Chunk),
-    /// The file of this message, from this offset on. Answered by [`Reply::Chunk`].
+    /// Requests a message's attachment from this byte offset. The reply is [`Reply::Chunk`].
     Get(MessageId, u32),
 }
 
-/// What comes after a cursor.
+/// A page of the conversation entries that follow a cursor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
-    /// The cursor is unknown here: the entries are the first ones, and all numbers from before are void.
+    /// Whether the gateway did not recognise the cursor. If so, the page starts at the first entry and all earlier
+    /// entry numbers are invalid.
     pub is_rewound: bool,
-    /// With their numbers. What was withdrawn, and what another computer has got, is left out.
+    /// The entries and their numbers, omitting those withdrawn or delivered to another computer.
     pub entries: Vec<(u64, UnverifiedEntry)>,
-    /// After these.
+    /// The cursor after this page's entries.
     pub cursor: Cursor,
-    /// Whether more follow.
+    /// Whether more pages follow.
     pub has_more: bool,
-    /// Somebody at the clinic has read all that the patient wrote up to this number.
+    /// Staff have read all of the patient's messages up to this number.
     pub read: u64,
-    /// Files that the gateway lacks, and how many bytes of each it has.
+    /// Attachments that the gateway has not fully received, each with the number of bytes that it has.
     pub lacks: Vec<(MessageId, u32)>,
 }
 
 open_set! {
-    /// Why the gateway will never take a message, or its file.
+    /// The reason why the gateway permanently rejects a message or its attachment.
     Rejection, "reason":
-    /// The patient has sent very much within a day.
+    /// The patient has exceeded the daily quota.
     TOO_MUCH = 0, "too much was sent within a day; telephone the clinic";
-    /// The file is not what its message says.
+    /// The uploaded file does not match the metadata in its message.
     WRONG_FILE = 1, "the file arrived damaged; send it again";
-    /// It withdraws what its author did not write.
-    NOT_OWN = 2, "only one's own messages can be withdrawn";
+    /// The entry withdraws a message that its author did not write.
+    NOT_OWN = 2, "you can withdraw only your own messages";
 }
 
-/// What the gateway says.
+/// A messaging reply or notification from the gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// Unasked: something has changed.
+    /// An unsolicited notification that the conversation has changed.
     News,
-    /// To [`Request::Sync`].
+    /// The reply to [`Request::Sync`].
     Page(Page),
-    /// The entry is on the disk under this number, since now or from before.
+    /// The posted entry is stored under this number. A duplicate gets its existing number.
     Posted(MessageId, u64),
-    /// So many bytes of the file are on the disk.
+    /// The gateway has stored this many bytes of the attachment.
     Stored(MessageId, u32),
-    /// To [`Request::Get`].
+    /// The reply to [`Request::Get`].
     Chunk(Chunk),
-    /// To [`Request::Post`] and [`Request::Put`].
+    /// The gateway rejects a [`Request::Post`] or [`Request::Put`].
     Rejected(MessageId, Rejection),
-    /// To [`Request::Put`] and [`Request::Get`]: the gateway does not want this file, or does not have it.
+    /// The gateway does not expect the file of a [`Request::Put`], or does not have the file of a [`Request::Get`].
     NoFile(MessageId),
-    /// The gateway's disk does not take it now: ask again in some seconds.
+    /// The gateway cannot write to its disk at the moment. Retry in a few seconds.
     Busy,
 }

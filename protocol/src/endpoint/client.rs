@@ -30,70 +30,71 @@ use crate::{
     time::{Monotonic, Now, UnixMillis},
 };
 
-/// What happened on the connection.
+/// An event that the client endpoint reports to its caller.
 #[derive(Debug)]
 pub enum Event {
-    /// The gateway is the pinned one and knows this client.
+    /// A session is established: the pinned gateway and this client have authenticated each other.
     Established {
-        /// The session.
+        /// The session's ID.
         session: SessionId,
-        /// The suite of the full login that it began with.
+        /// The cipher suite negotiated in the original full login.
         suite: Suite,
-        /// Whether a token opened it.
+        /// Whether the session was resumed with a token.
         resumed: bool,
-        /// The gateway's clock, verified.
+        /// The gateway's time, from an authenticated message.
         gateway_time: UnixMillis,
     },
-    /// Keep this: it opens the next session without a full login. It works once.
+    /// A single-use ticket to store, which resumes the session later without a full login.
     Ticket {
-        /// Token and key.
+        /// The resumption token and its key.
         ticket: Ticket,
-        /// When it ceases to work.
+        /// When the ticket expires.
         expires: UnixMillis,
     },
-    /// Broadcasts of this epoch can be opened from now on.
+    /// A group key has arrived, so broadcasts of this epoch can now be decrypted.
     GroupKey(Epoch),
-    /// An alert of the pinned gateway, signature checked. Show it unless its id was seen before; send a receipt
-    /// either way.
+    /// A verified alert from the pinned gateway. Show it unless its ID is a duplicate, and send a receipt in either
+    /// case.
     Alert {
-        /// The alert.
+        /// The verified alert.
         alert: Alert,
-        /// The group epoch it came under; `None` if it came in this patient's own session.
+        /// The epoch of the group key that encrypted the alert, or `None` if it was sent directly in this session.
         epoch: Option<Epoch>,
     },
-    /// A broadcast that could not be opened or believed. The gateway will miss the receipt and send it again.
+    /// A broadcast failed decryption or verification. The gateway will resend it when no receipt arrives.
     AlertRefused(Fault),
-    /// The gateway tries whether an alert would arrive. Show and keep nothing; answer with a receipt, or say why there is none.
+    /// A test broadcast. Do not show or store it; reply with a receipt, or with the reason for sending none.
     Probe(Alert),
-    /// Everything up to this number is committed at the gateway.
+    /// The gateway has committed all samples up to this sequence number.
     VitalsAcked(Seq),
-    /// The gateway wants something of this wearable.
+    /// An instruction from the gateway to this device.
     Instruction(Instruction),
-    /// What the gateway does not give this patient's program now, and why; the session goes on.
+    /// The reason why the gateway is restricting its service to this patient client. The session continues.
     Notice(Refusal),
-    /// What people call the clinic and the patient.
+    /// The display names of the clinic and the patient.
     Names(Names),
-    /// How the patient's own devices stand.
+    /// The latest vitals and status of the patient's own devices.
     OwnVitals(OwnVitals),
-    /// What became of the patient's call for help.
+    /// The status of the patient's call for help.
     HelpState(HelpState),
-    /// For [`Thread::hear`](crate::consult::Thread::hear).
+    /// A messaging reply to pass to [`Thread::hear`](crate::consult::Thread::hear).
     Consult(Private),
-    /// For the witness of `vitalward-audit`.
+    /// An audit reply to pass to the witness in `vitalward-audit`.
     Audit(Private),
-    /// The gateway lives a later life than was known: keep it for [`Terms::life`] until a new pairing.
+    /// The gateway has a newer incarnation. Store it and pass it as [`Terms::life`] until the next pairing.
     Life(Life),
-    /// The gateway has new keys, signature checked. Forget the ticket, pin these, and log in anew: this session goes on with the old ones.
+    /// The gateway's new, verified keys. Discard the ticket, pin these keys and log in again, because this session
+    /// still uses the old ones.
     Keys(Box<PinnedGateway>),
-    /// The gateway's clock, from a record.
+    /// The gateway's time, from an authenticated heartbeat.
     GatewayTime(UnixMillis),
-    /// The session ended on purpose: the gateway said so, or it has lived its time.
+    /// The session ended normally, because the gateway closed it or it expired.
     Disconnected(Farewell),
-    /// The conversation is over because of this.
+    /// The connection was closed because of this error.
     Closed(Fault),
 }
 
-/// Whether a frame shows that the gateway is still there.
+/// Whether a frame was authenticated as the gateway's, and so counts as a sign of life.
 enum Heard {
     Gateway,
     Anybody,
@@ -120,7 +121,7 @@ impl State {
     }
 }
 
-/// One connection as a client sees it.
+/// The client's state machine for one connection.
 #[derive(Debug)]
 pub struct ClientEndpoint {
     identity: Arc<ClientIdentity>,
@@ -128,17 +129,17 @@ pub struct ClientEndpoint {
     terms: Terms,
     link: Link,
     state: State,
-    /// Whether the gateway in session has said which life it lives, or must have none.
+    /// Whether the gateway's incarnation has been checked in this session.
     has_told_life: bool,
     events: VecDeque<Event>,
 }
 
 impl ClientEndpoint {
-    /// A fresh connection to the pinned gateway: resumes with a ticket if there is one of a suite that the terms allow,
-    /// else logs in fully.
+    /// Starts a connection to the pinned gateway. Resumes with `ticket` if `terms` allow its suite, and otherwise
+    /// performs a full login.
     ///
     /// # Errors
-    /// [`Fault::PeerSuite`] if the identity, its channel or this build does not have one of the suites, or there is none.
+    /// [`Fault::PeerSuite`] if `terms` list no suite, or one that the client kind, channel or build does not support.
     pub fn connect(
         identity: Arc<ClientIdentity>,
         pinned: PinnedGateway,
@@ -171,7 +172,7 @@ impl ClientEndpoint {
         Ok(())
     }
 
-    /// Takes bytes from the gateway.
+    /// Processes bytes received from the gateway.
     pub fn handle_bytes(&mut self, bytes: &[u8], now: Now, rng: &mut (impl CryptoRng + ?Sized)) {
         if self.is_closed() {
             return;
@@ -248,7 +249,7 @@ impl ClientEndpoint {
     fn handle_record(&mut self, record: &Frame, now: Now) -> Result<(), Fault> {
         let State::Established { session, .. } = &mut self.state else { return Ok(()) };
         let Some(plaintext) = session.open(record, now)? else { return Ok(()) };
-        // A release that knows of no lives cannot run a gateway that was restored.
+        // A gateway that has sent no LIFE by now predates incarnations, so it counts as never restored.
         if !matches!(record.opcode, Opcode::SessionToken | Opcode::Abilities | Opcode::Life) {
             self.judge_life(Life::default(), now)?;
         }
@@ -263,7 +264,7 @@ impl ClientEndpoint {
             ToClient::GroupKey(key) if PATIENTS => Event::GroupKey(group.handle_key(&key)?),
             ToClient::DirectMsg(alert) if PATIENTS => match alert.verify(&self.pinned.alerts)? {
                 alert if alert.audience() == Audience::Drill => {
-                    return Err(Fault::PeerLimit("what nobody is to see travels as PROBE only"));
+                    return Err(Fault::PeerLimit("a test broadcast must be sent as PROBE"));
                 }
                 alert => Event::Alert { alert, epoch: None },
             },
@@ -286,7 +287,7 @@ impl ClientEndpoint {
             ToClient::HelpState(state) if PATIENTS => Event::HelpState(state),
             ToClient::Consult(body) if PATIENTS => Event::Consult(body),
             ToClient::Audit(body) if PATIENTS => Event::Audit(body),
-            // A wearable's build reads none of these.
+            // Wearable builds never decode these patient-only messages.
             ToClient::GroupKey(_)
             | ToClient::DirectMsg(_)
             | ToClient::Notice(_)
@@ -305,7 +306,8 @@ impl ClientEndpoint {
         Ok(())
     }
 
-    /// The gateway lives this life. Should that be an earlier one than was known, it is told so, and left.
+    /// Compares the gateway's incarnation with the newest known one. If the gateway is superseded, notifies it and
+    /// disconnects.
     fn judge_life(&mut self, told: Life, now: Now) -> Result<(), Fault> {
         if core::mem::replace(&mut self.has_told_life, true) {
             return Ok(());
@@ -334,15 +336,15 @@ impl ClientEndpoint {
         let believed = group.open_if(opcode, body, |bytes| {
             let alert =
                 UnverifiedAlert::decode(bytes).map_err(|_| Fault::PeerMalformed(opcode))?.verify(gateway)?;
-            // A member could seal somebody's private alert for the whole group; its signature says it is not for it.
+            // A group member could re-encrypt a private alert for the whole group, so check the signed audience.
             if alert.audience() != audience {
-                return Err(Fault::PeerLimit("only alerts for the ward travel under the group key"));
+                return Err(Fault::PeerLimit("only ward-wide alerts may use the group key"));
             }
             Ok(alert)
         });
         let (event, life) = match believed {
             Ok((_, probe)) if opcode == Opcode::Probe => (Event::Probe(probe), Heard::Gateway),
-            // The gateway misses the answer, and nobody else need know.
+            // Ignore an invalid test broadcast; the gateway will notice the missing receipt.
             Err(_) if opcode == Opcode::Probe => return Heard::Anybody,
             Ok((epoch, alert)) => (Event::Alert { alert, epoch: Some(epoch) }, Heard::Gateway),
             Err(fault) => (Event::AlertRefused(fault), Heard::Anybody),
@@ -351,22 +353,23 @@ impl ClientEndpoint {
         life
     }
 
-    /// Says something in an established session; nothing is sent in any other state, and nothing that the gateway does not take.
+    /// Queues a message for the gateway. Does nothing unless a session is established and the gateway supports the
+    /// message.
     ///
     /// # Errors
-    /// [`Fault::LocalSessionSpent`] if it cannot be sealed, [`Fault::LocalTooLong`] if it is too long.
+    /// [`Fault::LocalSessionSpent`] if encryption fails, or [`Fault::LocalTooLong`] if the message is too long.
     pub fn say(&mut self, message: &FromClient<'_>, now: Now) -> Result<(), Fault> {
         let (opcode, body) = message.encode();
         if self.takes(opcode) { self.send_record(opcode, &body, now) } else { Ok(()) }
     }
 
-    /// Whether the gateway in session takes a message, as far as it said so.
+    /// Whether a session is established and the gateway is known to support `opcode`.
     #[must_use]
     pub fn takes(&self, opcode: Opcode) -> bool {
         matches!(&self.state, State::Established { session, .. } if session.peer.takes(opcode))
     }
 
-    /// Seals any bytes as a record, as a peer may that holds the session's keys and keeps no other rule.
+    /// Sends arbitrary bytes as an encrypted record, to simulate an authenticated but misbehaving client.
     ///
     /// # Errors
     /// As [`Self::say`].
@@ -383,14 +386,14 @@ impl ClientEndpoint {
         Ok(())
     }
 
-    /// Bytes that wait for the rest of their frame, or for an answer that is being worked on.
+    /// The number of received bytes that have not been processed yet.
     #[cfg(feature = "testkit")]
     #[must_use]
     pub const fn buffered(&self) -> usize {
         self.link.reader.buffered()
     }
 
-    /// Ends an established session on purpose.
+    /// Closes the session cleanly and sends the reason to the gateway.
     pub fn disconnect(&mut self, farewell: Farewell, now: Now) {
         let said = self.say(&FromClient::Disconnect(farewell), now);
         self.state = State::Closed;
@@ -408,13 +411,13 @@ impl ClientEndpoint {
         matches!(self.state, State::Established { .. })
     }
 
-    /// Whether the conversation is over.
+    /// Whether the connection is closed.
     #[must_use]
     pub const fn is_closed(&self) -> bool {
         matches!(self.state, State::Closed)
     }
 
-    /// When [`Self::handle_timeout`] wants to be called.
+    /// When to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Monotonic> {
         match &self.state {
@@ -426,7 +429,7 @@ impl ClientEndpoint {
         }
     }
 
-    /// Does what is due at `now`.
+    /// Handles the heartbeats and timeouts that are due at `now`.
     pub fn handle_timeout(&mut self, now: Now) {
         match &self.state {
             State::Closed => {}
@@ -447,18 +450,18 @@ impl ClientEndpoint {
         }
     }
 
-    /// The next event.
+    /// Returns the next pending event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// The next bytes for the gateway.
+    /// Returns the next bytes to send to the gateway.
     pub fn poll_transmit(&mut self) -> Option<Vec<u8>> {
         self.link.outgoing.pop_front()
     }
 }
 
-/// What an ERROR frame says; one that cannot be read says that the sides do not understand each other.
+/// Decodes the refusal in an ERROR frame. An undecodable refusal counts as a protocol mismatch.
 pub(super) fn refusal(frame: &Frame) -> Refusal {
     codec::decode(&frame.body).unwrap_or(Refusal::Protocol)
 }

@@ -1,6 +1,8 @@
-//! The gateway's end of a connection. It decides nothing that needs a roster, a store or much computing: it hands out
-//! [`Work`] with the state inside and waits until the caller brings the outcome back by [`GatewayEndpoint::proceed`] or
-//! [`GatewayEndpoint::refuse`]. While work is out, no further frame is looked at.
+//! The gateway's end of a connection.
+//!
+//! Steps that need the client list, the store or heavy computation are handed to the caller as [`Work`]. No further
+//! frames are processed until the caller returns the outcome through [`GatewayEndpoint::proceed`] or
+//! [`GatewayEndpoint::refuse`].
 
 use alloc::{collections::VecDeque, vec::Vec};
 
@@ -33,71 +35,71 @@ use crate::{
     waveform::Waveform,
 };
 
-/// How a TLS connection begins, as the upper half of a frame's length.
+/// The first two bytes of a TLS connection, which appear as the upper half of a frame length.
 const TLS: usize = 0x1603;
 
-/// A step that the caller carries out.
+/// A handshake or pairing step that the caller must perform.
 #[derive(Debug)]
 pub enum Work {
-    /// Look for a replay, then [`Login::answer`].
+    /// Check that the login is not a replay, then call [`Login::answer`].
     Login(Login),
-    /// Look the client up, then [`ClaimedProof::verify`].
+    /// Look up the client's pinned key, then call [`ClaimedProof::verify`].
     Proof(ClaimedProof),
-    /// Look the token up, [`Resumption::verify`], consume it, then answer.
+    /// Look up the token, call [`Resumption::verify`], consume the token, then reply.
     Resume(Resumption),
-    /// Spend a guess, then [`Pairing::answer`].
+    /// Deduct one attempt from the pairing code, then call [`Pairing::answer`].
     Pair(Pairing),
-    /// Keep the binding as pending, then [`Enrolment::grant`].
+    /// Store the client's keys as pending, then call [`Enrolment::grant`].
     Enrol(Enrolment),
 }
 
-/// What the endpoint waits for after a step.
+/// The state that the endpoint enters once the caller completes a step.
 #[derive(Debug)]
 pub enum Next {
-    /// After a [`Login`].
+    /// Await the client's proof, after answering a [`Login`].
     Proof(AwaitProof),
-    /// After a [`Pairing`].
+    /// Await the client's keys, after answering a [`Pairing`].
     Enrol(AwaitEnrol),
-    /// After a grant: the full login with the new keys.
+    /// Await a full login with the new keys, after granting a pairing.
     Login,
-    /// After a proof or a resumption.
+    /// Start the session, after a verified login or resumption.
     Session(Session),
 }
 
-/// What happened on the connection.
+/// An event that the gateway endpoint reports to its caller.
 #[derive(Debug)]
 pub enum Event {
-    /// A step for the caller.
+    /// A handshake or pairing step that the caller must perform.
     Work(Work),
-    /// Samples, opened, in order, within limits. Commit them, then send the acknowledgement.
+    /// A decrypted and validated batch of samples. Commit them before sending the acknowledgement.
     Vitals(VitalsBatch),
-    /// A wearable told about itself.
+    /// A wearable's status report.
     Status(DeviceStatus),
-    /// Samples of a signal that was asked for.
+    /// Samples of a requested waveform.
     Waveform(Waveform),
-    /// A wearable wants a piece of an image.
+    /// A wearable requests a chunk of a firmware image.
     FirmwareRequest(FirmwareRequest),
-    /// How far a wearable is with an image.
+    /// A wearable reports the progress of a firmware update.
     FirmwareStatus(FirmwareStatus),
-    /// A receipt; verify it with the patient's key.
+    /// A receipt for an alert. The caller must verify it with the patient's key.
     Receipt(UnverifiedReceipt),
-    /// The patient's program gives no receipt of this alert, and why.
+    /// The reason why the patient client sends no receipt for this alert.
     NoReceipt(AlertId, NoReceipt),
-    /// The patient calls for help, or needs none any more.
+    /// The patient calls for help or cancels the call.
     Help(Help),
-    /// The patient's program asks something of their conversation, and waits for the answer.
+    /// A messaging request from the patient client, which awaits a reply.
     Consult(Request),
-    /// The patient's program asks for proofs of the journal; `vitalward-audit` reads it.
+    /// The patient client's request for journal proofs, to be decoded by `vitalward-audit`.
     Audit(Private),
-    /// A wearable's newest sample, to be shown. It comes again to be stored.
+    /// A wearable's newest sample, for display only. It is sent again later for storage.
     LiveSample(Sample),
-    /// The client knows a later life of this gateway, if this verifies.
+    /// The client's claim that this gateway has a newer incarnation. The caller must verify it.
     Life(Life),
-    /// The answer to an order about its provisioning, unread.
+    /// The client's undecoded reply to a provisioning instruction.
     Provision(Vec<u8>),
-    /// The client ended the session on purpose.
+    /// The client closed the session cleanly.
     Disconnected(Farewell),
-    /// The conversation is over because of this. Send what is left to transmit, then close.
+    /// The connection failed with this error. Send any remaining output, then close it.
     Closed(Fault),
 }
 
@@ -126,20 +128,20 @@ impl State {
     }
 }
 
-/// One connection as the gateway sees it.
+/// The gateway's state machine for one connection.
 #[derive(Debug)]
 pub struct GatewayEndpoint {
     kind: ClientKind,
     channel: Channel,
     link: Link,
-    /// When the client was last told this gateway's time.
+    /// When the gateway last sent its time to the client.
     told: Monotonic,
     state: State,
     events: VecDeque<Event>,
 }
 
 impl GatewayEndpoint {
-    /// A fresh connection on the port for clients of this kind.
+    /// Creates the endpoint for a new connection on the port for clients of `kind`.
     #[must_use]
     pub const fn new(kind: ClientKind, channel: Channel, now: Now) -> Self {
         Self {
@@ -152,7 +154,7 @@ impl GatewayEndpoint {
         }
     }
 
-    /// Takes bytes from the client.
+    /// Processes bytes received from the client.
     pub fn handle_bytes(&mut self, bytes: &[u8], now: Now) {
         if matches!(self.state, State::Closed) {
             return;
@@ -173,7 +175,7 @@ impl GatewayEndpoint {
                 Err(fault) => return self.refuse(self.unframed(fault), now),
             }
         }
-        // A client that talks on while work is out may fill the buffer only so far.
+        // Bound the buffer, because a client may keep sending while the caller's work is pending.
         if self.link.reader.buffered() > self.link.reader.limit() + frame::HEADER_LEN {
             self.refuse(Fault::PeerLimit("frames sent ahead of an answer"), now);
         }
@@ -266,14 +268,14 @@ impl GatewayEndpoint {
         Ok(())
     }
 
-    /// Brings work back: what to wait for now, and the frame that answers the client.
+    /// Completes the pending work: sends the reply `frame` and enters the `next` state.
     pub fn proceed(&mut self, next: Next, frame: Vec<u8>, now: Now) {
         if !matches!(self.state, State::Working) {
             return;
         }
         self.link.send(frame, now);
         self.told = now.mono;
-        // The time that the work took is not the client's.
+        // Restart the timeout so that the gateway's processing time does not count against the client.
         self.link.heard(now);
         self.state = match next {
             Next::Proof(state) => State::AwaitProof(state),
@@ -287,8 +289,8 @@ impl GatewayEndpoint {
         self.read_frames(now);
     }
 
-    /// Ends the conversation for this reason; the peer is told what it may know. A token that cannot be used is the
-    /// exception: the client may go on with a full login.
+    /// Closes the connection because of `fault`, sending the client only what it may know. After an unusable token, the
+    /// connection instead stays open for a full login.
     pub fn refuse(&mut self, fault: Fault, now: Now) {
         if matches!(self.state, State::Closed) {
             return;
@@ -296,7 +298,7 @@ impl GatewayEndpoint {
         if let (Some(refusal), false) = (fault.refusal(), self.is_established()) {
             self.link.send(frame::encode(Opcode::Error, &codec::encode(&refusal)), now);
         }
-        // Once: a connection is not for trying tokens.
+        // Accept only HELLO from now on, so that one connection cannot try several tokens.
         if fault.refusal() == Some(Refusal::Token) && matches!(self.state, State::Working) {
             self.link.heard(now);
             self.state = State::AwaitHello;
@@ -306,10 +308,11 @@ impl GatewayEndpoint {
         self.events.push_back(Event::Closed(fault));
     }
 
-    /// Says something in an established session; nothing is sent in any other state, and nothing that the client does not take.
+    /// Queues a message for the client. Does nothing unless a session is established and the client supports the
+    /// message.
     ///
     /// # Errors
-    /// [`Fault::LocalSessionSpent`] if it cannot be sealed, [`Fault::LocalTooLong`] if it is too long.
+    /// [`Fault::LocalSessionSpent`] if encryption fails, or [`Fault::LocalTooLong`] if the message is too long.
     pub fn say(&mut self, message: &FromGateway<'_>, now: Now) -> Result<(), Fault> {
         let (opcode, body) = message.encode();
         match &self.state {
@@ -318,7 +321,7 @@ impl GatewayEndpoint {
         }
     }
 
-    /// Gives the client the token with which it may come back, and says what this gateway takes.
+    /// Sends the client its resumption token and the list of optional messages that this gateway supports.
     ///
     /// # Errors
     /// As [`Self::say`].
@@ -331,7 +334,7 @@ impl GatewayEndpoint {
         self.say(&FromGateway::Abilities(taken), now)
     }
 
-    /// Seals any bytes as a record, as a peer may that holds the session's keys and keeps no other rule.
+    /// Sends arbitrary bytes as an encrypted record, to simulate an authenticated but misbehaving gateway.
     ///
     /// # Errors
     /// As [`Self::say`].
@@ -348,22 +351,22 @@ impl GatewayEndpoint {
         Ok(())
     }
 
-    /// Bytes that wait for the rest of their frame, or for an answer that is being worked on.
+    /// The number of received bytes that have not been processed yet.
     #[cfg(feature = "testkit")]
     #[must_use]
     pub const fn buffered(&self) -> usize {
         self.link.reader.buffered()
     }
 
-    /// Ends an established session on purpose.
+    /// Closes the session cleanly and sends the reason to the client.
     pub fn disconnect(&mut self, farewell: Farewell, now: Now) {
         let said = self.say(&FromGateway::Disconnect(farewell), now);
         self.state = State::Closed;
         self.events.extend(said.err().map(Event::Closed));
     }
 
-    /// The link is gone: nothing more is said or read, and no event tells of it. If the client had begun a frame of its login and not
-    /// ended it, it may have counted wrongly, and this says so.
+    /// Closes the endpoint after the transport is lost, without emitting an event. Returns a fault if a login frame was
+    /// incomplete, since the client may have miscalculated its length.
     pub fn hang_up(&mut self) -> Option<Fault> {
         match core::mem::replace(&mut self.state, State::Closed) {
             State::Established(_) | State::Working | State::Closed => None,
@@ -376,7 +379,8 @@ impl GatewayEndpoint {
         Some(Fault::Mistake(Mistake::Unfinished { announced, came }))
     }
 
-    /// The caller did not read what the client sent. That silence is not the client's.
+    /// Restarts the silence timeout after the caller paused reading, so that the pause does not count against the
+    /// client.
     pub const fn excuse(&mut self, now: Now) {
         self.link.heard(now);
     }
@@ -387,7 +391,7 @@ impl GatewayEndpoint {
         matches!(self.state, State::Established(_))
     }
 
-    /// Whether the conversation is over.
+    /// Whether the connection is closed.
     #[must_use]
     pub const fn is_closed(&self) -> bool {
         matches!(self.state, State::Closed)
@@ -399,7 +403,8 @@ impl GatewayEndpoint {
         self.link.last_sent = now.mono;
     }
 
-    /// Tells the client this gateway's time. It goes before each alert, so that none is judged by a clock that was set since.
+    /// Sends the gateway's time to the client. Call this before each alert, so that the client evaluates the alert
+    /// correctly even after a clock change.
     pub fn tell_time(&mut self, now: Now) {
         self.told = now.mono;
         if let Err(fault) = self.say(&FromGateway::Heartbeat(now.wall), now) {
@@ -407,7 +412,7 @@ impl GatewayEndpoint {
         }
     }
 
-    /// When [`Self::handle_timeout`] wants to be called.
+    /// When to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Monotonic> {
         match &self.state {
@@ -420,7 +425,7 @@ impl GatewayEndpoint {
         }
     }
 
-    /// Does what is due at `now`.
+    /// Handles the heartbeats and timeouts that are due at `now`.
     pub fn handle_timeout(&mut self, now: Now) {
         match &self.state {
             State::Closed | State::Working => {}
@@ -443,16 +448,16 @@ impl GatewayEndpoint {
         }
     }
 
-    /// The next event.
+    /// Returns the next pending event.
     pub fn poll_event(&mut self) -> Option<Event> {
         if self.events.is_empty() {
-            // An event is large, and thousands of sessions wait for their next one.
+            // Free the empty queue, because events are large and thousands of sessions may be idle.
             self.events.shrink_to_fit();
         }
         self.events.pop_front()
     }
 
-    /// The next bytes for the client.
+    /// Returns the next bytes to send to the client.
     pub fn poll_transmit(&mut self) -> Option<Vec<u8>> {
         self.link.outgoing.pop_front()
     }

@@ -1,8 +1,8 @@
-//! One connection as a value: bytes and `now` in, bytes and events out. Two ends of different types, because they
-//! may do different things.
+//! Connection state machines without I/O: they take bytes and the time, and produce bytes and events. The client and
+//! the gateway have separate types because their permitted actions differ.
 //!
-//! Call order, as in quinn-proto: `handle_bytes` or `handle_timeout`, then `poll_event` until it is empty (answering
-//! what asks for an answer), then `poll_transmit` until it is empty, then sleep until `poll_timeout` or the next bytes.
+//! The call order follows quinn-proto: call `handle_bytes` or `handle_timeout`, drain and handle `poll_event`, drain
+//! `poll_transmit`, then wait for `poll_timeout` or more input.
 
 pub mod client;
 pub mod gateway;
@@ -16,16 +16,15 @@ use crate::{
     time::{Monotonic, Now},
 };
 
-/// A client that has sent nothing for this long sends a heartbeat; a gateway sends one so long after the last, whatever else it
-/// sends.
+/// The heartbeat interval. A client sends a heartbeat after being idle this long; a gateway sends one at this interval
+/// regardless of other traffic.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
-/// A peer that was not heard for this long is gone. Below the 10 s in which silence must be noticed.
+/// A peer that is silent for this long counts as disconnected. The value is below the required detection time of 10 s.
 pub const SILENCE_LIMIT: Duration = Duration::from_secs(9);
-/// The longest wait for the peer's next message before a session is established. Bytes that are no whole message do
-/// not prolong it.
+/// The timeout for each message before a session is established. Partial messages do not extend it.
 pub const LOGIN_LIMIT: Duration = Duration::from_secs(10);
 
-/// What both ends have: bytes in and out, and when something was last sent or heard.
+/// The input and output buffers and last-activity times that every endpoint has.
 #[derive(Debug)]
 struct Link {
     reader: FrameReader,
@@ -44,7 +43,7 @@ impl Link {
         }
     }
 
-    /// A whole message came and was believed; only that counts as a sign of life.
+    /// Restarts the silence timeout. Only a complete, valid message counts as a sign of life.
     const fn heard(&mut self, now: Now) {
         self.last_heard = now.mono;
     }

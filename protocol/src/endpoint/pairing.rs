@@ -1,5 +1,5 @@
-//! A client's end of a connection while it pairs. When it is done, the login goes on on the same connection through a
-//! [`ClientEndpoint`](super::client::ClientEndpoint).
+//! The client's end of a connection during pairing. Afterwards, a [`ClientEndpoint`](super::client::ClientEndpoint)
+//! logs in on the same connection.
 
 use alloc::vec::Vec;
 
@@ -18,7 +18,7 @@ use crate::{
     time::{Monotonic, Now},
 };
 
-/// What the pairing gave, or why it gave nothing.
+/// The credentials from a successful pairing, or the reason why it failed.
 pub type Outcome = Result<Granted, Fault>;
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ enum State {
     Done(Option<Outcome>),
 }
 
-/// One pairing as a client sees it.
+/// The client's state machine for one pairing.
 #[derive(Debug)]
 pub struct PairingEndpoint {
     link: Link,
@@ -36,7 +36,7 @@ pub struct PairingEndpoint {
 }
 
 impl PairingEndpoint {
-    /// A fresh connection to a gateway that nobody vouches for yet but the code.
+    /// Starts pairing with a gateway, which is authenticated only by the pairing code.
     pub fn start(
         candidate: Candidate,
         code: PairingCode,
@@ -50,7 +50,7 @@ impl PairingEndpoint {
         Self { link, state: State::AwaitReply(state) }
     }
 
-    /// Takes bytes from the gateway.
+    /// Processes bytes received from the gateway.
     pub fn handle_bytes(&mut self, bytes: &[u8], now: Now, rng: &mut (impl CryptoRng + ?Sized)) {
         if matches!(self.state, State::Done(_)) {
             return;
@@ -82,20 +82,20 @@ impl PairingEndpoint {
         self.state = State::Done(Some(outcome));
     }
 
-    /// When [`Self::handle_timeout`] wants to be called.
+    /// When to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Monotonic> {
         (!matches!(self.state, State::Done(_))).then(|| self.link.last_heard + LOGIN_LIMIT)
     }
 
-    /// Does what is due at `now`.
+    /// Fails the pairing if the gateway's reply is overdue at `now`.
     pub fn handle_timeout(&mut self, now: Now) {
         if self.poll_timeout().is_some_and(|due| now.mono >= due) {
             self.finish(Err(Fault::PeerSlow));
         }
     }
 
-    /// The outcome, once.
+    /// Returns the result of a finished pairing. Later calls return `None`.
     pub const fn poll_outcome(&mut self) -> Option<Outcome> {
         match &mut self.state {
             State::Done(outcome) => outcome.take(),
@@ -103,7 +103,7 @@ impl PairingEndpoint {
         }
     }
 
-    /// The next bytes for the gateway.
+    /// Returns the next bytes to send to the gateway.
     pub fn poll_transmit(&mut self) -> Option<Vec<u8>> {
         self.link.outgoing.pop_front()
     }

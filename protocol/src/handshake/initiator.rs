@@ -1,5 +1,5 @@
-//! The client's side of a full login. It sends nothing that only its own gateway may see before the gateway has proved
-//! itself with the pinned key.
+//! The client's side of a full login. The client sends nothing confidential until the gateway has authenticated itself
+//! with the pinned key.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -20,7 +20,7 @@ use crate::{
     time::{ClockFlag, Now, UnixMillis},
 };
 
-/// HELLO is sent; the gateway's reply is next.
+/// The client has sent HELLO and awaits the gateway's reply.
 #[derive(Debug)]
 pub struct AwaitReply {
     identity: Arc<ClientIdentity>,
@@ -31,10 +31,10 @@ pub struct AwaitReply {
 }
 
 impl AwaitReply {
-    /// Begins a login: the state, and the body of HELLO.
+    /// Starts a login, returning the new state and the body of HELLO.
     ///
     /// # Errors
-    /// [`Fault::PeerSuite`] if the identity, its channel or this build does not have one of the suites, or there is none.
+    /// [`Fault::PeerSuite`] if `terms` list no suite, or one that the client kind, channel or build does not support.
     pub fn start(
         identity: Arc<ClientIdentity>,
         pinned: PinnedGateway,
@@ -61,7 +61,7 @@ impl AwaitReply {
         Ok((Self { identity, pinned, terms, offer, hello: hello.clone() }, hello))
     }
 
-    /// Takes the body of HELLO_REPLY: the next state, and the body of KEY_VERIFICATION.
+    /// Verifies the body of `HELLO_REPLY`, returning the next state and the body of `KEY_VERIFICATION`.
     ///
     /// # Errors
     /// [`Fault::DeniedGateway`] unless the pinned gateway answered.
@@ -103,7 +103,7 @@ impl AwaitReply {
     }
 }
 
-/// The proof is sent; the gateway's confirmation is next. No application data before it.
+/// The client has sent its proof and awaits the gateway's confirmation. No application data is allowed yet.
 #[derive(Debug)]
 pub struct AwaitConfirmation {
     identity: Arc<ClientIdentity>,
@@ -119,10 +119,10 @@ impl AwaitConfirmation {
         &self.keys
     }
 
-    /// Takes the gateway's KEY_VERIFICATION record.
+    /// Verifies the gateway's `KEY_VERIFICATION` record and establishes the session.
     ///
     /// # Errors
-    /// [`Fault::DeniedGateway`] unless it confirms this login's keys.
+    /// [`Fault::DeniedGateway`] unless the record confirms this login's keys.
     pub fn handle_confirmation(self, record: &Frame, now: Now) -> Result<Established, Fault> {
         let Self { identity, suite, keys, th3, gateway_time } = self;
         let mut session = Session::new(&keys, Side::Client, now);

@@ -1,18 +1,19 @@
-//! The full login: four messages, one type per state, on either side. Owns the transcript and the key schedule; looks
-//! nothing up (the caller does) and knows no socket.
+//! The four-message login handshake, with one type per state on each side. This module implements the transcript and
+//! key schedule; the caller does all lookups and I/O.
 //!
 //! ```text
 //! client                                             gateway
-//!   HELLO (clear)                     ->
-//!                                     <-  HELLO_REPLY: share in clear, proof sealed
-//!   KEY_VERIFICATION: proof sealed    ->
-//!                                     <-  KEY_VERIFICATION: first record, confirms the keys
+//!   HELLO (cleartext)                   ->
+//!                                       <-  HELLO_REPLY: cleartext share, encrypted proof
+//!   KEY_VERIFICATION: encrypted proof   ->
+//!                                       <-  KEY_VERIFICATION: first record, confirms the keys
 //! ```
 //!
-//! TH1 = H(suite, channel, HELLO, clear part of HELLO_REPLY), TH2 = H(TH1, sealed part), TH3 = H(TH2, client's sealed
-//! proof). PRK1 = Extract(TH1, shared secret || TLS exporter), PRK2 = Extract(TH3, PRK1). Both signatures and both MACs
-//! are over the transcript so far and over who speaks to whom, so nothing said before can be altered, replayed,
-//! reflected or moved to another connection.
+//! TH1 = H(suite, channel, HELLO, cleartext part of `HELLO_REPLY`), TH2 = H(TH1, encrypted part), TH3 = H(TH2, client's
+//! encrypted proof). PRK1 = Extract(TH1, shared secret || TLS exporter), PRK2 = Extract(TH3, PRK1).
+//!
+//! Both signatures and both MACs cover the transcript so far and the parties' identities, so earlier messages cannot be
+//! altered, replayed, reflected or moved to another connection.
 
 pub mod initiator;
 pub mod responder;
@@ -39,10 +40,11 @@ use crate::{
     time::{ClockFlag, UnixMillis},
 };
 
-/// What the bytes travel in.
+/// The transport that carries the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Channel {
-    /// TLS 1.3, with its `EXPORTER-Channel-Binding` value (RFC 9266): both logins end in the same TLS session or fail.
+    /// TLS 1.3, with its `EXPORTER-Channel-Binding` value (RFC 9266). The login fails unless both peers are in the same
+    /// TLS session.
     Tls {
         /// 32 bytes of exported keying material.
         exporter: [u8; 32],
@@ -66,35 +68,35 @@ impl Channel {
         }
     }
 
-    /// The channel as it enters every key and transcript: its number, then the exporter value.
+    /// The channel binding mixed into every key and transcript: the channel type's number and the TLS exporter value.
     pub(crate) const fn binding(&self) -> (u8, [u8; 32]) {
         (self.number(), self.exporter())
     }
 
-    /// Whether this kind of client may speak here: patients only inside TLS, wearables only outside.
+    /// Whether clients of `kind` may use this channel. Patients must use TLS, and wearables must not.
     pub(crate) const fn admits(&self, kind: ClientKind) -> bool {
         matches!((self, kind), (Self::Tls { .. }, ClientKind::Patient) | (Self::Plain, ClientKind::Wearable))
     }
 }
 
-/// On what terms a client connects.
+/// A client's connection options.
 #[derive(Debug, Clone)]
 pub struct Terms {
-    /// The suites that it takes, the preferred first; suite 4 is preferred by every gateway, wherever it stands. A
-    /// session of another suite is not resumed.
+    /// The cipher suites to offer, most preferred first. Gateways prefer suite 4 regardless of its position. A session
+    /// with an unlisted suite is not resumed.
     pub suites: Vec<Suite>,
-    /// What the bytes travel in.
+    /// The transport that carries the connection.
     pub channel: Channel,
-    /// What its clock is worth.
+    /// How reliable the client's clock is.
     pub clock: ClockFlag,
-    /// What it takes beyond the first release.
+    /// The optional messages that the client supports.
     pub abilities: Abilities,
-    /// The latest life of the gateway that it was told of: one that lives an earlier is an old copy.
+    /// The newest gateway incarnation that the client knows. A gateway with an older one is superseded.
     pub life: Life,
 }
 
 impl Terms {
-    /// With all suites of this build for a kind of client.
+    /// Creates options that offer all of this build's suites for clients of `kind`.
     #[must_use]
     pub fn of(kind: ClientKind, channel: Channel, clock: ClockFlag) -> Self {
         Self {
@@ -106,39 +108,39 @@ impl Terms {
         }
     }
 
-    /// Whether a client of this kind can offer this.
+    /// Whether the channel and suites are valid for a client of `kind`.
     fn suit(&self, kind: ClientKind) -> bool {
         let has = |suite| kind.suites().contains(suite);
         self.channel.admits(kind) && !self.suites.is_empty() && self.suites.iter().all(has)
     }
 }
 
-/// A login that succeeded, on either side.
+/// The result of a successful login or resumption, on either side.
 #[derive(Debug)]
 pub struct Established {
-    /// The other end, verified: for a gateway the client, for a client itself.
+    /// The authenticated client's ID. On the client side, this is its own ID.
     pub client: ClientId,
-    /// Its records.
+    /// The session, which encrypts and decrypts records.
     pub session: Session,
-    /// The suite of the full login that it began with.
+    /// The cipher suite negotiated in the original full login.
     pub suite: Suite,
-    /// Wraps group keys for this member.
+    /// The key that encrypts group keys for this client.
     pub wrap: Secret<purpose::WrapKey>,
-    /// Authenticates a resumption.
+    /// The key that authenticates a later resumption.
     pub resume: Secret<purpose::ResumeKey>,
-    /// The key that this client logged in with.
+    /// The ID of the key that the client logged in with.
     pub key: KeyId,
-    /// Whether a token opened it instead of a full login.
+    /// Whether the session was resumed with a token instead of a full login.
     pub resumed: bool,
-    /// The other side's clock, from a verified message.
+    /// The peer's time, from an authenticated message.
     pub peer_time: UnixMillis,
-    /// For a gateway: its own clock when the client told that. `None`: the client has no clock.
+    /// The gateway's time when it received `peer_time`. `None` on the client side, or if the client has no clock.
     pub heard_at: Option<UnixMillis>,
 }
 
 impl Established {
-    /// What is wrong with a patient's clock, if it is off by more than this. The patient is let in all the same, to get
-    /// emergencies and this reason, and nothing else. A wearable takes the gateway's time with its session.
+    /// Returns a fault if a patient's clock is off by more than `tolerance`. The patient still gets a session, but
+    /// receives only emergency alerts and this reason. Wearables are exempt because they adopt the gateway's time.
     #[must_use]
     pub fn check_clock(&self, tolerance: Duration) -> Option<Fault> {
         let gateway = self.heard_at.filter(|_| self.client.kind() == ClientKind::Patient)?;
@@ -147,7 +149,7 @@ impl Established {
     }
 }
 
-/// HELLO. Receivers ignore extensions they do not know.
+/// The body of HELLO. Receivers ignore unknown extensions.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Hello {
     pub(crate) version: u8,
@@ -161,14 +163,14 @@ pub(crate) struct Hello {
     pub(crate) extensions: Vec<Extension>,
 }
 
-/// A field of HELLO that a later version may define.
+/// An optional field of HELLO, which lets later versions add data.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Extension {
     pub(crate) kind: u16,
     pub(crate) data: Vec<u8>,
 }
 
-/// The extension that says what a client takes beyond the first release.
+/// The HELLO extension that lists the optional messages a client supports.
 const ABILITIES: u16 = 1;
 
 impl Extension {
@@ -185,7 +187,7 @@ impl Hello {
     }
 }
 
-/// The clear part of HELLO_REPLY.
+/// The unencrypted part of `HELLO_REPLY`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct HelloReply {
     pub(crate) suite: u8,
@@ -195,7 +197,7 @@ pub(crate) struct HelloReply {
     pub(crate) timestamp: UnixMillis,
 }
 
-/// The sealed part of HELLO_REPLY.
+/// The encrypted part of `HELLO_REPLY`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct GatewayProof {
     pub(crate) gateway: GatewayId,
@@ -205,7 +207,7 @@ pub(crate) struct GatewayProof {
     pub(crate) mac: [u8; 32],
 }
 
-/// The client's KEY_VERIFICATION.
+/// The plaintext of the client's `KEY_VERIFICATION` message.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClientProof {
     #[serde(rename = "client id")]
@@ -216,8 +218,8 @@ pub(crate) struct ClientProof {
     pub(crate) mac: [u8; 32],
 }
 
-/// The version comes first in every message that opens a conversation, so that even one of another shape is told which
-/// version is spoken here.
+/// Checks the version byte that starts every opening message. It is read before the rest, so that a client with a
+/// different message layout still gets a version error.
 pub(crate) fn check_version(opcode: Opcode, body: &[u8]) -> Result<(), Fault> {
     match body.first() {
         Some(&VERSION) => Ok(()),
@@ -226,14 +228,14 @@ pub(crate) fn check_version(opcode: Opcode, body: &[u8]) -> Result<(), Fault> {
     }
 }
 
-/// First eight bytes of a MAC over the nonce under the gateway key's id: tells a gateway that it is meant, and
-/// a listener nothing that it could link.
+/// The first eight bytes of a MAC of the nonce, keyed with the gateway's key ID. The intended gateway recognises the
+/// hint, but an eavesdropper cannot use it to link connections.
 pub(crate) fn gateway_hint(key: KeyId, nonce: &[u8; 32]) -> [u8; 8] {
     let tag = crypto::public_mac(key.as_bytes(), "gateway hint", &[nonce]);
     tag.first_chunk().copied().unwrap_or_default()
 }
 
-/// Everything between the shares and the proofs.
+/// The keys derived from the key exchange that protect both peers' login proofs.
 #[derive(Debug)]
 struct HandshakeKeys {
     aead: Aead,
@@ -268,7 +270,7 @@ impl HandshakeKeys {
     }
 }
 
-/// A handshake key seals one message.
+/// Encrypts with a fixed nonce, which is safe because each handshake key encrypts only one message.
 fn seal_only(key: &AeadKey, aad: &[u8; 32], plaintext: &[u8]) -> Result<Vec<u8>, Fault> {
     key.seal(key.only_nonce(), aad, plaintext).map_err(|_| Fault::LocalSessionSpent)
 }
@@ -281,15 +283,15 @@ fn th2(th1: &[u8; 32], gateway_ciphertext: &[u8]) -> [u8; 32] {
     sha256("th2", &[th1, gateway_ciphertext])
 }
 
-/// What the gateway's confirmation record says.
+/// Computes the MAC that the gateway sends to confirm the session keys.
 fn confirmation(keys: &SessionKeys, th3: &[u8; 32]) -> [u8; 32] {
     crypto::mac(&keys.confirm, "confirm g", &[th3])
 }
 
 #[cfg(test)]
 mod tests {
-    //! What a peer can forge that speaks the protocol well but lacks one thing. Altered bytes never get this far: the
-    //! AEAD stops them.
+    //! Tests with forged but correctly encrypted proofs, each wrong in one respect. Simply altering bytes would fail
+    //! decryption before reaching these checks.
 
     use alloc::{sync::Arc, vec};
     use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
@@ -341,7 +343,7 @@ mod tests {
         }
     }
 
-    /// What an impostor of either side has to get right; each test leaves one out.
+    /// The inputs of a forged login proof. Each test case gets one of them wrong.
     struct Forgery {
         signed_with: LoginKey,
         mac_with: Option<Secret<purpose::MacKey>>,
@@ -354,7 +356,7 @@ mod tests {
         }
     }
 
-    /// A gateway's HELLO_REPLY, forged, as the client takes it.
+    /// Forges a gateway's `HELLO_REPLY` and returns the client's verdict on it.
     fn reply_with(forgery: &Forgery) -> Result<(), Fault> {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let pinned = gateway().pinned(ClientKind::Wearable);
@@ -377,7 +379,7 @@ mod tests {
         state.handle_reply(&body, &mut rng).map(|_| ())
     }
 
-    /// A client's proof, forged, as the gateway has opened it.
+    /// Forges a client's proof and returns it as decrypted by the gateway.
     fn proof_with(forgery: &Forgery) -> Result<ClaimedProof, Fault> {
         let mut rng = ChaCha20Rng::seed_from_u64(2);
         let offer = Offer::generate(&[SUITE], &mut rng)?;
@@ -419,10 +421,10 @@ mod tests {
     const OURS: GatewayId = GatewayId::from_bytes([1; 16]);
 
     #[test]
-    fn a_client_believes_a_gateway_only_with_its_signature_its_mac_and_its_id() {
+    fn client_verifies_gateway_signature_mac_and_id() {
         let honest = Forgery { signed_with: key(3), mac_with: None, gateway: OURS };
         assert_eq!(reply_with(&honest), Ok(()));
-        // The key id of the true gateway, the signature of the impostor.
+        // The proof has the genuine gateway's key ID but an impostor's signature.
         assert_eq!(reply_with(&Forgery { signed_with: key(99), ..honest }), Err(Fault::DeniedGateway));
         let wrong_mac = Some(Secret::new([0; 32]));
         let without_mac = Forgery { signed_with: key(3), mac_with: wrong_mac, gateway: OURS };
@@ -433,10 +435,10 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_believes_a_client_only_with_its_signature_and_its_mac_for_this_gateway() {
+    fn gateway_verifies_client_signature_mac_and_intended_gateway() {
         let honest = Forgery { signed_with: key(7), mac_with: None, gateway: OURS };
         assert_eq!(verified(&honest), Ok(()));
-        // The victim's id and key id, the thief's signature.
+        // The proof has the victim's client ID and key ID but an attacker's signature.
         assert_eq!(
             verified(&Forgery { signed_with: key(99), ..honest }),
             Err(Fault::DeniedProof("signature of KEY_VERIFICATION"))
@@ -444,14 +446,14 @@ mod tests {
         let wrong_mac = Some(Secret::new([0; 32]));
         let without_mac = Forgery { signed_with: key(7), mac_with: wrong_mac, gateway: OURS };
         assert_eq!(verified(&without_mac), Err(Fault::DeniedProof("MAC of KEY_VERIFICATION")));
-        // A proof that was made for another gateway and is passed on.
+        // The proof was made for another gateway and relayed to this one.
         let relayed =
             Forgery { signed_with: key(7), mac_with: None, gateway: GatewayId::from_bytes([0; 16]) };
         assert_eq!(verified(&relayed), Err(Fault::DeniedProof("signature of KEY_VERIFICATION")));
     }
 
     #[test]
-    fn a_session_begins_only_with_the_gateways_confirmation() {
+    fn session_requires_valid_gateway_confirmation() {
         let mut rng = ChaCha20Rng::seed_from_u64(3);
         let pinned = gateway().pinned(ClientKind::Wearable);
         let identity = Arc::new(client());
@@ -460,7 +462,7 @@ mod tests {
         let (gateway_state, frame) = login.answer(&gateway(), NOW, &mut rng).unwrap();
         let (state, proof) = state.handle_reply(&frame[HEADER_LEN..], &mut rng).unwrap();
         drop(gateway_state);
-        // A record under the right key that says something else.
+        // Build a record with the correct key but the wrong confirmation MAC.
         let keys = state.keys();
         let record =
             Session::new(keys, Side::Gateway, NOW).seal(Opcode::KeyVerification, &[0; 32], NOW).unwrap();

@@ -1,5 +1,5 @@
-//! The gateway's side of a full login, in steps that the caller runs where it likes: the expensive ones ([`Login::answer`],
-//! [`ClaimedProof::verify`]) off the I/O threads, the look-ups between them in its own roster.
+//! The gateway's side of a full login. It is split into steps so that the caller can run the expensive ones
+//! ([`Login::answer`], [`ClaimedProof::verify`]) off the I/O threads and look up the client in between.
 
 use alloc::vec::Vec;
 
@@ -22,7 +22,7 @@ use crate::{
     time::{ClockFlag, Now, UnixMillis},
 };
 
-/// A HELLO that is well formed and may be answered on this port.
+/// A well-formed HELLO that is allowed on this port.
 #[derive(Debug)]
 pub struct Login {
     kind: ClientKind,
@@ -34,50 +34,52 @@ pub struct Login {
 }
 
 impl Login {
-    /// Reads the body of HELLO.
+    /// Parses the body of HELLO.
     ///
     /// # Errors
-    /// Malformed bytes, another version, or a suite that this kind of client may not use on this channel.
+    /// Fails if the body is malformed, the version is unsupported, or no offered suite is allowed for this client kind
+    /// and channel.
     pub fn parse(body: Vec<u8>, kind: ClientKind, channel: Channel) -> Result<Self, Fault> {
         check_version(Opcode::Hello, &body)?;
         let hello: Hello = codec::read(Opcode::Hello, &body)?;
         let suite = choose(kind, &hello.suites).filter(|_| channel.admits(kind)).ok_or(Fault::PeerSuite)?;
         if hello.clock == ClockFlag::None && kind == ClientKind::Patient {
-            return Err(Fault::PeerLimit("a patient's client has a clock"));
+            return Err(Fault::PeerLimit("a patient client needs a clock"));
         }
         let abilities = hello.abilities()?;
         Ok(Self { kind, suite, channel, hello, abilities, body })
     }
 
-    /// The suite that the answer will choose.
+    /// The cipher suite that the gateway selects for this login.
     #[must_use]
     pub const fn suite(&self) -> Suite {
         self.suite
     }
 
-    /// What the client takes beyond the first release.
+    /// The optional messages that the client supports.
     #[must_use]
     pub const fn abilities(&self) -> &Abilities {
         &self.abilities
     }
 
-    /// What a replay of this hello has in common with it.
+    /// A hash of the HELLO's nonce and key share, used to detect replays.
     #[must_use]
     pub fn fingerprint(&self) -> [u8; 32] {
         sha256("hello seen", &[&self.hello.nonce, &self.hello.share])
     }
 
-    /// Whether the client has pinned these keys.
+    /// Whether the client has pinned the login key of `identity`.
     #[must_use]
     pub fn is_for(&self, identity: &GatewayIdentity) -> bool {
         let key = identity.login_key(self.kind).verifying_key().key_id();
         self.hello.gateway_hint == gateway_hint(key, &self.hello.nonce)
     }
 
-    /// Answers: the next state, and the HELLO_REPLY frame. Costs a key exchange and a signature.
+    /// Answers the HELLO, returning the next state and the `HELLO_REPLY` frame. This costs a key exchange and a
+    /// signature.
     ///
     /// # Errors
-    /// [`Fault::DeniedOtherGateway`], or a share that is not what the suites offered say.
+    /// [`Fault::DeniedOtherGateway`], or a fault if the key share is invalid for the offered suites.
     pub fn answer(
         self,
         identity: &GatewayIdentity,
@@ -91,11 +93,11 @@ impl Login {
         self.answer_signed(identity, login, now, rng)
     }
 
-    /// An impostor's answer, to test clients with: in the name of `identity`, signed by another key, whoever was meant and
-    /// whatever the time.
+    /// Builds an impostor's reply for testing clients: it claims to be `identity` but is signed by `signer`. It does
+    /// not check which gateway the client expects.
     ///
     /// # Errors
-    /// A share that is not what the suites offered say.
+    /// Fails if the key share is invalid for the offered suites.
     #[cfg(feature = "conformance")]
     pub fn answer_as(
         self,
@@ -150,22 +152,23 @@ impl Login {
     }
 }
 
-/// The first suite of `offered` that this build has for the kind of client, but one that a later quantum computer does not
-/// open before all others.
+/// Selects among the offered suites that this build supports for `kind`: a post-quantum suite if there is one,
+/// otherwise the first.
 fn choose(kind: ClientKind, offered: &[u8]) -> Option<Suite> {
     let known = offered.iter().filter_map(|number| Suite::from_number(*number));
     let mut admitted = known.filter(|suite| kind.suites().contains(suite));
     admitted.clone().find(|suite| suite.is_post_quantum()).or_else(|| admitted.next())
 }
 
-/// HELLO_REPLY is sent; the client's proof is next. A state is used up by its step, so none can be taken twice:
+/// The gateway has sent `HELLO_REPLY` and awaits the client's proof. Each step consumes its state, so it cannot run
+/// twice:
 /// ```compile_fail,E0382
 /// fn twice(state: vitalward_protocol::handshake::responder::AwaitProof) {
 ///     let first = state.open(vec![]);
 ///     let second = state.open(vec![]);
 /// }
 /// ```
-/// and none can be skipped: only a verified proof has a session.
+/// No step can be skipped either, because only a verified proof yields a session:
 /// ```compile_fail,E0599
 /// fn skip(login: vitalward_protocol::handshake::responder::Login) {
 ///     login.verify(None);
@@ -186,10 +189,11 @@ pub struct AwaitProof {
 }
 
 impl AwaitProof {
-    /// Opens the body of the client's KEY_VERIFICATION. What it claims is not believed yet.
+    /// Decrypts the client's `KEY_VERIFICATION` without yet verifying the claimed identity.
     ///
     /// # Errors
-    /// [`Fault::DeniedProof`] if it does not open; malformed; a kind that has no business on this port.
+    /// [`Fault::DeniedProof`] if decryption fails. Also fails if the proof is malformed or the client kind is wrong for
+    /// this port.
     pub fn open(self, body: Vec<u8>) -> Result<ClaimedProof, Fault> {
         let plaintext = open_only(&self.keys.c2g, &self.th2, &body)
             .map_err(|_| Fault::DeniedProof("KEY_VERIFICATION does not open"))?;
@@ -201,7 +205,7 @@ impl AwaitProof {
     }
 }
 
-/// A proof that opened and waits for the roster to say whose key should have made it.
+/// A client's decrypted login proof, still to be verified against that client's pinned key.
 #[derive(Debug)]
 pub struct ClaimedProof {
     state: AwaitProof,
@@ -210,29 +214,30 @@ pub struct ClaimedProof {
 }
 
 impl ClaimedProof {
-    /// Who the client says it is; look it up.
+    /// The unverified client ID, for looking up the pinned key.
     #[must_use]
     pub const fn client(&self) -> &ClientId {
         &self.proof.client
     }
 
-    /// The key that it says it has.
+    /// The ID of the key that the client claims to hold.
     #[must_use]
     pub const fn key(&self) -> KeyId {
         self.proof.key
     }
 
-    /// See [`Login::fingerprint`].
+    /// The fingerprint for replay detection; see [`Login::fingerprint`].
     #[must_use]
     pub const fn fingerprint(&self) -> [u8; 32] {
         self.state.fingerprint
     }
 
-    /// Verifies the proof with the key that is pinned for the client, or `None` if there is none: the work is the
-    /// same, so that timing does not tell who is enrolled. Returns the session and the gateway's confirmation record.
+    /// Verifies the proof against the client's pinned key, returning the session and the gateway's confirmation record.
+    /// Pass `None` for an unknown client: the same work is done, so timing does not reveal who is enrolled.
     ///
     /// # Errors
-    /// [`Fault::DeniedUnknown`], [`Fault::DeniedKey`] or [`Fault::DeniedProof`]; the peer sees the same for all.
+    /// [`Fault::DeniedUnknown`], [`Fault::DeniedKey`] or [`Fault::DeniedProof`]. The client gets the same refusal for
+    /// all three.
     pub fn verify(self, pinned: Option<&PinnedClient>, now: Now) -> Result<(Established, Vec<u8>), Fault> {
         let Self { state, proof, ciphertext } = self;
         let client = codec::encode(&proof.client);

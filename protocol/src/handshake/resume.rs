@@ -1,11 +1,11 @@
-//! Resuming: one round trip with a one-time token of an earlier session and a fresh X25519 exchange. No signature, so a
-//! whole clinic can come back in a moment; forward secret, since the shares are always fresh.
+//! Session resumption: one round trip with a single-use token and a new X25519 exchange. It needs no signatures, so
+//! many clients can reconnect quickly, and the new exchange gives forward secrecy.
 //!
-//! A resumed session keeps the suite of the full login that it descends from: its cipher, and, through the token's key, the
-//! protection that a post-quantum exchange gave. The fresh exchange is X25519 in every suite.
+//! A resumed session retains the suite of its original full login: the cipher and, through the token's key, any
+//! post-quantum protection. The new exchange is X25519 in every suite.
 //!
-//! The token is consumed in the store **before** the gateway answers, so that it holds across restarts; a forgery
-//! consumes nothing, because the MAC is checked first.
+//! The token is consumed in the store **before** the gateway replies, so it cannot be reused after a restart. The MAC
+//! is checked first, so a forged request cannot consume a token.
 
 use alloc::{sync::Arc, vec::Vec};
 use core::time::Duration;
@@ -29,36 +29,36 @@ use crate::{
     time::{ClockFlag, Now, UnixMillis},
 };
 
-/// Life of a token.
+/// How long a resumption token is valid.
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
-/// What a client keeps to resume: the token that the gateway gave it, and the key that goes with it.
+/// The token and key that a client stores to resume its session.
 #[derive(Debug)]
 pub struct Ticket {
-    /// Names the session to the gateway.
+    /// The token that identifies the session to the gateway.
     pub token: [u8; 16],
-    /// The suite of the session.
+    /// The session's cipher suite.
     pub suite: Suite,
-    /// Never travels.
+    /// The secret resumption key, which is never transmitted.
     pub key: Secret<purpose::ResumeKey>,
 }
 
-/// What a gateway keeps under [`token_hash`].
+/// The resumption state that the gateway stores under a [`token_hash`].
 #[derive(Debug)]
 pub struct ResumeRecord {
-    /// Whose session it was.
+    /// The client that owned the session.
     pub client: ClientId,
-    /// Its suite.
+    /// The session's cipher suite.
     pub suite: Suite,
-    /// The key that it logged in with.
+    /// The ID of the key that the client logged in with.
     pub key_id: KeyId,
-    /// Shared with the client.
+    /// The secret resumption key shared with the client.
     pub key: Secret<purpose::ResumeKey>,
-    /// What the client announced at its login.
+    /// The optional messages that the client announced at login.
     pub abilities: Abilities,
 }
 
-/// What the store knows a token by.
+/// The hash under which a resumption token is stored.
 #[must_use]
 pub fn token_hash(token: &[u8; 16]) -> [u8; 32] {
     sha256("token", &[token])
@@ -83,7 +83,7 @@ pub(crate) struct ResumeReply {
     timestamp: UnixMillis,
 }
 
-/// RESUME is sent; the gateway's reply, or its refusal, is next.
+/// The client has sent RESUME and awaits the gateway's reply or refusal.
 #[derive(Debug)]
 pub struct AwaitResumeReply {
     identity: Arc<ClientIdentity>,
@@ -95,7 +95,7 @@ pub struct AwaitResumeReply {
 }
 
 impl AwaitResumeReply {
-    /// Begins: the state, and the body of RESUME.
+    /// Starts a resumption, returning the new state and the body of RESUME.
     pub fn start(
         identity: Arc<ClientIdentity>,
         ticket: Ticket,
@@ -123,10 +123,10 @@ impl AwaitResumeReply {
         )
     }
 
-    /// Takes the body of RESUME_REPLY.
+    /// Verifies the body of `RESUME_REPLY` and establishes the session.
     ///
     /// # Errors
-    /// [`Fault::DeniedGateway`] unless it comes from the holder of the token's key.
+    /// [`Fault::DeniedGateway`] unless the sender holds the resumption key.
     pub fn handle_reply(self, body: &[u8], now: Now) -> Result<Established, Fault> {
         let Self { identity, channel, suite, share, key, resume } = self;
         let (reply, mac) = codec::decode_prefix::<ResumeReply>(body)
@@ -148,7 +148,7 @@ impl AwaitResumeReply {
     }
 }
 
-/// A RESUME that is well formed. The store says whose token it is.
+/// A well-formed RESUME request whose token has not been looked up yet.
 #[derive(Debug)]
 pub struct Resumption {
     kind: ClientKind,
@@ -158,10 +158,10 @@ pub struct Resumption {
 }
 
 impl Resumption {
-    /// Reads the body of RESUME.
+    /// Parses the body of RESUME.
     ///
     /// # Errors
-    /// Malformed bytes, another version, or a kind of client that has no business on this channel.
+    /// Fails if the body is malformed, the version is unsupported, or the client kind may not use this channel.
     pub fn parse(body: Vec<u8>, kind: ClientKind, channel: Channel) -> Result<Self, Fault> {
         check_version(Opcode::Resume, &body)?;
         let (message, _) = codec::read_signed::<Resume, 32>(Opcode::Resume, "mac", &body)?;
@@ -169,21 +169,22 @@ impl Resumption {
             return Err(Fault::PeerSuite);
         }
         if message.clock == ClockFlag::None && kind == ClientKind::Patient {
-            return Err(Fault::PeerLimit("a patient's client has a clock"));
+            return Err(Fault::PeerLimit("a patient client needs a clock"));
         }
         Ok(Self { kind, channel, message, body })
     }
 
-    /// What to look up.
+    /// The token hash to look up in the store.
     #[must_use]
     pub fn token_hash(&self) -> [u8; 32] {
         token_hash(&self.message.token)
     }
 
-    /// Checks the client's MAC with what the store has under the hash.
+    /// Verifies the client's MAC with the record stored under the token's hash.
     ///
     /// # Errors
-    /// [`Fault::DeniedToken`] for an unknown token, [`Mistake::ResumeMac`] for a wrong MAC. The client may then log in fully on the same connection.
+    /// [`Fault::DeniedToken`] for an unknown token, [`Mistake::ResumeMac`] for a wrong MAC. The client may then log in
+    /// fully on the same connection.
     pub fn verify(self, record: Option<ResumeRecord>) -> Result<VerifiedResumption, Fault> {
         let record = record
             .filter(|record| record.client.kind() == self.kind && record.suite.kind() == self.kind)
@@ -195,7 +196,7 @@ impl Resumption {
     }
 }
 
-/// A resumption by the token's owner. Consume the token in the store, then answer.
+/// An authenticated resumption request. Consume its token in the store before answering.
 #[derive(Debug)]
 pub struct VerifiedResumption {
     request: Resumption,
@@ -203,34 +204,35 @@ pub struct VerifiedResumption {
 }
 
 impl VerifiedResumption {
-    /// Whose session is resumed.
+    /// The client whose session is being resumed.
     #[must_use]
     pub const fn client(&self) -> &ClientId {
         &self.record.client
     }
 
-    /// The key that the session was logged in with; it must still be the enrolled one.
+    /// The ID of the client's original login key. The caller must check that this key is still enrolled.
     #[must_use]
     pub const fn key(&self) -> KeyId {
         self.record.key_id
     }
 
-    /// The suite of the session.
+    /// The session's cipher suite.
     #[must_use]
     pub const fn suite(&self) -> Suite {
         self.record.suite
     }
 
-    /// What to consume.
+    /// The hash of the token to consume in the store.
     #[must_use]
     pub fn token_hash(&self) -> [u8; 32] {
         self.request.token_hash()
     }
 
-    /// The session, and the RESUME_REPLY frame. Call it only after the token is consumed and that is committed.
+    /// Returns the resumed session and the `RESUME_REPLY` frame. Call this only after committing the token's
+    /// consumption.
     ///
     /// # Errors
-    /// [`Fault::PeerLimit`] for a share that is no group element.
+    /// [`Fault::PeerLimit`] if the key share is not a valid group element.
     pub fn answer(
         self,
         now: Now,
@@ -279,7 +281,7 @@ fn session_keys(
     channel: &Channel,
     transcript: &[u8; 32],
 ) -> Result<SessionKeys, Fault> {
-    let shared = own.agree(peer).map_err(|_| Fault::PeerLimit("a key share is a valid group element"))?;
+    let shared = own.agree(peer).map_err(|_| Fault::PeerLimit("invalid group element in key share"))?;
     let prk = Prk::extract(transcript, &[key.expose(), shared.expose(), &channel.binding().1]);
     Ok(SessionKeys::derive(&prk, transcript, suite.aead()?))
 }

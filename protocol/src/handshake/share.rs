@@ -1,8 +1,7 @@
-//! The key exchange of each suite: what a client sends in HELLO, what the gateway answers, and the secrets that both then
-//! have. A share authenticates nobody; the proofs that follow do.
+//! The key exchange of each suite. Key shares are unauthenticated; the proofs that follow them authenticate the peers.
 //!
-//! A wearable's share is X25519 (32 bytes), followed by an ML-KEM-768 encapsulation key (1184) if and only if suite 4 is
-//! among those offered: one HELLO serves every suite in it.
+//! A wearable's share is an X25519 key (32 bytes), followed by an ML-KEM-768 encapsulation key (1184 bytes) exactly
+//! when suite 4 is offered. One HELLO therefore works for every suite that it offers.
 
 use alloc::vec::Vec;
 
@@ -15,11 +14,12 @@ use crate::{
     mistake::Mistake,
 };
 
-/// Bytes of a share in ffdhe3072.
+/// The length of an ffdhe3072 key share, in bytes.
 const ELGAMAL_LEN: usize = 384;
-/// Bytes of an X25519 share.
+/// The length of an X25519 key share, in bytes.
 const X25519_LEN: usize = 32;
-/// Bytes of an ML-KEM-768 encapsulation key (FIPS 203, table 3), also where this build has no suite 4.
+/// The length of an ML-KEM-768 encapsulation key in bytes (FIPS 203, table 3). Builds without suite 4 also need it to
+/// check offers.
 const ML_KEM_LEN: usize = 1184;
 
 /// A client's ephemeral secrets between HELLO and its answer.
@@ -33,12 +33,12 @@ pub(crate) enum Offer {
     },
 }
 
-/// What both sides have after the exchange.
+/// The shared secrets produced by the key exchange.
 pub(crate) enum Shared {
     #[cfg(feature = "elgamal")]
     ElGamal(Secret<SharedSecret, 384>),
     X25519(Secret<SharedSecret>),
-    /// The secret of X25519, then that of ML-KEM.
+    /// The X25519 secret, followed by the ML-KEM secret.
     #[cfg(feature = "ml-kem")]
     Hybrid(Secret<SharedSecret>, Secret<SharedSecret>),
 }
@@ -50,7 +50,7 @@ impl core::fmt::Debug for Offer {
 }
 
 impl Offer {
-    /// Fresh secrets for any of these suites, which are all for one kind of client.
+    /// Generates ephemeral keys for all of `suites`, which must be for the same kind of client.
     pub(crate) fn generate(suites: &[Suite], rng: &mut (impl CryptoRng + ?Sized)) -> Result<Self, Fault> {
         match suites.first().map(|suite| suite.kind()) {
             #[cfg(feature = "elgamal")]
@@ -64,7 +64,7 @@ impl Offer {
         }
     }
 
-    /// The share for HELLO.
+    /// The public key share to send in HELLO.
     pub(crate) fn public(&self) -> Vec<u8> {
         match self {
             #[cfg(feature = "elgamal")]
@@ -77,7 +77,7 @@ impl Offer {
         }
     }
 
-    /// The secrets of `suite`, one of those offered, from the gateway's share.
+    /// Derives the shared secrets from the gateway's key share. `suite` must be one of the offered suites.
     pub(crate) fn agree(self, suite: Suite, peer: &[u8]) -> Result<Shared, Fault> {
         let shared = match (self, suite) {
             #[cfg(feature = "elgamal")]
@@ -97,7 +97,8 @@ impl Offer {
     }
 }
 
-/// The gateway's share for `suite`, and the secrets that go with it, from the share of a HELLO that offered `offered`.
+/// Answers the client's key `share` for `suite`, returning the gateway's share and the shared secrets. `offered` is the
+/// HELLO's suite list.
 pub(crate) fn answer(
     suite: Suite,
     offered: &[u8],
@@ -134,11 +135,11 @@ pub(crate) fn answer(
 }
 
 fn refused(_: InvalidShare) -> Fault {
-    Fault::PeerLimit("a key share is a valid group element")
+    Fault::PeerLimit("invalid group element in key share")
 }
 
 impl Shared {
-    /// PRK1: bound to everything said so far, and to the channel.
+    /// Derives PRK1 from the shared secrets, binding it to the transcript and the channel.
     pub(crate) fn extract(&self, transcript: &[u8; 32], exporter: &[u8; 32]) -> Prk {
         match self {
             #[cfg(feature = "elgamal")]

@@ -1,54 +1,54 @@
-//! The code that a person carries from one screen to another: `XXX-XXX-XXX`. The first group is public and selects the
-//! open offer; the other six characters are the password of the PAKE (29.7 bits), good for three tries.
+//! The pairing code that a user copies between devices: `XXX-XXX-XXX`. The first group is public and selects the
+//! pairing offer. The other six characters are the PAKE password (29.7 bits), for which three attempts are allowed.
 
 use core::{fmt, str::FromStr};
 
 use rand_core::CryptoRng;
 use thiserror::Error;
 
-/// 31 characters without look-alikes: no 0 O 1 I L.
+/// The 31 characters used in pairing codes. The easily confused 0, O, 1, I and L are excluded.
 pub const ALPHABET: &[u8; 31] = b"23456789ABCDEFGHJKMNPQRSTUVWXYZ";
 
-/// The public part of a code.
+/// The public part of a pairing code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Selector([u8; 3]);
 
-/// The secret part of a code; never shown by `Debug`.
+/// The secret part of a pairing code, which `Debug` never shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Password([u8; 6]);
 
-/// A whole code.
+/// A complete pairing code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PairingCode {
-    /// Public: which offer.
+    /// The public part, which selects the pairing offer.
     pub selector: Selector,
-    /// Secret: the PAKE's password.
+    /// The secret part, which is the PAKE password.
     pub password: Password,
 }
 
-/// Text that is no code.
+/// The reason why text is not a valid pairing code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidCode {
-    /// Only the beginning of one.
+    /// The pairing code is incomplete.
     #[error("{count} {} missing", if *.count == 1 { "character is" } else { "characters are" })]
     Missing {
-        /// How many.
+        /// The number of missing characters.
         count: usize,
     },
-    /// Something else.
+    /// The text is empty, is too long or contains an invalid character.
     #[error("a code looks like ABC-DEF-GH2: nine letters and digits, without 0 O 1 I L")]
     Other,
 }
 
 impl PairingCode {
-    /// A fresh code, each character uniform.
+    /// Generates a pairing code with uniformly random characters.
     pub fn generate(rng: &mut (impl CryptoRng + ?Sized)) -> Self {
         let mut characters = [0; 9];
         for character in &mut characters {
             *character = loop {
                 let mut byte = [0];
                 rng.fill_bytes(&mut byte);
-                // 248 = 8 x 31: above it a remainder would be biased.
+                // Discard bytes from 248 (8 x 31) upwards to avoid modulo bias.
                 if let [byte @ 0..248] = byte
                     && let Some(found) = ALPHABET.get(usize::from(byte % 31))
                 {
@@ -90,15 +90,15 @@ impl fmt::Display for PairingCode {
 }
 
 impl Selector {
-    /// The selector of these three characters.
+    /// Creates a selector from three characters.
     ///
     /// # Errors
-    /// [`InvalidCode`] if one is outside the alphabet.
+    /// [`InvalidCode`] if a character is not allowed in pairing codes.
     pub fn from_bytes(bytes: [u8; 3]) -> Result<Self, InvalidCode> {
         if bytes.iter().all(|c| ALPHABET.contains(c)) { Ok(Self(bytes)) } else { Err(InvalidCode::Other) }
     }
 
-    /// The three characters.
+    /// The selector's three characters.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; 3] {
         &self.0
@@ -112,15 +112,15 @@ impl fmt::Display for Selector {
 }
 
 impl Password {
-    /// The password of these six characters.
+    /// Creates a password from six characters.
     ///
     /// # Errors
-    /// [`InvalidCode`] if one is outside the alphabet.
+    /// [`InvalidCode`] if a character is not allowed in pairing codes.
     pub fn from_bytes(bytes: [u8; 6]) -> Result<Self, InvalidCode> {
         if bytes.iter().all(|c| ALPHABET.contains(c)) { Ok(Self(bytes)) } else { Err(InvalidCode::Other) }
     }
 
-    /// The six characters.
+    /// Exposes the password's six secret characters.
     #[must_use]
     pub const fn expose(&self) -> &[u8; 6] {
         &self.0
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_read_as_people_write_them() {
+    fn code_parsing_ignores_case_and_separators() {
         let code: PairingCode = "ABC-DEF-GH2".parse().unwrap();
         for same in ["abc-def-gh2", "abcdefgh2", " AbC DeF gH2 "] {
             assert_eq!(same.parse::<PairingCode>().unwrap(), code);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_character_comes_up_equally_often() {
+    fn generated_characters_are_uniform() {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let mut counts = [0_i32; 256];
         for _ in 0..10_000 {
@@ -172,7 +172,7 @@ mod tests {
                 counts[usize::from(*byte)] += 1;
             }
         }
-        // 90 000 draws over 31: expected 2903, standard deviation 53.
+        // With 90,000 draws from 31 characters, each count has mean 2903 and standard deviation 53.
         assert!(ALPHABET.iter().all(|c| (counts[usize::from(*c)] - 2903).abs() < 6 * 53));
     }
 }

@@ -21,33 +21,33 @@ use crate::{
 
 const ONE_TIME_NONCE: [u8; 12] = [0; 12];
 
-/// What a client brings to its pairing: keys that it made itself.
+/// A client that is about to pair, with the keys that it generated.
 #[derive(Debug)]
 pub struct Candidate {
-    /// Its kind.
+    /// Whether the client is a patient client or a wearable.
     pub kind: ClientKind,
-    /// A wearable's id; the patient id that its person typed, if any.
+    /// The requested ID: a wearable's own, or the patient ID that the user entered, if any.
     pub wanted: Option<ClientId>,
     /// A wearable's name.
     pub name: Option<WearableName>,
-    /// Its login key.
+    /// The client's login key.
     pub login: LoginKey,
-    /// A patient's receipt key.
+    /// A patient's key for signing receipts.
     pub receipts: Option<crypto::identity::SigningKey>,
 }
 
-/// What a pairing gives a client.
+/// The credentials that a client receives from a successful pairing.
 #[derive(Debug)]
 pub struct Granted {
-    /// Who it is from now on.
+    /// The client's assigned ID and its keys.
     pub identity: ClientIdentity,
-    /// The gateway to pin.
+    /// The gateway's IDs and public keys, for the client to pin.
     pub gateway: PinnedGateway,
-    /// A wearable's own network, if it was given one.
+    /// The Wi-Fi credentials assigned to a wearable, if any.
     pub network: Option<NetworkCredentials>,
 }
 
-/// PAIR_START is sent.
+/// The client has sent `PAIR_START` and awaits the gateway's reply.
 #[derive(Debug)]
 pub struct AwaitPairReply {
     candidate: Candidate,
@@ -57,7 +57,7 @@ pub struct AwaitPairReply {
 }
 
 impl AwaitPairReply {
-    /// Begins: the state, and the body of PAIR_START.
+    /// Starts pairing, returning the new state and the body of `PAIR_START`.
     pub fn start(
         candidate: Candidate,
         code: PairingCode,
@@ -71,10 +71,10 @@ impl AwaitPairReply {
         (Self { candidate, channel, pake, start: start.clone() }, start)
     }
 
-    /// Takes the body of PAIR_REPLY: the next state, and the body of PAIR_ENROL.
+    /// Handles the body of `PAIR_REPLY`, returning the next state and the body of `PAIR_ENROL`.
     ///
     /// # Errors
-    /// Malformed bytes.
+    /// Fails if the reply is malformed.
     pub fn handle_reply(
         self,
         body: &[u8],
@@ -107,7 +107,7 @@ impl AwaitPairReply {
     }
 }
 
-/// PAIR_ENROL is sent.
+/// The client has sent `PAIR_ENROL` and awaits the gateway's grant.
 #[derive(Debug)]
 pub struct AwaitGrant {
     candidate: Candidate,
@@ -115,17 +115,18 @@ pub struct AwaitGrant {
 }
 
 impl AwaitGrant {
-    /// The client's end of what else is said under this pairing. Take it once: each one counts from the beginning.
+    /// Returns the client's end of the encrypted provisioning channel. Call this only once, because a second channel
+    /// would reuse nonces.
     #[must_use]
     pub fn channel(&self) -> SealedChannel {
         SealedChannel::new(&self.keys, "provision c2g", "provision g2c")
     }
 
-    /// Takes the body of PAIR_GRANT. Store what it gives, then log in.
+    /// Verifies the body of `PAIR_GRANT`. The caller must store the returned credentials, then log in.
     ///
     /// # Errors
-    /// [`Fault::DeniedGateway`] if the other end did not know the code or does not hold its keys;
-    /// [`Fault::DeniedCodeForAnother`] if the grant is for another id than the one wanted.
+    /// [`Fault::DeniedGateway`] if the gateway did not prove the code or its keys; [`Fault::DeniedCodeForAnother`] if
+    /// the granted ID is not the requested one.
     pub fn handle_grant(self, body: &[u8]) -> Result<Granted, Fault> {
         let Self { candidate, keys } = self;
         let plaintext = Zeroizing::new(

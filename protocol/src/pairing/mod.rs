@@ -1,18 +1,18 @@
-//! First contact. A short code that a person carries authenticates both ends by SPAKE2; under the key that comes out,
-//! they exchange and pin their long-term public keys, each proved by a signature over the conversation. The binding
-//! counts only after a full login with the new keys.
+//! Pairing. A short code that the user copies authenticates both peers through SPAKE2. Under the resulting key, they
+//! exchange and pin their long-term public keys, proving possession of each by signing the transcript. The pairing
+//! takes effect only after a full login with the new keys.
 //!
 //! ```text
 //! client                                             gateway
-//!   PAIR_START: selector, PAKE message ->             (spends a guess, commits that)
+//!   PAIR_START: selector, PAKE message ->             (commits one used attempt)
 //!                                      <- PAIR_REPLY: PAKE message
-//!   PAIR_ENROL: confirmation, keys     ->             (keeps the binding as pending)
-//!                                      <- PAIR_GRANT: gateway's keys, patient's id
-//!   HELLO ... full login with the new keys; the pending binding becomes the binding
+//!   PAIR_ENROL: confirmation, keys     ->             (stores the keys as pending)
+//!                                      <- PAIR_GRANT: gateway's keys, patient's ID
+//!   HELLO ... full login with the new keys, which activates them
 //! ```
 //!
-//! The client confirms first, by a MAC: AES-GCM alone does not commit to its key, and a ciphertext that opens under
-//! many passwords' keys would test many passwords with one guess.
+//! The client confirms first, with a MAC. AES-GCM alone is not key-committing, so one crafted ciphertext could
+//! otherwise test many passwords in a single attempt.
 
 pub mod code;
 pub mod initiator;
@@ -32,7 +32,7 @@ use crate::{
     id::{ClientId, DoctorId, GatewayId, WearableName},
 };
 
-/// PAIR_START.
+/// The body of `PAIR_START`, the client's first pairing message.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Start {
     version: u8,
@@ -41,16 +41,16 @@ pub(crate) struct Start {
     pake: Vec<u8>,
 }
 
-/// PAIR_REPLY.
+/// The body of `PAIR_REPLY`, which carries the gateway's PAKE message.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Reply {
     pake: Vec<u8>,
 }
 
-/// Sealed part of PAIR_ENROL.
+/// The encrypted part of `PAIR_ENROL`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Enrol {
-    /// A wearable's own id; a patient's if its person named one.
+    /// The requested ID: a wearable's own, or the patient ID that the user entered, if any.
     wanted: Option<ClientId>,
     name: Option<WearableName>,
     #[serde(rename = "login key")]
@@ -59,7 +59,7 @@ pub(crate) struct Enrol {
     receipts: Option<[u8; 32]>,
 }
 
-/// Sealed part of PAIR_GRANT.
+/// The encrypted part of `PAIR_GRANT`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Grant {
     client: ClientId,
@@ -70,11 +70,11 @@ pub(crate) struct Grant {
     alerts: [u8; 32],
     #[serde(deserialize_with = "crate::codec::array")]
     tls_spki: [u8; 32],
-    /// A wearable's own network, if it is given one.
+    /// The Wi-Fi credentials assigned to a wearable, if any.
     network: Option<NetworkCredentials>,
 }
 
-/// A sealed part with the signatures of every key in it.
+/// A pairing payload, signed by each signing key that it introduces to prove possession.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Signed<T> {
     content: T,
@@ -84,7 +84,7 @@ pub(crate) struct Signed<T> {
     by_other: Option<Vec<u8>>,
 }
 
-/// What both ends know after the PAKE.
+/// The transcript hash and keys that both peers derive from the PAKE.
 #[derive(Debug)]
 struct PairingKeys {
     transcript: [u8; 32],
@@ -108,7 +108,8 @@ impl PairingKeys {
     }
 }
 
-/// The identities of the PAKE: role, kind, selector. The gateway's own id is bound by its sealed and signed grant.
+/// Builds both PAKE identities from the role, client kind and selector. The gateway's ID is bound later, by its
+/// encrypted and signed grant.
 fn pake_identities(kind: ClientKind, selector: &[u8; 3]) -> (Vec<u8>, Vec<u8>) {
     let kind = [kind.number()];
     (framed("pair client", &[&kind, selector]), framed("pair gateway", &[&kind, selector]))
@@ -116,7 +117,7 @@ fn pake_identities(kind: ClientKind, selector: &[u8; 3]) -> (Vec<u8>, Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
-    //! What somebody who knows the code can still not do: enrol or grant a key that is not theirs.
+    //! Tests that knowing the pairing code is not enough to enrol or grant another party's key.
 
     use crypto::{identity::SigningKey, pake::Pake};
     use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
@@ -147,7 +148,7 @@ mod tests {
         key.seal(&[0; 12], &keys.transcript, &codec::encode(signed)).unwrap()
     }
 
-    /// A client that knows the code, brings this public key and signs with that key.
+    /// Simulates a client that knows the code, presents the public key of `brought`, and signs with `signed_with`.
     fn enrol(brought: &LoginKey, signed_with: &LoginKey) -> Result<(), Fault> {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let selector = *code().selector.as_bytes();
@@ -174,12 +175,13 @@ mod tests {
     }
 
     #[test]
-    fn a_client_enrols_only_a_key_that_it_holds() {
+    fn enrolment_requires_proof_of_key_possession() {
         assert_eq!(enrol(&key(7), &key(7)), Ok(()));
         assert_eq!(enrol(&key(7), &key(8)), Err(Fault::DeniedProof("signature of PAIR_ENROL")));
     }
 
-    /// A gateway that knows the code, grants these public keys and signs with those.
+    /// Simulates a gateway that knows the code and presents the keys from seeds 3 and 4, but signs with keys from the
+    /// given seeds.
     fn grant(login_signer: u8, alert_signer: u8) -> Result<(), Fault> {
         let mut rng = ChaCha20Rng::seed_from_u64(2);
         let candidate =
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_grants_only_keys_that_it_holds() {
+    fn grant_requires_proof_of_key_possession() {
         assert_eq!(grant(3, 4), Ok(()));
         assert_eq!(grant(9, 4), Err(Fault::DeniedGateway));
         assert_eq!(grant(3, 9), Err(Fault::DeniedGateway));

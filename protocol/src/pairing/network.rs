@@ -1,5 +1,5 @@
-//! The credentials of a radio network that a wearable is given with its pairing. The passphrase is wiped when it is
-//! dropped and never shown.
+//! The Wi-Fi credentials that a wearable receives during pairing. The passphrase is never displayed and is wiped on
+//! drop.
 
 use alloc::string::String;
 use core::fmt;
@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// Longest name of a network, in bytes (IEEE 802.11).
+/// The maximum length of a Wi-Fi network name, in bytes (IEEE 802.11).
 pub const MAX_SSID: usize = 32;
-/// Longest passphrase, in bytes: WPA2 has up to 63, or a key as 64 hexadecimal digits; passwords of WPA3 are longer.
+/// The maximum passphrase length, in bytes. WPA2 allows 63 characters or a 64-digit hexadecimal key; WPA3 allows more.
 pub const MAX_PASSPHRASE: usize = 128;
-/// Shortest passphrase, in bytes (WPA2).
+/// The minimum passphrase length, in bytes (WPA2).
 pub const MIN_PASSPHRASE: usize = 8;
 
-/// Credentials that no network has.
+/// The reason why Wi-Fi credentials are invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum NetworkError {
-    /// The name.
+    /// The network name is invalid.
     #[error("a network's name has 1 to 32 bytes and no control characters")]
     Ssid,
-    /// The passphrase.
+    /// The passphrase is invalid.
     #[error(
         "a network's passphrase has 8 to 128 printable ASCII characters, or none where the network is open"
     )]
@@ -38,10 +38,10 @@ pub struct NetworkCredentials {
 }
 
 impl NetworkCredentials {
-    /// Credentials of a network; an open one has an empty passphrase.
+    /// Validates Wi-Fi credentials. An open network has an empty passphrase.
     ///
     /// # Errors
-    /// [`NetworkError`] if there can be no such network.
+    /// [`NetworkError`] if the name or passphrase is invalid.
     pub fn new(ssid: String, passphrase: Zeroizing<String>) -> Result<Self, NetworkError> {
         if ssid.is_empty() || ssid.len() > MAX_SSID || ssid.chars().any(char::is_control) {
             return Err(NetworkError::Ssid);
@@ -60,7 +60,7 @@ impl NetworkCredentials {
         &self.ssid
     }
 
-    /// The passphrase itself: for the radio or a sealed record, never for a log.
+    /// Exposes the passphrase, for the radio or for encryption. Never log it.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.passphrase
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_network_can_have_is_taken() {
+    fn only_valid_wifi_credentials_are_accepted() {
         let (name, key, password) = ("x".repeat(32), "0f".repeat(32), "p".repeat(128));
         for (ssid, passphrase) in [("ward", "correct horse"), ("ward", ""), (&name, &key), (&name, &password)]
         {

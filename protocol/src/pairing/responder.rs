@@ -1,4 +1,5 @@
-//! The gateway's side of pairing, in steps between which the caller spends guesses and stores bindings.
+//! The gateway's side of pairing. It is split into steps so that the caller can count attempts and store keys in
+//! between.
 
 use alloc::vec::Vec;
 
@@ -24,14 +25,15 @@ use crate::{
 };
 
 const ONE_TIME_NONCE: [u8; 12] = [0; 12];
-/// Version, kind and selector stand before it.
+/// The fault for an invalid PAKE message, which starts at byte 5, after the version, kind and selector.
 const NOT_PAKE: Fault = Fault::Mistake(Mistake::Field { opcode: Opcode::PairStart, field: "pake", at: 5 });
 const NO_MAC: Fault = Fault::Mistake(Mistake::Field { opcode: Opcode::PairEnrol, field: "mac", at: 0 });
 const INCOMPLETE: Fault = Fault::PeerLimit(
-    "a wearable enrols its id and one key; a patient's computer two keys, each with its signature, and no wearable's id",
+    "a wearable must enrol its id and one key; a patient client must enrol two signed keys and no wearable id",
 );
 
-/// A PAIR_START that is well formed. Spend a guess of the offer that it selects, and commit that, before answering.
+/// A well-formed `PAIR_START`. Before answering, the caller must deduct one attempt from the selected pairing offer and
+/// commit that.
 #[derive(Debug)]
 pub struct Pairing {
     channel: Channel,
@@ -42,10 +44,10 @@ pub struct Pairing {
 }
 
 impl Pairing {
-    /// Reads the body of PAIR_START.
+    /// Parses the body of `PAIR_START`.
     ///
     /// # Errors
-    /// Malformed bytes, another version, or a kind of client that has no business on this port.
+    /// Fails if the body is malformed, the version is unsupported, or the client kind is wrong for this port.
     pub fn parse(body: Vec<u8>, kind: ClientKind, channel: Channel) -> Result<Self, Fault> {
         check_version(Opcode::PairStart, &body)?;
         let start: Start = codec::read(Opcode::PairStart, &body)?;
@@ -55,10 +57,10 @@ impl Pairing {
         Self::of(start, body, channel)
     }
 
-    /// Reads the PAIR_START of a device of either kind that the gateway has called.
+    /// Parses `PAIR_START` on a connection that the gateway opened for provisioning. Either kind of client is allowed.
     ///
     /// # Errors
-    /// Malformed bytes, or another version.
+    /// Fails if the body is malformed or the version is unsupported.
     pub fn parse_called(body: Vec<u8>) -> Result<Self, Fault> {
         check_version(Opcode::PairStart, &body)?;
         Self::of(codec::read(Opcode::PairStart, &body)?, body, Channel::Plain)
@@ -69,23 +71,23 @@ impl Pairing {
         Ok(Self { channel, kind: start.kind, selector, pake: start.pake, body })
     }
 
-    /// Which offer is meant.
+    /// The public part of the code, which selects the pairing offer.
     #[must_use]
     pub const fn selector(&self) -> Selector {
         self.selector
     }
 
-    /// Its kind of client.
+    /// The kind of client that is pairing.
     #[must_use]
     pub const fn kind(&self) -> ClientKind {
         self.kind
     }
 
-    /// Answers with the password of the offer, of which `tries_left` guesses remain: the next state, and the
-    /// PAIR_REPLY frame.
+    /// Runs the PAKE with the offer's password, returning the next state and the `PAIR_REPLY` frame. `tries_left` is
+    /// the offer's number of remaining attempts.
     ///
     /// # Errors
-    /// Malformed PAKE message.
+    /// Fails if the PAKE message is malformed.
     pub fn answer(
         self,
         password: &Password,
@@ -102,7 +104,7 @@ impl Pairing {
     }
 }
 
-/// PAIR_REPLY is sent.
+/// The gateway has sent `PAIR_REPLY` and awaits the client's keys.
 #[derive(Debug)]
 pub struct AwaitEnrol {
     kind: ClientKind,
@@ -112,10 +114,10 @@ pub struct AwaitEnrol {
 }
 
 impl AwaitEnrol {
-    /// Opens the body of PAIR_ENROL: proves that the client knew the code and holds the keys it brings.
+    /// Decrypts `PAIR_ENROL` and verifies that the client knows the code and holds the keys that it presents.
     ///
     /// # Errors
-    /// [`Fault::DeniedCodeWrong`]; malformed content; keys that are none or were not proved.
+    /// [`Fault::DeniedCodeWrong`] for a wrong code. Also fails for malformed content, or invalid keys or signatures.
     pub fn open(self, body: &[u8]) -> Result<Enrolment, Fault> {
         let Self { kind, selector, keys, tries_left } = self;
         let (tag, sealed) = body.split_first_chunk::<32>().ok_or(NO_MAC)?;
@@ -158,7 +160,8 @@ impl AwaitEnrol {
     }
 }
 
-/// A client that knew the code and proved its keys. Decide who it is, keep the binding as pending, then grant.
+/// A client that has proved the pairing code and its keys. The caller assigns its ID, stores its keys as pending, then
+/// sends the grant.
 #[derive(Debug)]
 pub struct Enrolment {
     selector: Selector,
@@ -170,40 +173,41 @@ pub struct Enrolment {
 }
 
 impl Enrolment {
-    /// The gateway's end of what else is said under this pairing. Take it once: each one counts from the beginning.
+    /// Returns the gateway's end of the encrypted provisioning channel. Call this only once, because a second channel
+    /// would reuse nonces.
     #[must_use]
     pub fn channel(&self) -> SealedChannel {
         SealedChannel::new(&self.keys, "provision g2c", "provision c2g")
     }
 
-    /// The key that it will log in with.
+    /// The client's public login key.
     #[must_use]
     pub const fn login(&self) -> &LoginVerifyingKey {
         &self.login
     }
 
-    /// The offer whose code it knew.
+    /// The selector of the pairing offer that the client used.
     #[must_use]
     pub const fn selector(&self) -> Selector {
         self.selector
     }
 
-    /// The id that it asked for.
+    /// The ID that the client requested, if any.
     #[must_use]
     pub const fn wanted(&self) -> Option<&ClientId> {
         self.wanted.as_ref()
     }
 
-    /// The name that it gave itself.
+    /// The name that the wearable supplied, if any.
     #[must_use]
     pub const fn name(&self) -> Option<&WearableName> {
         self.name.as_ref()
     }
 
-    /// The binding to keep, if this client is `id`.
+    /// Returns the keys to pin for this client under `id`.
     ///
     /// # Errors
-    /// [`Fault::DeniedCodeForAnother`] if it asked for another id, or is of another kind.
+    /// [`Fault::DeniedCodeForAnother`] if the client requested another ID or is of another kind.
     pub fn binding(&self, id: ClientId) -> Result<PinnedClient, Fault> {
         let is_wanted = self.wanted.as_ref().is_none_or(|wanted| *wanted == id);
         if !is_wanted || id.kind() != self.login.kind() {
@@ -212,11 +216,11 @@ impl Enrolment {
         Ok(PinnedClient { id, login: self.login.clone(), receipts: self.receipts.clone() })
     }
 
-    /// The PAIR_GRANT frame, with a wearable's own network if it is given one. Call it only after the binding is
-    /// committed as pending.
+    /// Builds the `PAIR_GRANT` frame, with optional Wi-Fi credentials for a wearable. Call this only after committing
+    /// the client's keys as pending.
     ///
     /// # Errors
-    /// [`Fault::LocalSessionSpent`] if the cipher refuses, which no reachable length makes it do.
+    /// [`Fault::LocalSessionSpent`] if encryption fails, which cannot happen at any allowed length.
     pub fn grant(
         &self,
         client: ClientId,

@@ -1,4 +1,5 @@
-//! What else is said under the key of a pairing: a provisioning's request, configuration and reports, sealed and in order.
+//! An encrypted, ordered channel derived from a pairing's key. It carries provisioning requests, configuration and
+//! reports.
 
 use alloc::vec::Vec;
 
@@ -7,7 +8,7 @@ use crypto::{AeadKey, Prk, Secret, purpose};
 use super::PairingKeys;
 use crate::{error::Fault, frame, opcode::Opcode};
 
-/// One end of it.
+/// One end of the encrypted provisioning channel.
 #[derive(Debug)]
 pub struct SealedChannel {
     transcript: [u8; 32],
@@ -39,26 +40,26 @@ impl SealedChannel {
         Self { transcript: keys.transcript, outgoing: direction(outgoing), incoming: direction(incoming) }
     }
 
-    /// Stands for this pairing and no other: what is signed with it cannot be used elsewhere.
+    /// The transcript hash, which is unique to this pairing. A signature that covers it cannot be reused elsewhere.
     #[must_use]
     pub const fn transcript(&self) -> &[u8; 32] {
         &self.transcript
     }
 
-    /// The next PROVISION frame.
+    /// Encrypts `plaintext` as the next PROVISION frame.
     ///
     /// # Errors
-    /// [`Fault::LocalSessionSpent`] after 255 of them.
+    /// [`Fault::LocalSessionSpent`] after 255 frames.
     pub fn seal(&mut self, plaintext: &[u8]) -> Result<Vec<u8>, Fault> {
         let nonce = self.outgoing.next_nonce()?;
         let sealed = self.outgoing.key.seal(&nonce, &self.transcript, plaintext);
         Ok(frame::encode(Opcode::Provision, &sealed.map_err(|_| Fault::LocalSessionSpent)?))
     }
 
-    /// Opens the body of the other end's next one.
+    /// Decrypts the body of the peer's next PROVISION frame.
     ///
     /// # Errors
-    /// [`Fault::PeerRecord`] if it is altered, out of order, or from somebody who does not know the code.
+    /// [`Fault::PeerRecord`] if the frame is altered, out of order, or from a sender without the pairing code.
     pub fn open(&mut self, body: &[u8]) -> Result<Vec<u8>, Fault> {
         let nonce = self.incoming.next_nonce()?;
         self.incoming

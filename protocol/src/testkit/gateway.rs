@@ -1,6 +1,6 @@
-//! The gateway's end of conversations, for tests of the other end: real endpoints, and behind them no more than it takes to carry
-//! out their work. It lets in whoever it has a key of, believes every code until it is used, acknowledges every sample, and says
-//! what a test tells it to. Whom a gateway should let in, and what it keeps, is the ward's business.
+//! A minimal gateway built on real endpoints, for testing clients. It admits any enrolled client, accepts each pairing
+//! code until it is used, acknowledges every sample, and sends what the test requests. It has none of the ward's access
+//! rules or storage.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -43,7 +43,7 @@ use crate::{
 
 /// The default of `gateway --clock-tolerance`.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
-/// What a client that has the code wrong is told.
+/// The number of remaining attempts reported after a wrong pairing code.
 const TRIES_LEFT: u8 = 2;
 
 #[derive(Debug)]
@@ -52,38 +52,38 @@ struct Line {
     session: Option<(ClientId, SessionId)>,
 }
 
-/// The gateway's end of some connections, and what it has heard.
+/// A test gateway that serves several connections and records what it receives.
 #[derive(Debug)]
 pub struct GatewayEnd {
-    /// Its keys.
+    /// The gateway's identity and keys.
     pub identity: GatewayIdentity,
-    /// The network that wearables are given with their pairing.
+    /// The Wi-Fi credentials that wearables receive during pairing.
     pub network: Option<NetworkCredentials>,
-    /// Whose keys it knows.
+    /// The enrolled clients and their pinned keys.
     pub clients: BTreeMap<ClientId, PinnedClient>,
-    /// Whether samples are neither kept nor acknowledged.
+    /// Simulates a full disk: samples are neither stored nor acknowledged.
     pub full: bool,
-    /// The life that it lives.
+    /// The gateway's incarnation.
     pub life: Life,
-    /// Whether it is of a release that knows of none, and says nothing of it.
+    /// Simulates a release that predates incarnations and never sends LIFE.
     pub is_of_before_lives: bool,
-    /// Later ones that clients told it of.
+    /// Newer incarnations that clients have reported.
     pub later_lives: Vec<Life>,
-    /// Why conversations were ended, in order.
+    /// The faults for which clients were refused or disconnected, in order.
     pub refusals: Vec<Fault>,
-    /// Batches that it acknowledged, repeated ones too.
+    /// The acknowledged sample batches, including duplicates.
     pub batches: Vec<VitalsBatch>,
-    /// Newest samples that wearables sent ahead.
+    /// The live samples that wearables sent ahead of their backlog.
     pub live: Vec<Sample>,
-    /// What wearables told of themselves.
+    /// The status reports received from wearables.
     pub statuses: Vec<DeviceStatus>,
-    /// Signals that wearables showed.
+    /// The waveforms received from wearables.
     pub waveforms: Vec<Waveform>,
-    /// Pieces of images that wearables asked for.
+    /// The firmware chunk requests received from wearables.
     pub firmware_requests: Vec<FirmwareRequest>,
-    /// How far wearables were with images.
+    /// The firmware update progress reports received from wearables.
     pub firmware: Vec<FirmwareStatus>,
-    /// What patients confirmed.
+    /// The verified alert receipts received from patients.
     pub receipts: Vec<Receipt>,
     /// Patients' calls for help.
     pub calls: Vec<Help>,
@@ -96,7 +96,7 @@ pub struct GatewayEnd {
 }
 
 impl GatewayEnd {
-    /// One with fresh keys that knows nobody.
+    /// Creates a gateway with new keys and no enrolled clients.
     pub fn new(now: Now, rng: &mut ChaCha20Rng) -> Self {
         let identity = GatewayIdentity {
             gateway: GatewayId::from_random(random(rng)),
@@ -132,14 +132,14 @@ impl GatewayEnd {
         }
     }
 
-    /// The clients that are in session.
+    /// The clients that have an established session.
     #[must_use]
     pub fn in_session(&self) -> BTreeSet<ClientId> {
         let sessions = self.lines.values().filter_map(|line| line.session.as_ref());
         sessions.map(|(client, _)| client.clone()).collect()
     }
 
-    /// Knows the keys of a client, as if it had been paired.
+    /// Pins a client's keys as if it had paired.
     pub fn enrol(&mut self, identity: &ClientIdentity) {
         let pinned = PinnedClient {
             id: identity.id.clone(),
@@ -149,19 +149,19 @@ impl GatewayEnd {
         self.clients.insert(identity.id.clone(), pinned);
     }
 
-    /// A code for a client.
+    /// Issues a pairing code for a client.
     pub fn offer(&mut self, client: ClientId, rng: &mut ChaCha20Rng) -> PairingCode {
         let code = PairingCode::generate(rng);
         self.offer_code(client, code);
         code
     }
 
-    /// The same with a code that the client showed.
+    /// Registers a pairing code that the client generated and displayed.
     pub fn offer_code(&mut self, client: ClientId, code: PairingCode) {
         self.codes.insert(code.selector, (client, code.password));
     }
 
-    /// Forgets a client, and tells it so if it is in session.
+    /// Revokes a client's keys and disconnects its sessions.
     pub fn revoke(&mut self, client: &ClientId, now: Now) {
         self.clients.remove(client);
         while let Some(id) = self.connection_of(client) {
@@ -171,18 +171,18 @@ impl GatewayEnd {
         }
     }
 
-    /// A connection comes in on the port of this kind.
+    /// Accepts a new connection on the port for clients of `kind`.
     pub fn accept(&mut self, id: ConnId, kind: ClientKind, channel: Channel, now: Now) {
         let line = Line { endpoint: GatewayEndpoint::new(kind, channel, now), session: None };
         self.lines.insert(id, line);
     }
 
-    /// What it has to say, in order; `None` closes the connection.
+    /// Drains the bytes to send on each connection, in order. `None` means that the connection must be closed.
     pub fn take_output(&mut self) -> Vec<(ConnId, Option<Vec<u8>>)> {
         core::mem::take(&mut self.output)
     }
 
-    /// Takes bytes of a connection.
+    /// Processes bytes received on a connection.
     pub fn handle_bytes(&mut self, id: ConnId, bytes: &[u8], now: Now, rng: &mut ChaCha20Rng) {
         if let Some(line) = self.line(id) {
             line.endpoint.handle_bytes(bytes, now);
@@ -190,13 +190,13 @@ impl GatewayEnd {
         }
     }
 
-    /// When something is due next, by monotonic time.
+    /// The monotonic time of the next timeout on any connection.
     #[must_use]
     pub fn next_time(&self) -> Option<u64> {
         self.lines.values().filter_map(|line| line.endpoint.poll_timeout()).map(|due| due.0).min()
     }
 
-    /// Does what is due.
+    /// Handles the heartbeats and timeouts that are due at `now`.
     pub fn handle_timeout(&mut self, now: Now, rng: &mut ChaCha20Rng) {
         let is_due = |line: &Line| line.endpoint.poll_timeout().is_some_and(|due| due <= now.mono);
         let due: Vec<ConnId> =
@@ -207,7 +207,7 @@ impl GatewayEnd {
         }
     }
 
-    /// The link of a connection is gone.
+    /// Removes a connection whose transport was lost.
     pub fn connection_lost(&mut self, id: ConnId) {
         if let Some(Line { session: Some((ClientId::Patient(patient), session)), .. }) =
             self.lines.remove(&id)
@@ -216,7 +216,7 @@ impl GatewayEnd {
         }
     }
 
-    /// The links of all connections are gone.
+    /// Simulates the loss of all connections.
     pub fn lose_all(&mut self) {
         while let Some((id, _)) = self.lines.first_key_value() {
             self.connection_lost(*id);
@@ -224,25 +224,25 @@ impl GatewayEnd {
         self.output.clear();
     }
 
-    /// Tells a client in session something. False: it is in none.
+    /// Sends a message to a client. Returns `false` if the client has no session.
     pub fn tell(&mut self, client: &ClientId, message: &FromGateway<'_>, now: Now) -> bool {
         let Some(id) = self.connection_of(client) else { return false };
         self.say(id, message, now);
         true
     }
 
-    /// Tells a wearable in session what to do. False: it is in none.
+    /// Sends an instruction to a wearable. Returns `false` if the wearable has no session.
     pub fn instruct(&mut self, client: &ClientId, instruction: &Instruction, now: Now) -> bool {
         self.tell(client, &FromGateway::Instruction(instruction), now)
     }
 
-    /// [`GatewayEndpoint::say_bytes`] on a connection.
+    /// Sends arbitrary bytes as a record on a connection; see [`GatewayEndpoint::say_bytes`].
     pub fn say_bytes(&mut self, id: ConnId, opcode: Opcode, body: &[u8], now: Now) {
         self.line(id).unwrap().endpoint.say_bytes(opcode, body, now).unwrap();
         self.transmit(id);
     }
 
-    /// Seals an alert for all patients in session, and sends it to them. The ENC_MSG frame.
+    /// Broadcasts an alert to all connected patients and returns the `ENC_MSG` frame.
     pub fn broadcast(&mut self, alert: &Alert, now: Now, rng: &mut ChaCha20Rng) -> Vec<u8> {
         let frame = self.seal(alert, now, rng);
         let members: Vec<PatientId> = self.group.members().map(|(patient, _)| patient.clone()).collect();
@@ -256,14 +256,15 @@ impl GatewayEnd {
         frame
     }
 
-    /// The ENC_MSG frame that any member could make, since it holds the group key: the seal is right, whoever signed the alert.
+    /// Encrypts an alert with the group key regardless of who signed it, as any group member could. Returns the frame
+    /// without sending it.
     pub fn seal(&mut self, alert: &Alert, now: Now, rng: &mut ChaCha20Rng) -> Vec<u8> {
         let Broadcast { rekeys, frame, .. } = self.group.seal(alert, now.mono, rng).unwrap();
         self.distribute(&rekeys, now);
         frame
     }
 
-    /// The same in the frame of another opcode than the alert's own.
+    /// Encrypts an alert with the group key under `opcode`, which need not match the alert's audience.
     pub fn seal_as(&mut self, opcode: Opcode, alert: &Alert, now: Now, rng: &mut ChaCha20Rng) -> Vec<u8> {
         let Broadcast { rekeys, frame, .. } = self.group.seal_as(opcode, alert, now.mono, rng).unwrap();
         self.distribute(&rekeys, now);
@@ -431,7 +432,7 @@ impl GatewayEnd {
         self.lines.get_mut(&id)
     }
 
-    /// The newest of a client's connections in session.
+    /// The client's newest connection that has an established session.
     fn connection_of(&self, client: &ClientId) -> Option<ConnId> {
         let is_theirs = |line: &Line| line.session.as_ref().is_some_and(|(theirs, _)| theirs == client);
         self.lines.iter().rev().find(|(_, line)| is_theirs(line)).map(|(id, _)| *id)

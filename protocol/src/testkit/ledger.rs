@@ -1,4 +1,4 @@
-//! A memory of every (key, nonce) pair that sealed something, while a thread and those that it starts are watched.
+//! Detects nonce reuse in tests by recording every (key, nonce) pair used for encryption on the monitored threads.
 
 use alloc::{collections::BTreeSet, format, string::String, sync::Arc, vec::Vec};
 use core::{cell::RefCell, fmt};
@@ -25,30 +25,30 @@ fn with<T>(look: impl FnOnce(&mut Ledger) -> T) -> Option<T> {
     })
 }
 
-/// Begins to watch this thread, with an empty memory.
+/// Starts recording nonces on this thread, with an empty log.
 pub fn watch() {
     LEDGER.set(Some(Arc::default()));
 }
 
-/// What makes another thread share the memory of this one.
+/// Returns a function that makes its calling thread share this thread's nonce log.
 pub fn share() -> impl Fn() + Send + Sync + 'static {
     let shared = LEDGER.with_borrow(Clone::clone);
     move || LEDGER.set(shared.clone())
 }
 
-/// How many pairs sealed something since [`watch`].
+/// The number of distinct (key, nonce) pairs used since [`watch`].
 #[must_use]
 pub fn len() -> usize {
     with(|ledger| ledger.seen.len()).unwrap_or_default()
 }
 
-/// The pairs that sealed twice since the last call.
+/// Returns the nonce reuses detected since the last call.
 #[must_use]
 pub fn take_violations() -> Vec<String> {
     with(|ledger| core::mem::take(&mut ledger.violations)).unwrap_or_default()
 }
 
-/// Notes that `key` seals under `nonce`.
+/// Records that `key` was used to encrypt with `nonce`.
 pub(crate) fn note<P: Purpose>(key: &Secret<P>, nonce: &[u8], by: impl fmt::Display) {
     with(|ledger| {
         if !ledger.seen.insert((sha256("ledger", &[key.expose()]), nonce.to_vec())) {

@@ -1,4 +1,5 @@
-//! Every message codec by name, for fuzzers. They reach those of sealed parts, too, where no stranger's bytes come.
+//! Every message codec by name, for fuzzers. This includes the codecs of encrypted parts, which unauthenticated input
+//! cannot reach.
 
 use alloc::vec::Vec;
 
@@ -26,10 +27,10 @@ use crate::{
     waveform::{Waveform, WaveformRequest},
 };
 
-/// Decodes bytes that are wholly one value, and encodes it again.
+/// Decodes the input as exactly one value and re-encodes it.
 pub type Recode = fn(&[u8]) -> Option<Vec<u8>>;
 
-/// What crosses the wire, with the bodies of sealed parts.
+/// The codecs of all wire messages, including the plaintexts of their encrypted parts.
 pub const CODECS: &[(&str, Recode)] = &[
     ("HELLO", recode::<Hello>),
     ("HELLO_REPLY, clear part", recode::<HelloReply>),

@@ -1,5 +1,5 @@
-//! The laboratory protocol that Vitalward grew from, as public implementations have it, with the defences that it lacks
-//! as switches. The group is ours, the ciphers are ours: what breaks here is the protocol.
+//! A model of Vitalward's predecessor, the laboratory protocol, as publicly implemented. Each defence that it lacks can
+//! be switched on. The model uses Vitalward's group and ciphers, so any weakness lies in the protocol itself.
 //!
 //! ```text
 //! patient                                            gateway
@@ -22,40 +22,40 @@ use rand_chacha::{
 
 use super::Switch;
 
-/// The defences, each of which the lab does without.
+/// Optional defences, none of which the original laboratory protocol has.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Rules {
     /// The gateway answers with a hash of the session's secret, not with the secret.
     pub(crate) confirms: bool,
-    /// The session key takes in a Diffie-Hellman secret with a fresh share of each side.
+    /// The session key includes an ephemeral Diffie-Hellman secret.
     pub(crate) fresh_shares: bool,
-    /// The patient's message carries a MAC of its id under the secret.
+    /// The patient's message includes a MAC of the patient ID, keyed with the session secret.
     pub(crate) proves_secret: bool,
-    /// Keys are the enrolled ones, found by id; those in messages only name a group.
+    /// Public keys are looked up by ID among enrolled keys. A key in a message supplies only the group parameters.
     pub(crate) pins_keys: bool,
     /// The id and the public key are signed.
     pub(crate) signs_names: bool,
-    /// A nonce of the gateway, good for one login, is signed.
+    /// The patient signs a single-use nonce from the gateway.
     pub(crate) challenges: bool,
-    /// The gateway remembers nonces.
+    /// The gateway rejects nonces that it has seen before.
     pub(crate) remembers: bool,
-    /// p and g are constants.
+    /// The group parameters p and g are fixed constants.
     pub(crate) fixes_group: bool,
-    /// p and g of a message are taken only if p is long and g has order q.
+    /// A message's group parameters are accepted only if p has 3072 bits and g has order q.
     pub(crate) validates_group: bool,
-    /// A key is enrolled only if y is of order q.
+    /// A public key y is enrolled only if it has order q.
     pub(crate) checks_keys: bool,
-    /// A key is enrolled only with a signature by it.
+    /// Enrolling a key requires a signature that proves possession of it.
     pub(crate) proves_possession: bool,
-    /// The group key changes when somebody joins or leaves.
+    /// The group key changes whenever a member joins or leaves.
     pub(crate) changes_group_key: bool,
     /// The gateway signs what it broadcasts.
     pub(crate) signs_broadcasts: bool,
     /// DISCONNECT carries a MAC under the session key.
     pub(crate) authenticates_end: bool,
-    /// DISCONNECT ends the session of the connection it came by, not the one it names.
+    /// DISCONNECT ends the sender's own session instead of the session that it names.
     pub(crate) ends_its_own: bool,
-    /// Messages are cut out of the stream by their lengths, not taken one per read.
+    /// Messages are delimited by their lengths instead of assuming one message per read.
     pub(crate) frames: bool,
 }
 
@@ -78,7 +78,7 @@ pub(crate) const EACH: [Switch<Rules>; 16] = [
     ("frames", |rules| rules.frames = true),
 ];
 
-/// How far the clocks may differ, in seconds: all that the lab has against replays.
+/// The allowed clock difference in seconds, which is the laboratory protocol's only replay protection.
 const TOLERANCE: u64 = 30;
 pub(crate) const NOW: u64 = 1_790_000_000;
 
@@ -86,7 +86,7 @@ pub(crate) type Name = &'static str;
 pub(crate) type Connection = u32;
 pub(crate) type Hash = [u8; 32];
 
-/// ElGamal, textbook: the key brings its group along.
+/// A textbook ElGamal public key, which includes its own group parameters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PublicKey {
     pub(crate) p: BigUint,
@@ -158,7 +158,7 @@ impl PublicKey {
         (self.g.modpow(&k, &self.p), secret * self.y.modpow(&k, &self.p) % &self.p)
     }
 
-    /// The key that a message brings, as these rules read it.
+    /// Applies the enabled defences to a received key. Returns the key to use, or `None` if it is rejected.
     fn judged(&self, rules: Rules, pinned: Option<&Self>) -> Option<Self> {
         let mut key = self.clone();
         if rules.pins_keys {
@@ -178,7 +178,7 @@ impl PublicKey {
     }
 }
 
-/// What the gateway says to whoever connects.
+/// The gateway's first message on every connection.
 #[derive(Debug, Clone)]
 pub(crate) struct Greeting {
     pub(crate) key: PublicKey,
@@ -186,7 +186,7 @@ pub(crate) struct Greeting {
     pub(crate) share: BigUint,
 }
 
-/// KEY_VERIFICATION (10) of a patient.
+/// The patient's login message, `KEY_VERIFICATION` (10).
 #[derive(Debug, Clone)]
 pub(crate) struct Opening {
     pub(crate) name: Name,
@@ -199,7 +199,7 @@ pub(crate) struct Opening {
     pub(crate) proof: Hash,
 }
 
-/// KEY_VERIFICATION (10) of the gateway.
+/// The gateway's login reply, `KEY_VERIFICATION` (10).
 #[derive(Debug, Clone)]
 pub(crate) struct Answer {
     pub(crate) time: u64,
@@ -229,7 +229,7 @@ pub(crate) fn proof(secret: &BigUint, name: Name) -> Hash {
     crypto::public_mac(&secret.to_bytes_be(), "proof", &[name.as_bytes()])
 }
 
-/// A patient's program, or an attacker who uses one.
+/// A patient client, run by either a patient or an attacker.
 #[derive(Debug)]
 pub(crate) struct Patient {
     pub(crate) rules: Rules,
@@ -239,7 +239,7 @@ pub(crate) struct Patient {
     pub(crate) rng: ChaCha20Rng,
 }
 
-/// What a patient keeps between its opening and the answer.
+/// The patient client's state while it awaits the login reply.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub(crate) opening: Opening,
@@ -275,7 +275,7 @@ impl Patient {
         Waiting { opening, secret, shared }
     }
 
-    /// The session key, if the gateway of the greeting answered.
+    /// Returns the session key if the reply comes from the gateway that sent the greeting.
     pub(crate) fn finish(&self, waiting: &Waiting, greeting: &Greeting, answer: &Answer) -> Option<Hash> {
         let gateway = greeting.key.judged(self.rules, Some(&self.gateway))?;
         let confirmed = match &answer.secret {
@@ -288,7 +288,7 @@ impl Patient {
     }
 }
 
-/// The doctor's program.
+/// The laboratory protocol's gateway.
 #[derive(Debug)]
 pub(crate) struct Gateway {
     pub(crate) rules: Rules,
@@ -331,7 +331,7 @@ impl Gateway {
         taken
     }
 
-    /// A patient who is enrolled as everybody should be.
+    /// Creates and enrols an honest patient.
     pub(crate) fn patient(&mut self, name: Name, seed: u64) -> Patient {
         let mut patient = Patient::new(self, name, seed);
         let possession = patient.key.sign(possession_of(name), &mut patient.rng);
@@ -347,7 +347,7 @@ impl Gateway {
         Greeting { key: self.key.public.clone(), challenge, share }
     }
 
-    /// Takes an opcode-10 message; a session begins with the answer.
+    /// Handles a patient's login message (opcode 10). If it is valid, starts a session and returns the reply.
     pub(crate) fn open(&mut self, connection: Connection, opening: &Opening) -> Option<Answer> {
         let (challenge, e) = self.greeted.get(&connection)?.clone();
         let key = opening.key.judged(self.rules, self.enrolled.get(opening.name))?;
@@ -380,7 +380,7 @@ impl Gateway {
         Some(answer)
     }
 
-    /// A whole login, and what a listener hears of it.
+    /// Performs a complete login and records its messages.
     pub(crate) fn log_in(&mut self, connection: Connection, patient: &mut Patient) -> Recording {
         let greeting = self.greet(connection);
         let waiting = patient.open(&greeting);
@@ -390,7 +390,7 @@ impl Gateway {
         Recording { opening: waiting.opening, answer, session }
     }
 
-    /// Takes a DISCONNECT from a connection.
+    /// Handles a DISCONNECT received on `connection`.
     pub(crate) fn end(&mut self, connection: Connection, message: &Disconnect) {
         let meant = if self.rules.ends_its_own {
             Some(connection)
@@ -413,18 +413,18 @@ impl Gateway {
         }
     }
 
-    /// What every member has besides the group key.
+    /// The public key with which group members verify broadcasts.
     pub(crate) fn alert_key(&self) -> identity::VerifyingKey {
         self.alerts.verifying_key()
     }
 
-    /// ENC_MSG (40), sealed for all members.
+    /// Builds an `ENC_MSG` (40) broadcast, encrypted with the group key.
     pub(crate) fn broadcast(&self, text: &str) -> Vec<u8> {
         seal_broadcast(self.group_key, text, self.alerts.sign("alert", &[text.as_bytes()]).to_bytes())
     }
 }
 
-/// A login as a listener has it, and its session key, which a listener has not.
+/// The login messages that an eavesdropper sees, plus the secret session key for checking an attack's result.
 #[derive(Debug)]
 pub(crate) struct Recording {
     pub(crate) opening: Opening,
@@ -432,7 +432,7 @@ pub(crate) struct Recording {
     pub(crate) session: Hash,
 }
 
-/// DISCONNECT (60).
+/// The DISCONNECT (60) message, which ends a session.
 #[derive(Debug, Clone)]
 pub(crate) struct Disconnect {
     pub(crate) name: Name,
@@ -458,7 +458,7 @@ pub(crate) fn seal_broadcast(group_key: Hash, text: &str, signature: [u8; 64]) -
     AeadKey::new(&Secret::<purpose::GroupKey>::new(group_key)).seal(&[0; 12], b"", &said).unwrap()
 }
 
-/// What a holder of this group key shows its person.
+/// Returns the text that a client with `group_key` would display, or `None` if it rejects the broadcast.
 pub(crate) fn read_broadcast(
     rules: Rules,
     group_key: Hash,
@@ -473,7 +473,7 @@ pub(crate) fn read_broadcast(
     (signed || !rules.signs_broadcasts).then(|| String::from_utf8(text.to_vec()).unwrap())
 }
 
-/// A patient's end of the stream: opcode, length, body.
+/// The patient client's reader for a stream of (opcode, length, body) messages.
 #[derive(Debug)]
 pub(crate) struct Stream {
     rules: Rules,
@@ -489,7 +489,7 @@ impl Stream {
         Self { rules, buffer: Vec::new() }
     }
 
-    /// The messages that a read brings.
+    /// Returns the messages extracted from one socket read.
     pub(crate) fn read(&mut self, bytes: &[u8]) -> Vec<Vec<u8>> {
         self.buffer.extend_from_slice(bytes);
         let mut messages = Vec::new();

@@ -1,4 +1,4 @@
-//! Attacks (5) to (11), and key substitution, on the laboratory protocol and on ours.
+//! Attacks (5) to (11) and key substitution, run against both the laboratory protocol and Vitalward.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::{
     stopped_by,
 };
 
-/// What an implementation has that keeps y of each patient, but takes p and g as they come.
+/// Models an implementation that pins each patient's public key y but accepts any p and g from the peer.
 fn pinned() -> Rules {
     Rules { pins_keys: true, ..Rules::default() }
 }
@@ -33,7 +33,7 @@ fn rng() -> ChaCha20Rng {
 }
 
 #[test]
-fn the_laboratory_protocol_works_with_any_of_its_defences() {
+fn lab_protocol_works_with_each_defence() {
     let mut rules = Rules::default();
     for (_, switch) in [("none", (|_| ()) as fn(&mut Rules))].into_iter().chain(EACH) {
         let mut one = Rules::default();
@@ -52,10 +52,10 @@ fn the_laboratory_protocol_works_with_any_of_its_defences() {
     }
 }
 
-/// The thief sends the secret of a recorded login as her own, changed so that it looks new. The gateway decrypts it and
-/// encrypts it to her; all else that the session key is made of was in clear.
+/// The attacker re-randomises the encrypted secret of a recorded login and submits it as her own. The gateway decrypts
+/// it and re-encrypts it for her. All other inputs of the session key were sent in cleartext.
 #[test]
-fn attack_5_the_gateway_is_no_oracle_for_the_secrets_of_others() {
+fn attack_5_decryption_oracle_breaks_lab_protocol() {
     let works = |rules| {
         let (mut lab, mut rng) = (Gateway::new(rules), rng());
         let mut victim = lab.patient("P001", 11);
@@ -75,13 +75,13 @@ fn attack_5_the_gateway_is_no_oracle_for_the_secrets_of_others() {
     assert_eq!(stopped_by(&EACH, Rules::default(), works), ["confirms", "fresh shares", "proves secret"]);
 }
 
-/// Ours has nothing to decrypt: a share that is sent again meets a fresh one of the gateway, and only the owner of the
-/// first share could open what is then sealed.
+/// Vitalward's gateway cannot act as a decryption oracle. It combines a replayed key share with a new one, so only the
+/// original share's owner can decrypt the reply.
 #[test]
-fn attack_5_no_recorded_conversation_makes_our_gateway_seal_anything_for_its_thief() {
+fn attack_5_replayed_key_share_reveals_nothing() {
     let mut clinic = Clinic::new(17);
     let (victim, thief) = (clinic.enrolled(patient("P001")), clinic.enrolled(patient("P002")));
-    // The login was interrupted, so that its hello does not count as used.
+    // The victim's login never completed, so its HELLO is not in the replay cache.
     let hello = clinic.connect(&victim, None).endpoint.poll_transmit().unwrap();
     let mut replies = Vec::new();
     for _ in 0..2 {
@@ -94,7 +94,7 @@ fn attack_5_no_recorded_conversation_makes_our_gateway_seal_anything_for_its_thi
         assert_eq!(
             clinic.last_refusal(),
             &Fault::DeniedProof("KEY_VERIFICATION does not open"),
-            "its own words come back"
+            "the gateway must reject its own reflected reply"
         );
     }
     let fresh = replies[0].iter().zip(&replies[1]).filter(|(a, b)| a != b).count();
@@ -108,13 +108,13 @@ fn attack_5_no_recorded_conversation_makes_our_gateway_seal_anything_for_its_thi
         }
         frame
     });
-    assert_eq!(talk.fault(), Some(&Fault::DeniedGateway), "she cannot read what the victim's share sealed");
+    assert_eq!(talk.fault(), Some(&Fault::DeniedGateway), "the attacker cannot decrypt a reply to the victim's share");
     assert!(clinic.gateway.in_session().is_empty());
 }
 
-/// The gateway believes whatever key comes with a name: the impostor brings her own.
+/// The laboratory gateway trusts any key sent with a patient's name, so the impostor sends her own.
 #[test]
-fn attack_6_an_impostor_does_not_replace_a_patient_in_the_laboratory_with_pinned_keys() {
+fn attack_6_impostor_is_stopped_by_pinned_keys() {
     let works = |rules| {
         let mut lab = Gateway::new(rules);
         let mut victim = lab.patient("P001", 11);
@@ -129,9 +129,9 @@ fn attack_6_an_impostor_does_not_replace_a_patient_in_the_laboratory_with_pinned
     assert_eq!(stopped_by(&EACH, Rules::default(), works), ["pins keys"]);
 }
 
-/// The name is not signed: on its way, a patient's message becomes another patient's.
+/// The patient's name is not signed, so an attacker can replace it in transit.
 #[test]
-fn attack_6_a_login_under_another_name_is_not_believed_where_it_is_bound_to_its_maker() {
+fn attack_6_renamed_login_is_stopped_by_identity_binding() {
     let works = |rules| {
         let mut lab = Gateway::new(rules);
         lab.patient("P002", 12);
@@ -145,12 +145,12 @@ fn attack_6_a_login_under_another_name_is_not_believed_where_it_is_bound_to_its_
 }
 
 #[test]
-fn attack_6_an_enrolled_patient_does_not_come_into_ours_as_another() {
+fn attack_6_enrolled_patient_cannot_impersonate_another() {
     let mut clinic = Clinic::new(4);
     let victim = clinic.enrolled(patient("P001"));
     let victims = clinic.session(&victim, None);
     let attacker = clinic.enrolled(patient("P002"));
-    // The same key under the victim's name, and a key that nobody knows.
+    // Claim the victim's ID, first with the attacker's enrolled key and then with an unknown key.
     let secret = *attacker.login.to_secret().expose();
     let login = LoginKey::from_secret(ClientKind::Patient, secret).unwrap();
     let renamed = Arc::new(ClientIdentity { id: patient("P001"), login, receipts: None });
@@ -163,9 +163,9 @@ fn attack_6_an_enrolled_patient_does_not_come_into_ours_as_another() {
     }
 }
 
-/// Inside the tolerance of the clocks, what was accepted once is accepted again.
+/// The laboratory gateway accepts a replayed login while its timestamp is within the clock tolerance.
 #[test]
-fn attack_7_an_opcode_10_message_is_accepted_once_where_nonces_are_used() {
+fn attack_7_login_replay_is_stopped_by_nonces() {
     for connection in [1, 2] {
         let works = |rules| {
             let mut lab = Gateway::new(rules);
@@ -179,7 +179,7 @@ fn attack_7_an_opcode_10_message_is_accepted_once_where_nonces_are_used() {
 }
 
 #[test]
-fn attack_7_a_replayed_hello_is_refused_by_ours() {
+fn attack_7_replayed_hello_is_rejected() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 15);
@@ -194,24 +194,24 @@ fn attack_7_a_replayed_hello_is_refused_by_ours() {
 }
 
 #[test]
-fn attack_7_a_replayed_key_verification_is_refused_by_ours_in_every_state() {
+fn attack_7_replayed_proof_is_rejected_in_every_state() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 16);
         let identity = clinic.enrolled(somebody(kind));
         let (talk, frames) = clinic.recorded(&identity, None);
         let proof = &frames.iter().find(|(_, f)| opcode_of(f) == Opcode::KeyVerification).unwrap().1;
-        // In the same session, once more.
+        // Replay the proof in the same session.
         let (_, closed) = clinic.send(talk.conn, proof);
         assert!(closed);
         assert_eq!(clinic.last_refusal(), &Fault::PeerRecord(Opcode::KeyVerification));
-        // After the start of another login.
+        // Replay the proof during another login.
         let conn = clinic.open(kind);
         let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
         clinic.send(conn, &hello);
         clinic.send(conn, proof);
         assert_eq!(clinic.last_refusal(), &Fault::DeniedProof("KEY_VERIFICATION does not open"));
-        // Without any.
+        // Replay the proof on a new connection, without a HELLO.
         let conn = clinic.open(kind);
         clinic.send(conn, proof);
         assert!(matches!(clinic.last_refusal(), Fault::PeerOutOfOrder { .. }));
@@ -220,7 +220,7 @@ fn attack_7_a_replayed_key_verification_is_refused_by_ours_in_every_state() {
 }
 
 #[test]
-fn attack_8_a_member_of_the_laboratorys_group_forges_no_signed_broadcast() {
+fn attack_8_member_forgery_is_stopped_by_signatures() {
     let works = |rules| {
         let mut lab = Gateway::new(rules);
         let mut member = lab.patient("P001", 11);
@@ -234,7 +234,7 @@ fn attack_8_a_member_of_the_laboratorys_group_forges_no_signed_broadcast() {
 }
 
 #[test]
-fn attack_8_a_constant_group_key_opens_what_came_before_and_after() {
+fn attack_8_constant_group_key_exposes_all_broadcasts() {
     let after = |rules| {
         let mut lab = Gateway::new(rules);
         let mut leaver = lab.patient("P001", 11);
@@ -255,7 +255,7 @@ fn attack_8_a_constant_group_key_opens_what_came_before_and_after() {
 }
 
 #[test]
-fn attack_8_a_member_of_our_group_forges_no_broadcast() {
+fn attack_8_member_cannot_forge_a_broadcast() {
     let mut clinic = Clinic::new(37);
     let identity = clinic.enrolled(patient("P001"));
     let mut talk = clinic.session(&identity, None);
@@ -266,7 +266,7 @@ fn attack_8_a_member_of_our_group_forges_no_broadcast() {
     talk.endpoint.handle_bytes(&frame, now, &mut rng);
     assert!(matches!(talk.endpoint.poll_event(), Some(Event::AlertRefused(Fault::DeniedProof(_)))));
 
-    // A true alert that was meant for one patient only, sealed for everybody.
+    // Re-encrypt a genuine private alert for the whole group.
     clinic.direct(&identity.id, "your result is bad");
     clinic.run(&mut talk, honest);
     let private = (*talk.alerts().last().unwrap()).clone();
@@ -276,11 +276,11 @@ fn attack_8_a_member_of_our_group_forges_no_broadcast() {
     talk.endpoint.handle_bytes(&frame, now, &mut rng);
     assert_eq!(talk.alerts().len(), shown);
     assert!(matches!(talk.events.last(), Some(Event::AlertRefused(Fault::PeerLimit(_)))));
-    assert!(talk.endpoint.is_established(), "and the session goes on");
+    assert!(talk.endpoint.is_established(), "the session must continue");
 }
 
 #[test]
-fn attack_8_nobody_opens_our_broadcasts_of_a_time_when_they_were_no_member() {
+fn attack_8_broadcasts_decrypt_only_during_membership() {
     let mut clinic = Clinic::new(47);
     let (stays, other) = (clinic.enrolled(patient("P001")), clinic.enrolled(patient("P002")));
     let mut member = clinic.session(&stays, None);
@@ -297,17 +297,17 @@ fn attack_8_nobody_opens_our_broadcasts_of_a_time_when_they_were_no_member() {
     clinic.run(&mut member, honest);
     assert!(opens(&mut clinic, &mut newcomer, &during));
 
-    // Her program is told to go, but keeps listening with what it has.
+    // The revoked client ignores the disconnect and keeps listening with its old group key.
     clinic.gateway.revoke(&other.id, clinic.now);
     let after = clinic.broadcast("evacuate");
     assert!(!opens(&mut clinic, &mut newcomer, &after));
     clinic.run(&mut member, honest);
-    assert_eq!(member.alerts().len(), 3, "and who stayed read all");
+    assert_eq!(member.alerts().len(), 3, "the remaining member receives every alert");
 }
 
-/// "End the session for all participants", and whoever says so is believed.
+/// The laboratory gateway accepts a DISCONNECT for any session from any sender.
 #[test]
-fn attack_9_opcode_60_ends_no_session_where_it_is_authenticated() {
+fn attack_9_forged_disconnect_is_stopped_by_authentication() {
     let ends_by = |connection| {
         move |rules| {
             let mut lab = Gateway::new(rules);
@@ -318,11 +318,11 @@ fn attack_9_opcode_60_ends_no_session_where_it_is_authenticated() {
         }
     };
     assert_eq!(stopped_by(&EACH, Rules::default(), ends_by(2)), ["authenticates end", "ends its own"]);
-    assert_eq!(stopped_by(&EACH, Rules::default(), ends_by(1)), ["authenticates end"], "injected on the way");
+    assert_eq!(stopped_by(&EACH, Rules::default(), ends_by(1)), ["authenticates end"], "injected in transit");
 }
 
 #[test]
-fn attack_9_a_forged_disconnect_or_error_is_taken_for_none_by_ours() {
+fn attack_9_forged_disconnect_or_error_is_rejected() {
     for suite in SUITES {
         let kind = suite.kind();
         for opcode in [Opcode::Disconnect, Opcode::Error] {
@@ -331,11 +331,11 @@ fn attack_9_a_forged_disconnect_or_error_is_taken_for_none_by_ours() {
                 let identity = clinic.enrolled(somebody(kind));
                 let mut talk = clinic.session(&identity, None);
                 let forged = frame::encode(opcode, body);
-                // From somebody else's connection.
+                // Sent on another connection, the forged frame leaves the victim's session intact.
                 let elsewhere = clinic.open(kind);
                 assert!(clinic.send(elsewhere, &forged).1);
                 assert!(clinic.has_session(&identity.id));
-                // Injected, it is damage to the stream, not the end that a person wanted.
+                // Injected into the session, the forged frame counts as corruption, not as a deliberate disconnect.
                 talk.endpoint.handle_bytes(&forged, clinic.now, &mut clinic.rng);
                 assert_eq!(talk.fault(), Some(&Fault::PeerRecord(opcode)));
                 clinic.send(talk.conn, &forged);
@@ -346,9 +346,9 @@ fn attack_9_a_forged_disconnect_or_error_is_taken_for_none_by_ours() {
     }
 }
 
-/// TCP keeps no borders between messages: one read brings two, or half of one.
+/// TCP does not preserve message boundaries, so one read may return two messages or part of one.
 #[test]
-fn attack_10_two_messages_in_one_read_are_both_taken_where_lengths_cut_them() {
+fn attack_10_message_loss_is_stopped_by_length_framing() {
     let (first, second) = (message(40, b"evacuate"), message(40, b"all clear"));
     let loses = |reads: Vec<Vec<u8>>| {
         let sent = vec![first.clone(), second.clone()];
@@ -359,13 +359,13 @@ fn attack_10_two_messages_in_one_read_are_both_taken_where_lengths_cut_them() {
     };
     let together = [first.clone(), second.clone()].concat();
     let (cut, rest) = together.split_at(5);
-    assert!(!loses(vec![first.clone(), second.clone()])(Rules::default()), "one by one they come");
+    assert!(!loses(vec![first.clone(), second.clone()])(Rules::default()), "one message per read loses nothing");
     assert_eq!(stopped_by(&EACH, Rules::default(), loses(vec![together.clone()])), ["frames"]);
     assert_eq!(stopped_by(&EACH, Rules::default(), loses(vec![cut.to_vec(), rest.to_vec()])), ["frames"]);
 }
 
 #[test]
-fn attack_10_ten_broadcasts_in_one_read_reach_our_patient() {
+fn attack_10_ten_broadcasts_in_one_read_are_delivered() {
     let mut clinic = Clinic::new(33);
     let identity = clinic.enrolled(patient("P001"));
     let mut talk = clinic.session(&identity, None);
@@ -377,10 +377,10 @@ fn attack_10_ten_broadcasts_in_one_read_reach_our_patient() {
     assert_eq!(talk.alerts().len(), 10);
 }
 
-/// y is pinned, but p and g come with the message. With g = 1, or with p = y - 1, which makes y the 1, anybody signs
-/// anything.
+/// The public key y is pinned, but the peer supplies p and g. Choosing g = 1, or p = y - 1 so that y = 1 (mod p), lets
+/// an attacker forge any signature.
 #[test]
-fn attack_11_numbers_of_the_peers_choice_sign_without_a_key() {
+fn attack_11_degenerate_parameters_allow_forgery() {
     let forged = |rules, alter: fn(&mut PublicKey), sign: fn(&PublicKey, BigUint) -> (BigUint, BigUint)| {
         let mut lab = Gateway::new(rules);
         let victim = lab.patient("P001", 11);
@@ -393,7 +393,7 @@ fn attack_11_numbers_of_the_peers_choice_sign_without_a_key() {
     };
     let one = |rules| {
         let neutral = |key: &mut PublicKey| key.g = BigUint::from(1u32);
-        // y^rho r^s = 1 for r = y^2.
+        // Choose r = y^2 and solve y^(r mod q) r^s = 1 for s.
         forged(rules, neutral, |key, _| {
             let (q, r) = (group().1, &key.y * &key.y % &key.p);
             let s = (&q - &r % &q) * BigUint::from(2u32).modinv(&q).unwrap() % &q;
@@ -408,9 +408,10 @@ fn attack_11_numbers_of_the_peers_choice_sign_without_a_key() {
     assert_eq!(stopped_by(&EACH, pinned(), modulus), ["fixes group", "validates group"]);
 }
 
-/// With g = y, x is 1: every check of the numbers passes, so they have to be constants.
+/// Choosing the generator g = y makes the private key 1. This passes every parameter check, so only fixed parameters
+/// prevent it.
 #[test]
-fn attack_11_a_generator_of_the_peers_choice_forges_its_key() {
+fn attack_11_chosen_generator_allows_impersonation() {
     let trapdoor = |public: &PublicKey| Key {
         x: BigUint::from(1u32),
         public: PublicKey { g: public.y.clone(), ..public.clone() },
@@ -439,14 +440,14 @@ fn attack_11_a_generator_of_the_peers_choice_forges_its_key() {
     assert_eq!(stopped_by(&EACH, pinned(), gateway_forged), ["fixes group"]);
 }
 
-/// No message of ours has a place for p or g. What a peer sends anyhow changes nothing, and a key of another group is
-/// no key.
+/// Vitalward's messages have no field for the group parameters p and g. Parameters sent in an extension are ignored,
+/// and keys from other groups are rejected.
 #[test]
-fn attack_11_no_group_of_the_peers_choice_enters_ours() {
+fn attack_11_peer_cannot_choose_the_group() {
     let mut clinic = Clinic::new(48);
     let identity = clinic.enrolled(patient("P001"));
     let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
-    // One extension of a kind that nobody knows: p = 23, g = 5.
+    // Add an unknown extension that proposes p = 23 and g = 5.
     let chosen = [without_extensions(&hello[frame::HEADER_LEN..]), &[1, 9, 2, 23, 5]].concat();
     let conn = clinic.open(ClientKind::Patient);
     let (answers, _) = clinic.send(conn, &frame::encode(Opcode::Hello, &chosen));
@@ -458,13 +459,14 @@ fn attack_11_no_group_of_the_peers_choice_enters_ours() {
         assert!(LoginVerifyingKey::from_bytes(ClientKind::Patient, &bytes).is_err());
     }
     let mut two = vec![0; 384];
-    two[383] = 2; // generates ffdhe3072's subgroup, and lies outside ours
+    two[383] = 2; // 2 generates the ffdhe3072 subgroup but is outside the signature subgroup.
     assert!(LoginVerifyingKey::from_bytes(ClientKind::Patient, &two).is_err());
 }
 
-/// Enrols the victim's public key under the thief's name, then renames the victim's login on its way.
+/// The attacker enrols the victim's public key under her own name, then puts that name in the victim's login in
+/// transit.
 #[test]
-fn a_copied_public_key_takes_over_no_login_where_names_are_bound() {
+fn copied_public_key_is_stopped_by_identity_binding() {
     let works = |rules| {
         let mut lab = Gateway::new(rules);
         let mut victim = lab.patient("P001", 11);
@@ -481,10 +483,10 @@ fn a_copied_public_key_takes_over_no_login_where_names_are_bound() {
     assert_eq!(stopped_by(&EACH, pinned(), works), ["proves secret", "signs names", "proves possession"]);
 }
 
-/// Makes a key of the thief's own, whose generator is chosen so that the victim's signature is also one by it: she
-/// knows x', and can prove it.
+/// The attacker chooses a generator for her own key so that the victim's signature also verifies under it. She knows
+/// the private key, so proof of possession does not stop her.
 #[test]
-fn a_chosen_generator_takes_over_no_login_where_the_group_is_fixed() {
+fn chosen_generator_substitution_is_stopped_by_fixed_group() {
     let works = |rules| {
         let (mut lab, mut rng) = (Gateway::new(rules), rng());
         let mut victim = lab.patient("P001", 11);
@@ -504,9 +506,9 @@ fn a_chosen_generator_takes_over_no_login_where_the_group_is_fixed() {
     assert_eq!(stopped_by(&EACH, pinned(), works), ["proves secret", "signs names", "fixes group"]);
 }
 
-/// A login of ours is sealed to its two ends; whoever takes it over has another connection's keys.
+/// A login proof is encrypted with its connection's keys, so an attacker's proof fails on the victim's connection.
 #[test]
-fn a_proof_of_another_takes_over_no_login_of_ours() {
+fn proof_from_another_connection_cannot_hijack_a_login() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 49);
@@ -537,9 +539,9 @@ fn a_proof_of_another_takes_over_no_login_of_ours() {
     }
 }
 
-/// For y = 1 everybody knows x = 0, which also proves possession.
+/// The public key y = 1 has the known private key x = 0, so any attacker can prove possession of it.
 #[test]
-fn a_neutral_key_is_enrolled_only_where_nobody_checks_it() {
+fn neutral_key_is_stopped_by_key_validation() {
     let works = |rules| {
         let (mut lab, (p, _, g)) = (Gateway::new(rules), group());
         let neutral = Key::of(BigUint::ZERO, p, g);

@@ -1,5 +1,5 @@
-//! Our login in outline, signed Diffie-Hellman with a pinned key on both sides, with its defences as switches; and the
-//! real one.
+//! Attacks on the real login and on a simplified model with switchable defences. The model is signed Diffie-Hellman
+//! with pinned keys on both sides.
 
 use std::collections::BTreeMap;
 
@@ -19,23 +19,23 @@ use super::{
 
 #[derive(Clone, Copy, Default)]
 struct Rules {
-    /// The signatures cover the shares, not the nonces alone.
+    /// The signatures cover the key shares as well as the nonces.
     covers_shares: bool,
-    /// They cover all else that was said in clear.
+    /// The signatures cover all other cleartext handshake fields.
     covers_hello: bool,
-    /// What is hashed has its length in front.
+    /// Each field in the transcript hash is prefixed with its length.
     frames: bool,
-    /// Each port has its suite.
+    /// Each port accepts only one fixed cipher suite.
     fixes_suite: bool,
-    /// 1 < share < p - 1.
+    /// Key shares must satisfy 1 < share < p - 1.
     ranges: bool,
-    /// The client signs which gateway it means.
+    /// The client's signature covers the intended gateway's name.
     names_peer: bool,
-    /// Each side's proof has a MAC of its name under the exchanged secret.
+    /// Each proof includes a MAC of the sender's name, keyed with the shared secret.
     macs: bool,
-    /// The proofs are sealed under the exchanged secret.
+    /// The proofs are encrypted with the shared secret.
     seals: bool,
-    /// The client waits for the gateway's word that its proof was taken.
+    /// The client waits for the gateway to confirm its proof.
     waits: bool,
 }
 
@@ -51,7 +51,7 @@ const EACH: [Switch<Rules>; 9] = [
     ("waits", |rules| rules.waits = true),
 ];
 
-/// The least that a login of this kind signs.
+/// The baseline defence for signed Diffie-Hellman: signatures over the key shares.
 fn signed_shares() -> Rules {
     Rules { covers_shares: true, ..Rules::default() }
 }
@@ -84,7 +84,7 @@ fn modulus() -> BigUint {
     BigUint::parse_bytes(params::FFDHE3072.as_bytes(), 16).unwrap()
 }
 
-/// Both ends' view of an exchange.
+/// One peer's transcript hash and shared secret after a key exchange.
 struct Exchange {
     rules: Rules,
     transcript: Hash,
@@ -110,14 +110,14 @@ impl Exchange {
         Some(Self { rules, transcript, secret: hash("secret", &[&theirs.modpow(e, &p)]) })
     }
 
-    /// What `name` proves to `peer`: name, signature, MAC.
+    /// Builds the proof that `name` sends to `peer`: its name, signature and MAC.
     fn prove(&self, name: Name, peer: Name, key: &identity::SigningKey) -> Vec<u8> {
         let signature = key.sign("login", &[&self.transcript, &self.meant(peer)]).to_bytes();
         let said = [&[name][..], &signature, &self.mac(name)].concat();
         if self.rules.seals { self.sealer().seal(&[name; 12], b"", &said).unwrap() } else { said }
     }
 
-    /// Who proved it, if it was one of these.
+    /// Returns the sender's name if `proof` verifies under one of `keys`.
     fn verify(
         &self,
         proof: &[u8],
@@ -145,19 +145,19 @@ impl Exchange {
     }
 }
 
-/// What a side that believes in a login has.
+/// The peer name and secret that one side holds after accepting a login.
 #[derive(PartialEq, Eq, Debug)]
 struct Session {
     peer: Name,
     secret: Hash,
 }
 
-/// What the gateway says when it has taken the client's proof.
+/// The confirmation that the gateway sends after accepting the client's proof.
 fn last_word(session: &Session) -> Hash {
     public_mac(&session.secret, "confirm", &[])
 }
 
-/// A login: both ends' keys, and what they draw for it.
+/// A simplified login, with both peers' long-term keys and ephemeral secrets.
 struct Outline {
     rules: Rules,
     keys: BTreeMap<Name, identity::SigningKey>,
@@ -182,7 +182,7 @@ impl Outline {
         names.iter().map(|name| (*name, self.keys[name].verifying_key())).collect()
     }
 
-    /// The gateway's answer to the hello that reached it.
+    /// Builds the gateway's reply to a received hello.
     fn answer(&mut self, hello: &Hello) -> Option<Reply> {
         let suite = *hello.suites.iter().max()?;
         if self.rules.fixes_suite && suite != STRONG {
@@ -191,7 +191,7 @@ impl Outline {
         let share = BigUint::from(2u32).modpow(&self.gateway, &modulus());
         let mut reply = Reply { suite, nonce: nonce(&mut self.rng), share, proof: Vec::new() };
         let exchange = self.at_gateway(hello, &reply)?;
-        // The gateway does not know yet who asks.
+        // The gateway does not know the client's name yet.
         reply.proof = exchange.prove(GATEWAY, 0, &self.keys[&GATEWAY]);
         Some(reply)
     }
@@ -200,7 +200,7 @@ impl Outline {
         Exchange::new(self.rules, hello, reply, &self.gateway, &hello.share)
     }
 
-    /// The client's session with the gateway `to`, and its proof.
+    /// Verifies the reply as coming from gateway `to`, and returns the client's session and proof.
     fn conclude(&self, to: Name, reply: &Reply) -> Option<(Session, Vec<u8>)> {
         let exchange = Exchange::new(self.rules, &self.hello, reply, &self.client, &reply.share)?;
         let peer = exchange.verify(&reply.proof, 0, &self.public(&[to]))?;
@@ -214,12 +214,12 @@ impl Outline {
         Some(Session { peer, secret: exchange.secret })
     }
 
-    /// Whether the client goes on, after the gateway's last word or without.
+    /// Whether the client starts the session, given the gateway's confirmation `last` or its absence.
     fn goes_on(&self, client: &Session, last: Option<Hash>) -> bool {
         !self.rules.waits || last == Some(last_word(client))
     }
 
-    /// A login whose clear parts somebody alters on their way; both ends' sessions, if both believe in it.
+    /// Runs a login while an attacker alters its cleartext messages. Returns both sessions if both peers accept it.
     fn through(
         mut self,
         alter_hello: impl FnOnce(&mut Hello),
@@ -238,7 +238,7 @@ impl Outline {
 }
 
 #[test]
-fn the_outline_works_with_any_of_its_defences() {
+fn model_login_works_with_each_defence() {
     let mut all = Rules::default();
     for (_, switch) in EACH {
         let mut one = Rules::default();
@@ -252,9 +252,9 @@ fn the_outline_works_with_any_of_its_defences() {
     }
 }
 
-/// Somebody between the ends strikes the better suite out of the list.
+/// A man in the middle removes the stronger suite from the offer.
 #[test]
-fn a_downgrade_of_the_suites_is_noticed_where_the_list_is_signed() {
+fn downgrade_is_stopped_by_signing_the_suite_list() {
     let works = |rules| {
         Outline::new(rules)
             .through(|hello| hello.suites.retain(|suite| *suite == WEAK), |_| ())
@@ -264,7 +264,7 @@ fn a_downgrade_of_the_suites_is_noticed_where_the_list_is_signed() {
 }
 
 #[test]
-fn a_downgrade_of_our_suites_is_refused() {
+fn downgrade_of_suites_is_rejected() {
     for suite in SUITES {
         let kind = suite.kind();
         let other = if suite == Suite::Patient { Suite::Wearable } else { Suite::Patient };
@@ -272,7 +272,7 @@ fn a_downgrade_of_our_suites_is_refused() {
         let mut clinic = Clinic::of(suite, 50);
         let identity = clinic.enrolled(somebody(kind));
         let at = frame::HEADER_LEN + 1;
-        // Version, then the list: its length and one suite.
+        // Replace the suite list, which follows the version byte and consists of a length and one suite.
         for (list, fault) in [
             (vec![1, other], Fault::PeerSuite),
             (vec![0], Fault::PeerSuite),
@@ -295,7 +295,7 @@ fn a_downgrade_of_our_suites_is_refused() {
             }
             assert!(!talk.endpoint.is_established() && clinic.gateway.in_session().is_empty());
         }
-        // And the choice of the gateway.
+        // Also alter the suite that the gateway selected.
         let mut talk = clinic.connect(&identity, None);
         clinic.run(&mut talk, |_, mut bytes| {
             if opcode_of(&bytes) == Opcode::HelloReply {
@@ -308,14 +308,15 @@ fn a_downgrade_of_our_suites_is_refused() {
 }
 
 #[test]
-fn a_shortened_hello_is_noticed_where_all_of_it_is_signed() {
+fn truncated_hello_is_stopped_by_signing_all_fields() {
     let works = |rules| Outline::new(rules).through(|hello| hello.extension.clear(), |_| ()).is_some();
     assert_eq!(stopped_by(&EACH, signed_shares(), works), ["covers hello"]);
 }
 
-/// The last suite becomes the first byte of the extension behind it: the same bytes in the hash, if lengths are not.
+/// The attacker moves the last suite into the following extension field. Without length prefixes, the hash input is
+/// unchanged.
 #[test]
-fn a_moved_border_between_fields_is_noticed_where_lengths_are_hashed() {
+fn shifted_field_boundary_is_stopped_by_length_prefixes() {
     let works = |rules| {
         let moved = |hello: &mut Hello| hello.extension.insert(0, hello.suites.pop().unwrap());
         Outline::new(rules).through(moved, |_| ()).is_some()
@@ -324,9 +325,9 @@ fn a_moved_border_between_fields_is_noticed_where_lengths_are_hashed() {
     assert_eq!(stopped_by(&EACH, covered, works), ["frames"]);
 }
 
-/// Ours hashes the whole body: what is added to a hello or cut from it is noticed before anything else is said.
+/// The transcript covers the whole HELLO, so added or removed bytes are detected before the client sends anything else.
 #[test]
-fn a_lengthened_or_shortened_hello_ends_our_login() {
+fn extended_or_truncated_hello_fails_the_login() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 51);
@@ -351,9 +352,9 @@ fn a_lengthened_or_shortened_hello_ends_our_login() {
     }
 }
 
-/// Somebody holds the client's last message back: the client thinks that it is in session, and nobody hears it.
+/// An attacker withholds the client's last message, so the client assumes a session that the gateway never opened.
 #[test]
-fn a_login_cut_short_is_believed_where_the_client_waits_for_no_answer() {
+fn interrupted_login_is_detected_by_awaiting_confirmation() {
     let works = |rules| {
         let mut outline = Outline::new(rules);
         let reply = outline.answer(&outline.hello.clone()).unwrap();
@@ -364,7 +365,7 @@ fn a_login_cut_short_is_believed_where_the_client_waits_for_no_answer() {
 }
 
 #[test]
-fn a_login_cut_short_at_any_message_is_no_session_of_our_client() {
+fn interrupted_login_never_establishes_a_client_session() {
     for suite in SUITES {
         let kind = suite.kind();
         for last in 0..4 {
@@ -379,21 +380,21 @@ fn a_login_cut_short_at_any_message_is_no_session_of_our_client() {
             assert!(passed > last && !talk.endpoint.is_established(), "after {last}");
             talk.endpoint.say(&FromClient::Heartbeat, clinic.now).unwrap();
             assert!(talk.endpoint.poll_transmit().is_none());
-            // Without its own last message the gateway knows nothing of a session either.
+            // The gateway has a session only if the first three messages got through.
             assert_eq!(clinic.has_session(&identity.id), last == 3);
         }
     }
 }
 
-/// In both ends' hands lies the same secret; they only disagree about who shares it.
+/// In identity misbinding, both peers hold the same secret but disagree about who shares it.
 #[test]
-fn misbinding_of_the_client_needs_a_proof_that_anybody_can_replace() {
+fn misbinding_of_client_is_stopped_by_mac_or_encryption() {
     let works = |rules| {
         let mut outline = Outline::new(rules);
         let hello = outline.hello.clone();
         let reply = outline.answer(&hello).unwrap();
         let Some((client, _)) = outline.conclude(GATEWAY, &reply) else { return false };
-        // OTHER is enrolled too, and signs what it saw. It knows no secret.
+        // The attacker `OTHER` is also enrolled and signs the observed transcript, without knowing the shared secret.
         let guess = Exchange { secret: [0; 32], ..outline.at_gateway(&hello, &reply).unwrap() };
         let replaced = guess.prove(OTHER, GATEWAY, &outline.keys[&OTHER]);
         let gateway = outline.accept(&hello, &reply, &replaced);
@@ -402,9 +403,9 @@ fn misbinding_of_the_client_needs_a_proof_that_anybody_can_replace() {
     assert_eq!(stopped_by(&EACH, signed_shares(), works), ["macs", "seals"]);
 }
 
-/// A client that logs in at a gateway gone bad, OTHER, ends up in a session with the true one and does not know.
+/// A client that logs in to the malicious gateway `OTHER` unknowingly ends up in a session with the genuine gateway.
 #[test]
-fn misbinding_of_the_gateway_needs_a_proof_that_names_nobody() {
+fn misbinding_of_gateway_is_stopped_by_identity_binding() {
     let works = |rules| {
         let mut outline = Outline::new(rules);
         let hello = outline.hello.clone();
@@ -418,9 +419,10 @@ fn misbinding_of_the_gateway_needs_a_proof_that_names_nobody() {
     assert_eq!(stopped_by(&EACH, signed_shares(), works), ["names peer", "macs", "seals"]);
 }
 
-/// The gateway gone bad changes the hint, so that the true one answers, and passes all else on.
+/// A malicious gateway rewrites the HELLO's gateway hint so that the genuine gateway replies, and relays everything
+/// else.
 #[test]
-fn misbinding_by_a_relay_ends_our_login() {
+fn misbinding_by_a_relay_fails_the_login() {
     for suite in SUITES {
         let kind = suite.kind();
         let (mut good, mut bad) = (Clinic::of(suite, 52), Clinic::of(suite, 53));
@@ -443,15 +445,15 @@ fn misbinding_by_a_relay_ends_our_login() {
             }
             bytes
         });
-        assert!(asked, "the true gateway took it for its own client");
+        assert!(asked, "the genuine gateway must answer the relayed HELLO");
         assert_eq!((talk.fault(), sent), (Some(&Fault::DeniedGateway), 1));
         assert!(good.gateway.in_session().is_empty());
     }
 }
 
-/// Somebody between the ends puts a number of order 1 in the place of both shares.
+/// A man in the middle replaces both key shares with 0 or 1 (mod p), which makes the shared secret predictable.
 #[test]
-fn a_share_of_small_order_gives_the_secret_away_where_nobody_looks() {
+fn small_order_share_reveals_the_secret_if_unchecked() {
     for (name, share) in [("one", BigUint::from(1u32)), ("p + 1", modulus() + 1u32), ("p", modulus())] {
         let known = hash("secret", &[&(&share % modulus())]);
         let works = |rules| {
@@ -465,7 +467,7 @@ fn a_share_of_small_order_gives_the_secret_away_where_nobody_looks() {
 }
 
 #[test]
-fn a_share_of_small_order_or_out_of_range_is_refused_by_both_our_ends() {
+fn small_order_or_out_of_range_share_is_rejected() {
     let mut p_minus_1 = hex::decode(params::FFDHE3072).unwrap();
     *p_minus_1.last_mut().unwrap() -= 1;
     let number = |n: u8| {
@@ -487,8 +489,8 @@ fn a_share_of_small_order_or_out_of_range_is_refused_by_both_our_ends() {
             hello[share_at(kind)].copy_from_slice(&share);
             let conn = clinic.open(kind);
             clinic.send(conn, &hello);
-            assert_eq!(clinic.last_refusal(), &Fault::PeerLimit("a key share is a valid group element"));
-            // And from a gateway: its clear part is suite, nonce, length, share.
+            assert_eq!(clinic.last_refusal(), &Fault::PeerLimit("invalid group element in key share"));
+            // Put the same invalid share in the gateway's reply, after the suite, nonce and length.
             let mut talk = clinic.connect(&identity, None);
             clinic.run(&mut talk, |to, mut frame| {
                 if to == To::Client && opcode_of(&frame) == Opcode::HelloReply {
@@ -497,17 +499,17 @@ fn a_share_of_small_order_or_out_of_range_is_refused_by_both_our_ends() {
                 }
                 frame
             });
-            assert_eq!(talk.fault(), Some(&Fault::PeerLimit("a key share is a valid group element")));
+            assert_eq!(talk.fault(), Some(&Fault::PeerLimit("invalid group element in key share")));
         }
     }
 }
 
-/// A resumption in outline: a MAC under the shared key is all the proof that either side gives.
+/// The defences of a simplified resumption, in which each peer's only proof is a MAC with the shared key.
 #[derive(Clone, Copy, Default)]
 struct Resumption {
-    /// What is MACed names the side that says it.
+    /// The MAC input includes the sender's role.
     names_role: bool,
-    /// The answer's MAC is over both nonces, not over the gateway's own.
+    /// The reply's MAC covers both nonces instead of only the gateway's.
     covers_both: bool,
 }
 
@@ -525,9 +527,9 @@ impl Resumption {
     }
 }
 
-/// The client's own words come back to it as the gateway's.
+/// The attacker returns the client's own message as the gateway's reply.
 #[test]
-fn a_reflected_resumption_is_believed_where_both_sides_prove_alike() {
+fn reflected_resumption_succeeds_with_symmetric_proofs() {
     let works = |rules: Resumption| {
         let asked = nonce(&mut ChaCha20Rng::seed_from_u64(6));
         rules.believes(&asked, &asked, &rules.mac("resume c", &[&asked]))
@@ -536,7 +538,7 @@ fn a_reflected_resumption_is_believed_where_both_sides_prove_alike() {
 }
 
 #[test]
-fn a_reflected_opening_is_refused_by_our_client() {
+fn reflected_hello_or_resume_is_rejected_by_client() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 22);
@@ -546,7 +548,7 @@ fn a_reflected_opening_is_refused_by_our_client() {
         talk.endpoint.handle_bytes(&hello, clinic.now, &mut clinic.rng);
         assert!(matches!(talk.fault(), Some(Fault::PeerOutOfOrder { opcode: Opcode::Hello, .. })));
 
-        // RESUME: version, token (16), nonce, share and time, clock, MAC. Its parts make a RESUME_REPLY.
+        // Build a `RESUME_REPLY` from the client's RESUME by removing its version, token (16 bytes) and clock flag.
         let ticket = clinic.session(&identity, None).ticket();
         let mut talk = clinic.connect(&identity, Some(ticket));
         let resume = talk.endpoint.poll_transmit().unwrap();
@@ -561,9 +563,9 @@ fn a_reflected_opening_is_refused_by_our_client() {
     }
 }
 
-/// The gateway's sealed proof, sent back as the client's.
+/// The attacker returns the gateway's encrypted proof as the client's proof.
 #[test]
-fn a_reflected_proof_is_refused_by_our_gateway() {
+fn reflected_proof_is_rejected_by_gateway() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 54);
@@ -571,7 +573,8 @@ fn a_reflected_proof_is_refused_by_our_gateway() {
         let mut talk = clinic.connect(&identity, None);
         let hello = talk.endpoint.poll_transmit().unwrap();
         let (answers, _) = clinic.send(talk.conn, &hello);
-        // Its clear part is as long as a HELLO's up to the share, less a list of one suite, and a time.
+        // Skip the reply's cleartext: its key share ends 2 bytes earlier than in HELLO and is followed by a 6-byte
+        // timestamp.
         let sealed = &answers[0][share_at(kind).end - 2 + 6..];
         clinic.send(talk.conn, &frame::encode(Opcode::KeyVerification, sealed));
         assert_eq!(clinic.last_refusal(), &Fault::DeniedProof("KEY_VERIFICATION does not open"));

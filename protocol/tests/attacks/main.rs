@@ -1,33 +1,34 @@
-//! Attacks that worked on public implementations of the laboratory protocol, and those that a login of its kind has to
-//! stand. Each is run against a weak variant that is written out here, where it works; then against the weak variant
-//! with one defence switched on at a time, which gives the exact list of those that stop it alone; then against our
-//! endpoints, where it fails.
+//! Tests against attacks that broke public implementations of the laboratory protocol, and against standard attacks on
+//! authenticated key exchange.
 //!
-//! | attack | test | defences that stop it alone |
+//! Each attack first succeeds against a deliberately weak model. It is then repeated with one defence enabled at a
+//! time, to find those that suffice on their own. Finally, it must fail against Vitalward's real endpoints.
+//!
+//! | attack | test | defences that suffice on their own |
 //! |---|---|---|
-//! | (5) the gateway is an oracle for session secrets | `attack_5_*` | a hash as confirmation; fresh shares; a MAC under the secret |
-//! | (6) an impostor with its own key | `attack_6_an_impostor_*` | keys pinned by id |
-//! | (6) another's message under a new name | `attack_6_a_login_*` | keys pinned by id; names signed; a MAC under the secret |
-//! | (7) the same opcode-10 message twice | `attack_7_*` | a signed nonce of the gateway; nonces remembered |
-//! | (8) a member forges a broadcast | `attack_8_a_member_*` | content signed |
-//! | (8) a constant group key reads past and future | `attack_8_a_constant_*` | a new key at every join and leave |
-//! | (9) opcode 60 from elsewhere | `attack_9_*` | a MAC; an end only for its own connection |
-//! | (9) opcode 60 injected | `attack_9_*` | a MAC |
-//! | (10) two messages in one read | `attack_10_*` | framing by length |
-//! | (11) g = 1, p = y - 1 of the peer's choice | `attack_11_numbers_*` | constants; p and g checked |
-//! | (11) g = y of the peer's choice | `attack_11_a_generator_*` | constants only |
-//! | key substitution by copying a public key | `a_copied_public_key_*` | names signed; a MAC; proof of possession |
-//! | key substitution by a chosen generator | `a_chosen_generator_*` | names and key signed; a MAC; constant p, g |
-//! | y = 1 | `a_neutral_key_*` | key checked at enrolment |
-//! | downgrade of the suite list | `login::a_downgrade_*` | whole hello signed; suite fixed by the credential |
-//! | downgrade to a suite that a later quantum computer opens | `suites::*` | whole hello signed; share as long as the list says; both halves in the keys |
-//! | transcript truncation | `login::a_shortened_*`, `login::a_moved_*` | whole hello signed; lengths in the hash |
-//! | last message held back | `login::a_login_cut_short_*` | the client waits for an answer |
-//! | identity misbinding | `login::misbinding_*` | a MAC; sealed proofs; the peer's name signed (one direction) |
-//! | shares of small order or out of range | `login::a_share_*` | range; shares signed |
-//! | reflection of a login | `login::a_reflected_*` | roles in labels; both nonces in the MAC |
-//! | reflection, repetition, loss of records | `records::*` | a key per direction; sequence numbers; an authenticated end |
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's helpers may stop it")]
+//! | (5) decryption oracle for session secrets | `attack_5_*` | confirmation by hash; ephemeral shares; a MAC keyed with the secret |
+//! | (6) impostor with their own key | `attack_6_impostor_*` | keys pinned by ID |
+//! | (6) login relayed under another name | `attack_6_renamed_*` | keys pinned by ID; signed names; a MAC keyed with the secret |
+//! | (7) replayed opcode 10 | `attack_7_*` | signed gateway nonce; nonce cache |
+//! | (8) broadcast forged by a member | `attack_8_member_*` | signed content |
+//! | (8) constant group key | `attack_8_constant_*` | a new key at every join and leave |
+//! | (9) opcode 60 from another connection | `attack_9_*` | a MAC; ending only the sender's session |
+//! | (9) injected opcode 60 | `attack_9_*` | a MAC |
+//! | (10) two messages in one read | `attack_10_*` | length framing |
+//! | (11) peer chooses g = 1 or p = y - 1 | `attack_11_degenerate_*` | fixed or validated p and g |
+//! | (11) peer chooses g = y | `attack_11_chosen_*` | fixed p and g |
+//! | key substitution by copying a public key | `copied_public_key_*` | signed names; a MAC; proof of possession |
+//! | key substitution by a chosen generator | `chosen_generator_*` | signed names and key; a MAC; fixed p and g |
+//! | y = 1 | `neutral_key_*` | key validation at enrolment |
+//! | suite list downgrade | `login::downgrade_*` | whole HELLO signed; suite fixed by the credential |
+//! | downgrade from the post-quantum suite | `suites::*` | whole HELLO signed; share length checked; keys derived from both secrets |
+//! | transcript truncation | `login::truncated_*`, `login::shifted_*` | whole HELLO signed; length prefixes in the hash |
+//! | last message withheld | `login::interrupted_*` | the client waits for confirmation |
+//! | identity misbinding | `login::misbinding_*` | a MAC; encrypted proofs; signed peer name (one direction) |
+//! | small-order or out-of-range shares | `login::small_order_*` | range check; signed shares |
+//! | login reflection | `login::reflected_*` | roles in labels; both nonces in the MAC |
+//! | reflected, repeated or dropped records | `records::*` | a key per direction; sequence numbers; authenticated disconnect |
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -37,17 +38,18 @@ mod login;
 mod records;
 mod suites;
 
-/// A named defence: switches it on.
+/// A defence's name and the function that enables it.
 type Switch<R> = (&'static str, fn(&mut R));
 
-/// The defences that stop an attack alone, of one that works by these rules and fails with all defences on.
+/// Returns the defences that each stop an attack on their own. Asserts that the attack works against `base` and fails
+/// with all defences enabled.
 fn stopped_by<R: Copy>(each: &[Switch<R>], base: R, works: impl Fn(R) -> bool) -> Vec<&'static str> {
     let with = |switches: &[Switch<R>]| {
         let mut rules = base;
         switches.iter().for_each(|(_, switch)| switch(&mut rules));
         rules
     };
-    assert!(works(base), "the attack works where there is no defence");
-    assert!(!works(with(each)), "all defences together stop it");
+    assert!(works(base), "the attack must work without defences");
+    assert!(!works(with(each)), "all defences together must stop the attack");
     each.iter().filter(|switch| !works(with(&[**switch]))).map(|(name, _)| *name).collect()
 }

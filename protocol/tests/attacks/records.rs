@@ -1,4 +1,4 @@
-//! The records of a session, with the defences of ours as switches; and ours.
+//! Attacks on the real record layer and on a simplified model with switchable defences.
 
 use crypto::{AeadKey, Secret, purpose::TrafficKey, sha256};
 use vitalward_protocol::{
@@ -14,9 +14,9 @@ use super::{Switch, common::*, stopped_by};
 struct Rules {
     /// Each direction has its own key.
     key_per_direction: bool,
-    /// The receiver counts, and takes the next record only; else the record says its number.
+    /// The receiver counts records and accepts only the next one, instead of trusting the number in the record.
     counts: bool,
-    /// A session ends by a record that says so, not with its connection.
+    /// A clean disconnect requires an authenticated record; a dropped connection does not count.
     says_goodbye: bool,
 }
 
@@ -78,7 +78,7 @@ fn ends(rules: Rules) -> (End, End) {
 }
 
 #[test]
-fn the_outline_of_a_session_works_with_all_of_its_defences() {
+fn model_session_works_with_all_defences() {
     let rules = Rules { key_per_direction: true, counts: true, says_goodbye: true };
     let (mut client, mut gateway) = ends(rules);
     for text in [b"one".as_slice(), b"two", GOODBYE] {
@@ -91,7 +91,7 @@ fn the_outline_of_a_session_works_with_all_of_its_defences() {
 }
 
 #[test]
-fn a_reflected_record_is_opened_where_both_directions_have_one_key() {
+fn record_reflection_is_stopped_by_a_key_per_direction() {
     let works = |rules| {
         let (mut client, _) = ends(rules);
         let own = client.seal(b"72 bpm");
@@ -101,7 +101,7 @@ fn a_reflected_record_is_opened_where_both_directions_have_one_key() {
 }
 
 #[test]
-fn a_repeated_or_missing_record_is_noticed_where_the_receiver_counts() {
+fn repeated_or_missing_record_is_detected_by_counting() {
     let repeated = |rules| {
         let (mut client, mut gateway) = ends(rules);
         let record = client.seal(b"72 bpm");
@@ -116,9 +116,9 @@ fn a_repeated_or_missing_record_is_noticed_where_the_receiver_counts() {
     assert_eq!(stopped_by(&EACH, Rules::default(), missing), ["counts"]);
 }
 
-/// Cutting the connection looks like an end that a person wanted, and raises no alarm.
+/// Without an authenticated disconnect, cutting the connection looks deliberate and raises no alarm.
 #[test]
-fn a_cut_connection_is_a_farewell_only_where_a_farewell_is_no_record() {
+fn cut_connection_is_detected_by_authenticated_disconnect() {
     let works = |rules| {
         let (_, mut gateway) = ends(rules);
         gateway.connection_lost();
@@ -128,7 +128,7 @@ fn a_cut_connection_is_a_farewell_only_where_a_farewell_is_no_record() {
 }
 
 #[test]
-fn a_reflected_repeated_or_missing_record_ends_our_session() {
+fn reflected_repeated_or_missing_record_ends_the_session() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 55);
@@ -139,7 +139,7 @@ fn a_reflected_repeated_or_missing_record_ends_our_session() {
         };
         let refused = Fault::PeerRecord(Opcode::Heartbeat);
 
-        // Reflected at the moment when both directions have the same number, so that only the keys tell them apart.
+        // Reflect a record when both directions have the same sequence number, so that only their keys differ.
         let (mut talk, said) = clinic.recorded(&identity, None);
         let records =
             said.iter().filter(|(to, frame)| *to == To::Client && opcode_of(frame) != Opcode::HelloReply);
@@ -168,7 +168,7 @@ fn a_reflected_repeated_or_missing_record_ends_our_session() {
 }
 
 #[test]
-fn a_cut_connection_is_no_farewell_of_ours() {
+fn cut_connection_is_not_a_clean_disconnect() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 56);

@@ -1,4 +1,4 @@
-//! The suites of wearables: which one is chosen, and whoever sits on the wire and would rather have another.
+//! Tests of cipher suite negotiation for wearables, including downgrade attacks.
 
 use crypto::ml_kem;
 use vitalward_protocol::{
@@ -18,7 +18,7 @@ const POINT: usize = 32;
 const HELLO_SHARE: usize = POINT + ml_kem::ENCAPSULATION_KEY_LEN;
 const REPLY_SHARE: usize = POINT + ml_kem::CIPHERTEXT_LEN;
 
-/// A HELLO of a wearable, in the parts that an attacker may change.
+/// A wearable's HELLO, split into the fields that an attacker may alter.
 struct Hello {
     suites: Vec<u8>,
     nonce: Vec<u8>,
@@ -26,7 +26,7 @@ struct Hello {
     rest: Vec<u8>,
 }
 
-/// Bytes with their length in front as postcard writes it, and what follows.
+/// Reads a length-prefixed postcard byte string, and returns it with the remaining input.
 fn sized(bytes: &[u8]) -> (Vec<u8>, &[u8]) {
     let (low, high) = (usize::from(bytes[0]), usize::from(bytes[1]));
     let (length, at) = if low < 0x80 { (low, 1) } else { (low - 0x80 + (high << 7), 2) };
@@ -51,7 +51,7 @@ impl Hello {
     }
 }
 
-/// A HELLO_REPLY: the suite, the share, and the rest.
+/// A `HELLO_REPLY`, split into the fields that an attacker may alter.
 struct Reply {
     suite: u8,
     nonce: Vec<u8>,
@@ -72,7 +72,7 @@ impl Reply {
     }
 }
 
-/// How a login of a wearable that offers `offered` ends for the client and the gateway, with somebody on the wire.
+/// Runs a wearable's login while `hello` and `reply` alter its messages. Returns the client's and the gateway's faults.
 fn through(
     offered: &[Suite],
     mut hello: impl FnMut(&mut Hello),
@@ -85,13 +85,13 @@ fn through(
     clinic.run(&mut talk, |_, bytes| match opcode_of(&bytes) {
         Opcode::Hello => {
             let mut said = Hello::read(&bytes);
-            assert_eq!(said.write(), bytes, "read as it was written");
+            assert_eq!(said.write(), bytes, "HELLO must round-trip");
             hello(&mut said);
             said.write()
         }
         Opcode::HelloReply => {
             let mut said = Reply::read(&bytes);
-            assert_eq!(said.write(), bytes, "read as it was written");
+            assert_eq!(said.write(), bytes, "HELLO_REPLY must round-trip");
             reply(&mut said);
             said.write()
         }
@@ -113,7 +113,7 @@ fn chosen(offered: &[Suite]) -> Suite {
 }
 
 #[test]
-fn the_gateway_prefers_suite_4_then_the_order_of_the_client() {
+fn gateway_prefers_suite_4_then_client_order() {
     for (offered, suite) in [
         (&[Suite::Hybrid, Suite::Wearable, Suite::Ascon][..], Suite::Hybrid),
         (&[Suite::Ascon, Suite::Wearable, Suite::Hybrid], Suite::Hybrid),
@@ -127,7 +127,7 @@ fn the_gateway_prefers_suite_4_then_the_order_of_the_client() {
 }
 
 #[test]
-fn an_offer_that_is_empty_or_of_another_kind_is_not_made() {
+fn client_rejects_empty_or_wrong_kind_suite_list() {
     let mut clinic = Clinic::new(92);
     let identity = clinic.enrolled(wearable(1));
     for suites in [vec![], vec![Suite::Patient], vec![Suite::Wearable, Suite::Patient]] {
@@ -149,30 +149,32 @@ fn an_offer_that_is_empty_or_of_another_kind_is_not_made() {
 }
 
 #[test]
-fn unknown_suites_in_an_offer_are_passed_over() {
-    // A later version may offer more; here the list is changed on the way, so the client notices, but not the gateway.
+fn gateway_ignores_unknown_suites() {
+    // The gateway accepts unknown suites, which later versions may offer. Only the client fails, because its list was
+    // altered in transit.
     let (ended, refused) = through(&[Suite::Wearable], |hello| hello.suites = vec![9, 255, 2], |_| ());
     assert_eq!((ended, refused), (Some(Fault::DeniedGateway), None));
 }
 
-/// Suite 4 is struck out, so that a quantum computer may open the recording one day.
+/// The attacker removes the post-quantum suite 4, hoping to decrypt the recorded traffic with a future quantum
+/// computer.
 #[test]
-fn suite_4_cannot_be_struck_out_of_an_offer() {
+fn suite_4_cannot_be_removed_from_an_offer() {
     let strike = |hello: &mut Hello| hello.suites.retain(|suite| *suite != 4);
-    // With the ML-KEM key left where it is, the share is not what the list says.
+    // If the ML-KEM key is left in place, the share is too long for the remaining suites.
     let (_, refused) = through(&ALL, strike, |_| ());
     assert!(
         matches!(refused, Some(Fault::PeerLimit(_) | Fault::Mistake(Mistake::Share { .. }))),
         "{refused:?}"
     );
-    // With the key cut off, the gateway takes suite 2; the client sees that this is not its HELLO.
+    // If the ML-KEM key is also removed, the gateway selects suite 2, but the client detects the altered HELLO.
     let cut = |hello: &mut Hello| {
         strike(hello);
         hello.share.truncate(POINT);
     };
     let (ended, refused) = through(&ALL, cut, |reply| assert_eq!(reply.suite, 2));
     assert_eq!((ended, refused), (Some(Fault::DeniedGateway), None));
-    // Even if the answer claims suite 4.
+    // The login still fails if the attacker rewrites the reply to claim suite 4.
     for share in [POINT, REPLY_SHARE] {
         let claim = |reply: &mut Reply| {
             reply.suite = 4;
@@ -181,7 +183,7 @@ fn suite_4_cannot_be_struck_out_of_an_offer() {
         let (ended, _) = through(&ALL, cut, claim);
         assert!(matches!(ended, Some(Fault::DeniedGateway | Fault::PeerLimit(_))), "{ended:?}");
     }
-    // One that offers nothing else never takes another.
+    // A client that offers only suite 4 never accepts another suite.
     let replace = |hello: &mut Hello| {
         hello.suites = vec![2];
         hello.share.truncate(POINT);
@@ -190,7 +192,7 @@ fn suite_4_cannot_be_struck_out_of_an_offer() {
 }
 
 #[test]
-fn the_choice_of_the_gateway_cannot_be_changed() {
+fn selected_suite_cannot_be_altered() {
     for suite in [2, 3] {
         let downgrade = |reply: &mut Reply| {
             assert_eq!(reply.suite, 4);
@@ -206,9 +208,9 @@ fn the_choice_of_the_gateway_cannot_be_changed() {
     }
 }
 
-/// Whoever puts in an ML-KEM key of his own learns that half of the secret, and the login fails all the same.
+/// An attacker who substitutes their own ML-KEM key obtains that half of the secret, but the login still fails.
 #[test]
-fn neither_half_of_a_hybrid_share_can_be_swapped() {
+fn hybrid_share_substitution_fails_the_login() {
     let mut rng = Clinic::new(93).rng;
     let theirs = ml_kem::Ephemeral::generate(&mut rng).public();
     let swap = |hello: &mut Hello| {
@@ -222,7 +224,7 @@ fn neither_half_of_a_hybrid_share_can_be_swapped() {
         reply.share[POINT..].copy_from_slice(&ciphertext);
     };
     assert_eq!(through(&ALL, |_| (), replace).0, Some(Fault::DeniedGateway));
-    // ML-KEM is added to an offer without it: the client does not take what it did not offer.
+    // Add suite 4 to an offer that lacked it. The client must reject a suite that it did not offer.
     let add = |hello: &mut Hello| {
         hello.suites.push(4);
         hello.share.extend_from_slice(&theirs);
@@ -231,7 +233,7 @@ fn neither_half_of_a_hybrid_share_can_be_swapped() {
 }
 
 #[test]
-fn shares_of_another_length_or_of_no_use_are_refused() {
+fn invalid_or_wrong_length_shares_are_rejected() {
     let refused = |hello: &dyn Fn(&mut Hello)| {
         let (_, refused) = through(&ALL, |said| hello(said), |_| ());
         assert!(
@@ -244,7 +246,7 @@ fn shares_of_another_length_or_of_no_use_are_refused() {
     refused(&|hello| hello.share.push(0));
     refused(&|hello| hello.share.clear());
     refused(&|hello| hello.share[..POINT].fill(0));
-    // Coefficients of q and above (FIPS 203, 7.2).
+    // ML-KEM keys with coefficients of q or above are invalid (FIPS 203, 7.2).
     refused(&|hello| hello.share[POINT..].fill(0xff));
     let answered = |reply: &dyn Fn(&mut Reply)| {
         let (ended, _) = through(&ALL, |_| (), |said| reply(said));
@@ -258,7 +260,7 @@ fn shares_of_another_length_or_of_no_use_are_refused() {
 }
 
 #[test]
-fn a_session_is_resumed_in_its_suite_and_only_where_that_is_still_offered() {
+fn resumption_requires_and_retains_the_original_suite() {
     for suite in ALL {
         let mut clinic = Clinic::of(suite, 94);
         let identity = clinic.enrolled(wearable(1));
@@ -268,15 +270,16 @@ fn a_session_is_resumed_in_its_suite_and_only_where_that_is_still_offered() {
         let mut talk = clinic.session(&identity, Some(ticket));
         assert!(talk.is_resumed());
         let ticket = talk.ticket();
-        assert_eq!(ticket.suite, suite, "resumed again and again in the same suite");
+        assert_eq!(ticket.suite, suite, "resumption retains the suite");
         clinic.suites = ALL.into_iter().filter(|other| *other != suite).collect();
-        assert!(!clinic.session(&identity, Some(ticket)).is_resumed(), "a full login instead");
+        assert!(!clinic.session(&identity, Some(ticket)).is_resumed(), "expected a full login");
     }
 }
 
-/// The thief has the token and knows the suite's number, but a session under another cipher is another session.
+/// Changing a ticket's suite gives the client a different cipher from the gateway's, so the resumed session is
+/// unusable.
 #[test]
-fn a_ticket_under_another_suite_opens_nothing() {
+fn ticket_with_altered_suite_cannot_decrypt_records() {
     let mut clinic = Clinic::of(Suite::Wearable, 95);
     let identity = clinic.enrolled(wearable(1));
     let mut ticket = clinic.session(&identity, None).ticket();
@@ -284,5 +287,5 @@ fn a_ticket_under_another_suite_opens_nothing() {
     clinic.suites = ALL.to_vec();
     let mut talk = clinic.connect(&identity, Some(ticket));
     clinic.run(&mut talk, honest);
-    assert!(matches!(talk.fault(), Some(Fault::PeerRecord(_))), "the first record does not open");
+    assert!(matches!(talk.fault(), Some(Fault::PeerRecord(_))), "the first record must fail to decrypt");
 }

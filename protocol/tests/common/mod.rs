@@ -1,10 +1,10 @@
-//! A gateway and one client's endpoint with the wire between them in the test's hands.
-#![allow(dead_code, unreachable_pub, reason = "each test file uses its part of this")]
+//! A test harness that connects clients to a gateway and lets the test inspect or alter every frame.
+#![allow(dead_code, unreachable_pub, reason = "each test file uses only some helpers")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
@@ -40,14 +40,14 @@ use vitalward_protocol::{
 pub const TLS: Channel = Channel::Tls { exporter: [0x42; 32] };
 pub const OTHER_TLS: Channel = Channel::Tls { exporter: [0x43; 32] };
 
-/// Where a frame is going.
+/// The recipient of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum To {
     Gateway,
     Client,
 }
 
-/// A wire that leaves everything as it is.
+/// Passes every frame through unchanged.
 pub fn honest(_: To, frame: Vec<u8>) -> Vec<u8> {
     frame
 }
@@ -56,16 +56,16 @@ pub struct Clinic {
     pub gateway: GatewayEnd,
     pub rng: ChaCha20Rng,
     pub now: Now,
-    /// What clients offer, the preferred first.
+    /// The cipher suites that clients offer, most preferred first.
     pub suites: Vec<Suite>,
-    /// Whether clients are of the first release, and announce nothing.
+    /// Whether clients behave like the first release and announce no optional messages.
     pub first_release: bool,
-    /// The latest life of the gateway that clients know.
+    /// The newest gateway incarnation that clients know.
     pub known_life: Life,
     connections: u64,
 }
 
-/// A client's end of a connection, with what it has seen.
+/// A client endpoint and the events that it has produced.
 pub struct Talk {
     pub endpoint: ClientEndpoint,
     pub conn: ConnId,
@@ -89,7 +89,7 @@ impl Clinic {
         }
     }
 
-    /// One in which clients offer this suite only.
+    /// Creates a harness whose clients offer only `suite`.
     pub fn of(suite: Suite, seed: u64) -> Self {
         Self { suites: vec![suite], ..Self::new(seed) }
     }
@@ -106,7 +106,7 @@ impl Clinic {
         Arc::new(ClientIdentity { id, login, receipts })
     }
 
-    /// A client that is enrolled.
+    /// Creates a client identity and enrols it at the gateway.
     pub fn enrolled(&mut self, id: ClientId) -> Arc<ClientIdentity> {
         let identity = self.identity(id);
         self.gateway.enrol(&identity);
@@ -121,7 +121,7 @@ impl Clinic {
         self.gateway.identity.pinned(kind)
     }
 
-    /// A connection on the port for this kind.
+    /// Opens a connection on the port for clients of `kind`.
     pub fn open(&mut self, kind: ClientKind) -> ConnId {
         self.open_on(kind, channel(kind))
     }
@@ -133,7 +133,7 @@ impl Clinic {
         conn
     }
 
-    /// Bytes to the gateway; the frames that it answers on that connection, and whether it closes it.
+    /// Sends bytes to the gateway. Returns its reply frames and whether it closed the connection.
     pub fn send(&mut self, conn: ConnId, bytes: &[u8]) -> (Vec<Vec<u8>>, bool) {
         self.gateway.handle_bytes(conn, bytes, self.now, &mut self.rng);
         self.answers(conn)
@@ -172,7 +172,7 @@ impl Clinic {
         Talk { endpoint, conn, events: Vec::new(), closed_by_gateway: false }
     }
 
-    /// Carries frames both ways, each through `wire`, until nothing moves.
+    /// Exchanges frames until both peers are idle, passing each frame through `wire`.
     pub fn run(&mut self, talk: &mut Talk, mut wire: impl FnMut(To, Vec<u8>) -> Vec<u8>) {
         loop {
             talk.take_events();
@@ -195,14 +195,14 @@ impl Clinic {
         }
     }
 
-    /// Connects and logs in or resumes over an honest wire.
+    /// Connects and logs in or resumes, without tampering.
     pub fn session(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>) -> Talk {
         let mut talk = self.connect(identity, ticket);
         self.run(&mut talk, honest);
         talk
     }
 
-    /// A session, and the frames that began it.
+    /// Opens a session and returns it with the frames that were exchanged.
     pub fn recorded(
         &mut self,
         identity: &Arc<ClientIdentity>,
@@ -217,7 +217,7 @@ impl Clinic {
         (talk, frames)
     }
 
-    /// Pairs over `wire`; the connection is left for the login.
+    /// Pairs a client, passing each frame through `wire`. The connection stays open for the login.
     pub fn pair(
         &mut self,
         id: &ClientId,
@@ -258,7 +258,7 @@ impl Clinic {
                 let bytes = wire(To::Client, frame);
                 endpoint.handle_bytes(&bytes, self.now, &mut self.rng);
             } else {
-                // Both wait for more: time ends it.
+                // Both peers are waiting for input, so advance time until they time out.
                 let due = later(self.now, Duration::from_secs(11));
                 self.gateway.handle_timeout(due, &mut self.rng);
                 self.gateway.take_output();
@@ -267,14 +267,14 @@ impl Clinic {
         }
     }
 
-    /// An alert that the gateway has signed, each with its own id.
+    /// Creates an alert with a unique ID, signed by the gateway.
     pub fn alert(&mut self, text: &str, audience: Audience) -> Alert {
         self.connections += 1;
         let id = AlertId::new(self.now.wall, [u8::try_from(self.connections).unwrap(); 10]);
         Draft { id, audience, ..draft(text) }.sign(&self.gateway.identity.alerts).unwrap()
     }
 
-    /// Sends an alert to all in session; the frame.
+    /// Broadcasts an alert to all connected patients and returns the frame.
     pub fn broadcast(&mut self, text: &str) -> Vec<u8> {
         let alert = self.alert(text, Audience::Ward);
         self.gateway.broadcast(&alert, self.now, &mut self.rng)
@@ -302,11 +302,11 @@ impl Talk {
         self.events.extend(std::iter::from_fn(|| self.endpoint.poll_event()));
     }
 
-    /// The ticket that came last.
+    /// Removes and returns the most recently received resumption ticket.
     pub fn ticket(&mut self) -> Ticket {
         self.take_events();
         let found = self.events.iter().rposition(|event| matches!(event, Event::Ticket { .. }));
-        match self.events.remove(found.expect("no ticket came")) {
+        match self.events.remove(found.expect("no ticket was received")) {
             Event::Ticket { ticket, .. } => ticket,
             _ => unreachable!(),
         }
@@ -316,7 +316,7 @@ impl Talk {
         self.events.iter().any(|event| matches!(event, Event::Established { resumed: true, .. }))
     }
 
-    /// Why it ended.
+    /// The fault that closed the client's connection, if any.
     pub fn fault(&mut self) -> Option<&Fault> {
         self.take_events();
         self.events.iter().find_map(|event| match event {
@@ -325,7 +325,7 @@ impl Talk {
         })
     }
 
-    /// What the gateway said when it refused.
+    /// The refusal that the gateway sent, if any.
     pub fn refusal(&mut self) -> Option<&Refusal> {
         match self.fault() {
             Some(Fault::Refused(refusal)) => Some(refusal),
@@ -344,7 +344,7 @@ impl Talk {
         alerts
     }
 
-    /// Seals a batch with these sample numbers.
+    /// Returns an encrypted VITALS record with these sequence numbers.
     pub fn vitals(&mut self, seqs: std::ops::RangeInclusive<u64>, now: Now) -> Vec<u8> {
         self.endpoint.say(&FromClient::Vitals(&batch(seqs)), now).unwrap();
         self.endpoint.poll_transmit().expect("a session is established")
@@ -360,7 +360,7 @@ pub fn somebody(kind: ClientKind) -> ClientId {
     }
 }
 
-/// Where the key share of a HELLO begins, after the frame's header: version, one suite, nonce, length.
+/// The byte range of the key share in a HELLO frame, after the header, version, one-suite list, nonce and length.
 pub fn share_at(kind: ClientKind) -> std::ops::Range<usize> {
     let before = frame::HEADER_LEN + 1 + 2 + 32;
     match kind {
@@ -409,7 +409,7 @@ pub fn batch(seqs: std::ops::RangeInclusive<u64>) -> VitalsBatch {
     VitalsBatch { previous: [0; 32], samples: seqs.map(sample).collect() }
 }
 
-/// The frames in a stream of bytes.
+/// Splits a byte stream into frames.
 pub fn frames(bytes: &[u8]) -> Vec<Frame> {
     let mut reader = FrameReader::new(MAX_BODY);
     reader.push(bytes);
@@ -433,7 +433,7 @@ pub fn draft(text: &str) -> Draft {
     }
 }
 
-/// What a wearable tells about itself.
+/// Builds an example status report for a wearable.
 pub fn status() -> DeviceStatus {
     DeviceStatus {
         cadence: Cadence { sample_ms: 1_000, upload_ms: 1_000 },
@@ -446,7 +446,7 @@ pub fn status() -> DeviceStatus {
     }
 }
 
-/// An ECG of these samples.
+/// Builds an ECG waveform from these samples.
 pub fn waveform(samples: &[i32]) -> Waveform {
     Waveform {
         signal: Signal::ECG,
@@ -461,11 +461,11 @@ pub fn waveform(samples: &[i32]) -> Waveform {
     }
 }
 
-/// The body of a HELLO of ours up to its extensions: their number (one), a kind, a length and as many abilities.
+/// Removes the extension list from a HELLO body. The list must contain only the abilities extension.
 pub fn without_extensions(hello: &[u8]) -> &[u8] {
     let body = |abilities: usize| {
         let (body, extensions) = hello.split_at(hello.len() - 3 - abilities);
         (extensions[..2] == [1, 1] && usize::from(extensions[2]) == abilities).then_some(body)
     };
-    (1..=32).find_map(body).expect("abilities at the end")
+    (1..=32).find_map(body).expect("HELLO ends with the abilities extension")
 }

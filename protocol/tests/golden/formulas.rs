@@ -1,8 +1,8 @@
-//! The same values, computed again from draws and frames.
+//! Independently recomputes the test vectors' keys and hashes from the recorded frames and random values.
 
 use super::*;
 
-/// One line of the vectors.
+/// One section of the test vectors: the frames and named values of an exchange.
 #[derive(Default)]
 pub(super) struct Scene(pub(super) Vec<Value>);
 
@@ -28,7 +28,7 @@ impl Scene {
     }
 }
 
-/// A postcard varint at the start of `bytes`, and what follows.
+/// Reads a postcard varint, and returns it with the remaining input.
 pub(super) fn varint(bytes: &[u8]) -> (u64, &[u8]) {
     let (mut value, mut shift) = (0, 0);
     for (at, byte) in bytes.iter().enumerate() {
@@ -38,10 +38,10 @@ pub(super) fn varint(bytes: &[u8]) -> (u64, &[u8]) {
             return (value, &bytes[at + 1..]);
         }
     }
-    panic!("no end of a varint");
+    panic!("unterminated varint");
 }
 
-/// Bytes with their length in front, as postcard writes them, and what follows.
+/// Reads a length-prefixed postcard byte string, and returns it with the remaining input.
 pub(super) fn sized(bytes: &[u8]) -> (&[u8], &[u8]) {
     let (length, rest) = varint(bytes);
     rest.split_at(usize::try_from(length).unwrap())
@@ -109,7 +109,7 @@ pub(super) fn pairing_scene(
     scene
 }
 
-/// The keys of a session, by name.
+/// The ID and keys derived for a session.
 pub(super) struct Keys {
     pub(super) session: [u8; 16],
     pub(super) confirm: [u8; 32],
@@ -142,8 +142,8 @@ pub(super) fn session_keys(scene: &mut Scene, prk: &Prk, th: &[u8; 32]) -> Keys 
     keys
 }
 
-/// How a suite seals. Of a 32-byte expansion and a 16-byte nonce it takes the first bytes that its cipher wants, which are
-/// what HKDF gives for that length.
+/// A suite's cipher. It uses as much of a 32-byte key and 16-byte nonce as it needs; each prefix equals HKDF's output
+/// for that length.
 #[derive(Clone, Copy)]
 pub(super) enum Sealing {
     AesGcm,
@@ -187,7 +187,7 @@ impl Sealing {
     }
 }
 
-/// One direction of records, opened again.
+/// Independently decrypts the records of one direction of a session.
 pub(super) struct Records {
     pub(super) aead: Sealing,
     pub(super) secret: [u8; 32],

@@ -1,4 +1,4 @@
-//! Which conversations are played.
+//! The protocol exchanges recorded as test vectors.
 
 use super::*;
 
@@ -22,7 +22,7 @@ pub(super) fn alert_of(identity: &GatewayIdentity) -> vitalward_protocol::alert:
     draft.sign(&identity.alerts).unwrap()
 }
 
-/// A patient who keeps the head of one row asks for the newest, and for the second row.
+/// Runs an audit in which a patient client with a one-row tree head requests the newest head, then the second row.
 pub(super) fn audited(studio: &mut Studio, session: &mut InSession) {
     use audit::{Head, Row, tree::Frontier, wire};
     let row = |salt| Row { doctor: "D001".into(), time: START.wall, salt: [salt; 16], text: "{}".into() };
@@ -48,7 +48,7 @@ pub(super) fn audited(studio: &mut Studio, session: &mut InSession) {
     }
 }
 
-/// The gateway tries whether an alert would arrive.
+/// Sends a test broadcast and the patient's receipt for it.
 pub(super) fn probe(studio: &mut Studio, session: &mut InSession) {
     let patient: PatientId = "P001".parse().unwrap();
     let (identity, key) = (gateway_identity(), gateway_identity().alerts.verifying_key());
@@ -75,7 +75,7 @@ pub(super) fn probe(studio: &mut Studio, session: &mut InSession) {
     studio.client_says(session, &FromClient::Receipt(&answer));
 }
 
-/// Adds the records of a scene, opened again.
+/// Adds the sent records and their independently decrypted plaintexts to a section of the vectors.
 pub(super) fn records(
     scene: &mut Scene,
     sent: &[Sent],
@@ -100,7 +100,7 @@ pub(super) fn records(
 
 pub(super) type Frames = BTreeMap<u8, (Vec<u8>, Option<Vec<u8>>)>;
 
-/// The single frames in the bytes of one transmission.
+/// Splits one transmission into its encoded frames.
 pub(super) fn split(bytes: &[u8]) -> Vec<Vec<u8>> {
     frames(bytes).into_iter().map(|f| vitalward_protocol::frame::encode(f.opcode, &f.body)).collect()
 }
@@ -147,7 +147,7 @@ pub(super) fn play() -> Recording {
     }
     add("keys", keys, &mut seen);
 
-    // A patient: pairing, login, one alert, its receipt.
+    // Record a patient's pairing and login, one alert and its receipt.
     let kind = ClientKind::Patient;
     let mut studio = Studio::new(1);
     let (identity, gateway) = studio.pair(kind);
@@ -199,7 +199,7 @@ pub(super) fn play() -> Recording {
     records(&mut scene, &studio.take().0, &mut from_client, &mut from_gateway, &mut seen);
     add("patient session: token, group key, alert, receipt, alert again", scene, &mut seen);
 
-    // A wearable: pairing, login, three vitals, the rest of the opcodes, resumption.
+    // Record a wearable's pairing, login, three vitals batches, remaining opcodes and resumption.
     let kind = ClientKind::Wearable;
     let mut studio = Studio::new(2);
     let (identity, gateway) = studio.pair(kind);
@@ -294,7 +294,7 @@ pub(super) fn play() -> Recording {
     let gateway_takes =
         |opcodes: &[Opcode]| FromGateway::Abilities(Abilities::from_iter(opcodes.iter().copied()));
     let life = Life::sign(START.wall, &gateway_identity().alerts);
-    // Clients that announce what they take beyond the first release, and all that goes to those who do.
+    // Record clients that announce optional messages, and each of those messages.
     for kind in [ClientKind::Patient, ClientKind::Wearable] {
         let suite = kind.suites()[0];
         let mut studio = Studio::new(5 + u64::from(suite.number()));
@@ -377,7 +377,8 @@ pub(super) fn play() -> Recording {
         }
     }
 
-    // A call for the code ABC-...; what is in such frames is pinned where it is made, in `vitalward-provision`.
+    // A provisioning call for the code ABC-...; `vitalward-provision` has the golden tests for the contents of such
+    // frames.
     seen.insert(
         Opcode::Provision as u8,
         (vitalward_protocol::frame::encode(Opcode::Provision, b"\x01ABC\x00"), None),
@@ -386,7 +387,7 @@ pub(super) fn play() -> Recording {
     Recording { json: json!({ "protocol": VERSION, "now_ms": START.wall.0, "scenes": scenes }), frames: seen }
 }
 
-/// A wearable's login, a record, a key update and a resumption under one suite.
+/// Records a wearable's login, traffic, key update and resumption with one suite.
 pub(super) fn play_suite(suite: Suite, offered: &[Suite]) -> Vec<Value> {
     let number = suite.number();
     let mut scenes = Vec::new();

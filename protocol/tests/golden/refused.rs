@@ -1,9 +1,10 @@
-//! What a client must refuse, and what it is refused with: `refused.json`, so that its decoder can be tested without a gateway. Every
-//! verdict is written down here and held against our own client.
+//! Generates `refused.json`: messages that a client must reject and errors that it may receive, for testing third-party
+//! clients without a gateway. Each expected result is checked against this crate's client.
 
 use super::*;
 
-/// Whom a gateway says something to, what it is, the change to its golden bytes, whether a client goes on, and why.
+/// A test case: the client kind, the opcode, a change to the golden body, whether the session continues, and the
+/// reason.
 type Case = (ClientKind, Opcode, fn(&mut Vec<u8>), bool, &'static str);
 
 const PATIENT: ClientKind = ClientKind::Patient;
@@ -55,7 +56,7 @@ const CASES: &[Case] = &[
     ),
 ];
 
-/// Those that are said whole, a byte short and a byte long.
+/// Messages that are tested intact, one byte too short and one byte too long.
 const CUT: &[(ClientKind, Opcode)] = &[
     (WEARABLE, Opcode::SessionToken),
     (WEARABLE, Opcode::VitalsAck),
@@ -74,14 +75,14 @@ const CUT: &[(ClientKind, Opcode)] = &[
 ];
 
 fn golden_plaintext(opcode: Opcode) -> Vec<u8> {
-    // The golden heartbeat is a client's; a gateway's is its time, as in CLOCK.
+    // The golden HEARTBEAT is a client's. A gateway's heartbeat carries the time, so use the body of CLOCK.
     let opcode = if opcode == Opcode::Heartbeat { Opcode::Clock } else { opcode };
     let file = folder().join(format!("{:02}-{opcode:?}.hex", opcode as u8));
     let text = fs::read_to_string(file).unwrap();
     hex::decode(text.lines().find_map(|line| line.strip_prefix("plain ")).unwrap()).unwrap()
 }
 
-/// Whether a client that is in session takes this from its gateway.
+/// Whether a client's session survives receiving this message from its gateway.
 fn is_taken(kind: ClientKind, opcode: Opcode, plaintext: &[u8]) -> bool {
     let mut studio = Studio::new(20);
     let receipts = (kind == PATIENT).then(receipt_key);
@@ -116,7 +117,7 @@ fn messages() -> Vec<Value> {
     said.collect()
 }
 
-/// A wearable's HELLO, and answers of which it believes the first only.
+/// Builds a wearable's HELLO and several replies, of which only the first must be accepted.
 fn replies() -> Value {
     let identity =
         Arc::new(ClientIdentity { id: id_of(WEARABLE), login: client_login(WEARABLE), receipts: None });
@@ -146,7 +147,7 @@ fn replies() -> Value {
         reply
     };
     let other_id = GatewayIdentity { gateway: GatewayId::from_random([9; 16]), ..gateway_identity() };
-    // Suite, nonce, length and share stand behind the header.
+    // The key share follows the frame header, suite, nonce and length.
     let share = HEADER_LEN + 34;
     let no_share = [&good[..share], &[0; 32], &good[share + 32..]].concat();
     let answers = [
@@ -220,7 +221,7 @@ fn impossible_frames() -> Vec<Value> {
 }
 
 #[test]
-fn what_a_client_must_refuse_are_these_bytes() {
+fn rejection_vectors_match_golden_file() {
     let json = json!({
         "protocol": VERSION,
         "errors": errors(),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A stranger's reading of docs/protocol.md: opens and verifies everything in session.json and suites.json without any
+"""An independent implementation of docs/protocol.md: decrypts and verifies session.json and suites.json without any
 Vitalward code.
 
 Needs Python 3.8+ and the package `cryptography`; suite 4 needs its version 46 or later for ML-KEM. Ascon-AEAD128 is written
@@ -26,7 +26,7 @@ SUITES = json.loads((HERE / "suites.json").read_text())["scenes"]
 SCENES.update({f"{s['scene']} {s['suite']}": s["entries"] for s in SUITES})
 ZERO_NONCE = bytes(12)
 TLS, PLAIN = (1, b"\xe7" * 32), (0, bytes(32))
-# What the page says that the vectors hold.
+# Values that the protocol document specifies for the vectors.
 NOW = 1_790_000_000_000
 ALERT = bytes.fromhex("01a0c4506c007121a121212121212121")
 MEASURED = [
@@ -66,7 +66,7 @@ def opened(key, nonce, aad, sealed):
 
 
 def suite_opened(suite, key, nonce, aad, sealed):
-    """`key` and `nonce` may be longer than the suite wants: the first bytes of an expansion are the shorter expansion."""
+    """`key` and `nonce` are truncated as the suite requires: a prefix of HKDF output equals the shorter output."""
     if suite == 3:
         return ascon_opened(key[:16], nonce[:16], aad, sealed)
     return opened(key, nonce[:12], aad, sealed)
@@ -235,7 +235,7 @@ BASE, M, N = point(b"\x58" + b"\x66" * 31), point(constant("M")), point(constant
 
 
 def pake_key(draw, password, ids, theirs):
-    """What a client says, and the key that it has after the gateway's answer."""
+    """Returns the SPAKE2 message of the client and the key derived from the reply."""
     a = int.from_bytes(draw, "little") % ORDER
     stretched = HKDF(SHA256(), 48, None, b"SPAKE2 pw").derive(password)
     w = int.from_bytes(stretched, "big") % ORDER
@@ -493,7 +493,7 @@ def check_wearable_session(scene, records):
 
 
 def check_announced_session(scene, records, client_takes, alert_key):
-    """Whoever speaks sends only what the other side has said that it takes."""
+    """Checks that each peer sends only messages that the other has announced support for."""
     takes = {"client": client_takes, "gateway": b""}
     opened = []
     for opcode, who, frame in frames(scene):

@@ -1,8 +1,8 @@
-//! The conversation, played by the code under test with fixed randomness.
+//! Runs the real endpoints with seeded randomness and records their frames.
 
 use super::*;
 
-/// A generator that remembers every draw.
+/// A random number generator that records all its output.
 pub(super) struct Tape {
     pub(super) source: ChaCha20Rng,
     pub(super) draws: Vec<Vec<u8>>,
@@ -33,16 +33,16 @@ impl TryRng for Tape {
 
 impl TryCryptoRng for Tape {}
 
-/// Gives one draw again, to whoever repeats the computation.
+/// A random number generator that replays one recorded value, so that a computation can be repeated.
 pub(super) struct Again(pub(super) Vec<u8>);
 
 impl TryRng for Again {
     type Error = Infallible;
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
-        unreachable!("nothing draws numbers")
+        unreachable!("only byte strings are requested")
     }
     fn try_next_u64(&mut self) -> Result<u64, Infallible> {
-        unreachable!("nothing draws numbers")
+        unreachable!("only byte strings are requested")
     }
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
         bytes.copy_from_slice(&self.0);
@@ -52,7 +52,7 @@ impl TryRng for Again {
 
 impl TryCryptoRng for Again {}
 
-/// A frame as it was sent, with the scene it belongs to.
+/// A recorded frame and its sender.
 pub(super) struct Sent {
     pub(super) from: &'static str,
     pub(super) bytes: Vec<u8>,
@@ -71,11 +71,11 @@ pub(super) struct Studio {
     pub(super) sent: Vec<Sent>,
     pub(super) pinned: Option<PinnedClient>,
     pub(super) now: Now,
-    /// What its clients announce.
+    /// The optional messages that clients announce.
     pub(super) abilities: Abilities,
 }
 
-/// What both ends have after a login.
+/// Both endpoints and the session's secrets after a login.
 pub(super) struct InSession {
     pub(super) client: ClientEndpoint,
     pub(super) gateway: GatewayEndpoint,
@@ -85,7 +85,7 @@ pub(super) struct InSession {
     pub(super) key: KeyId,
 }
 
-/// What a gateway keeps of a login beside the session itself.
+/// The session ID, wrapping key, resumption key and login key ID that a gateway retains from a login.
 pub(super) type Secrets = (SessionId, Secret<purpose::WrapKey>, Secret<purpose::ResumeKey>, KeyId);
 
 pub(super) fn gateway_identity() -> GatewayIdentity {
@@ -147,7 +147,7 @@ impl Studio {
         }
     }
 
-    /// Frames of one scene, with the draws made meanwhile: the client's, then the gateway's.
+    /// Drains the recorded frames, the client's random values and the gateway's random values.
     pub(super) fn take(&mut self) -> (Vec<Sent>, Vec<Vec<u8>>, Vec<Vec<u8>>) {
         (
             std::mem::take(&mut self.sent),

@@ -1,4 +1,4 @@
-//! What came after the first release reaches only those who said that they take it.
+//! Tests that messages added after the first release are sent only to peers that announce support for them.
 
 use vitalward_protocol::{
     ability::{Abilities, MAX_ABILITIES},
@@ -12,21 +12,22 @@ use vitalward_protocol::{
 
 use super::common::*;
 
-#[allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's helpers may stop it")]
-/// What a device hears of a message that the first release does not know, and how many live samples the gateway took.
+#[allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
+/// Sends an optional message in each direction. Returns whether the device received CLOCK, and how many live samples
+/// the gateway has received.
 fn said(clinic: &mut Clinic, talk: &mut Talk) -> (bool, usize) {
     let device = wearable(1);
     let clock = Instruction::Clock(clinic.now.wall);
     assert!(clinic.gateway.instruct(&device, &clock, clinic.now));
     talk.endpoint.say(&FromClient::LiveSample(&batch(1..=1).samples[0]), clinic.now).unwrap();
     clinic.run(talk, honest);
-    assert!(talk.endpoint.is_established(), "nobody hears what ends a session");
+    assert!(talk.endpoint.is_established(), "optional messages must not end the session");
     let heard = talk.events.iter().any(|event| matches!(event, Event::Instruction(got) if *got == clock));
     (heard, clinic.gateway.live.len())
 }
 
 #[test]
-fn a_client_of_the_first_release_is_sent_nothing_that_it_does_not_know() {
+fn first_release_client_gets_no_newer_messages() {
     for first_release in [true, false] {
         let mut clinic = Clinic::new(60);
         clinic.first_release = first_release;
@@ -38,12 +39,12 @@ fn a_client_of_the_first_release_is_sent_nothing_that_it_does_not_know() {
         let mut resumed = clinic.session(&identity, Some(ticket));
         assert!(resumed.is_resumed());
         let expected = if first_release { (false, 0) } else { (true, 2) };
-        assert_eq!(said(&mut clinic, &mut resumed), expected, "the ticket keeps what was announced");
+        assert_eq!(said(&mut clinic, &mut resumed), expected, "abilities survive resumption");
     }
 }
 
 #[test]
-fn a_call_for_help_goes_between_ends_that_know_of_it_and_hurts_no_other() {
+fn help_messages_are_sent_only_to_peers_that_support_them() {
     for first_release in [true, false] {
         let mut clinic = Clinic::new(62);
         clinic.first_release = first_release;
@@ -63,7 +64,7 @@ fn a_call_for_help_goes_between_ends_that_know_of_it_and_hurts_no_other() {
 }
 
 #[test]
-fn more_messages_than_there_may_be_are_not_announced() {
+fn oversized_ability_list_is_rejected() {
     let mut clinic = Clinic::new(61);
     let identity = clinic.enrolled(wearable(1));
     let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();

@@ -1,4 +1,4 @@
-//! Every message with a bit flipped.
+//! Tests that every kind of message is rejected if a bit is flipped.
 
 use vitalward_protocol::{
     credential::{ClientKind, Suite},
@@ -11,7 +11,7 @@ use vitalward_protocol::{
 
 use crate::common::*;
 
-/// Logs in with the bit of byte `at` of the `nth` frame flipped. `None` if there is no such byte.
+/// Logs in with one bit flipped in byte `at` of the `nth` frame. Returns `None` if there is no such byte.
 fn login_with_a_flip(clinic: &mut Clinic, mut talk: Talk, nth: usize, at: usize) -> Option<(Talk, To)> {
     let (mut count, mut flipped) = (0, None);
     clinic.run(&mut talk, |to, mut frame| {
@@ -27,8 +27,8 @@ fn login_with_a_flip(clinic: &mut Clinic, mut talk: Talk, nth: usize, at: usize)
     flipped.map(|to| (talk, to))
 }
 
-/// Nobody may be in session after the flip, except the gateway when the last message, its own, was hit: it learns by
-/// silence.
+/// Asserts that a corrupted login leaves no session. If the gateway's final message was corrupted, its session may last
+/// until the silence timeout.
 fn assert_refused(clinic: &mut Clinic, mut talk: Talk, last_is_hit: bool, what: &str) {
     assert!(!talk.endpoint.is_established(), "{what}");
     clinic.pass(LOGIN_LIMIT);
@@ -44,13 +44,13 @@ fn assert_refused(clinic: &mut Clinic, mut talk: Talk, last_is_hit: bool, what: 
 }
 
 #[test]
-fn a_flipped_bit_anywhere_in_a_login_ends_it() {
-    // A long share is the same at every byte: some of them.
+fn flipped_bit_fails_a_login() {
+    // All bytes of a long key share are treated alike, so test only some of them.
     for (suite, stride) in
         [(Suite::Wearable, 1), (Suite::Ascon, 1), (Suite::Hybrid, 13), (Suite::Patient, 41)]
     {
         let mut refused = 0;
-        // HELLO, HELLO_REPLY, KEY_VERIFICATION, and the gateway's KEY_VERIFICATION.
+        // Corrupt each login frame in turn: HELLO, `HELLO_REPLY` and both `KEY_VERIFICATION` messages.
         for nth in 0..4 {
             let mut clinic = Clinic::of(suite, 23);
             let identity = clinic.enrolled(somebody(suite.kind()));
@@ -66,12 +66,12 @@ fn a_flipped_bit_anywhere_in_a_login_ends_it() {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_in_a_resumption_ends_it() {
+fn flipped_bit_fails_a_resumption() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 24);
         let identity = clinic.enrolled(somebody(kind));
-        // RESUME: a refused token would go on with a full login, so only the gateway's first answer counts.
+        // Corrupt RESUME. Check only the gateway's first reply, because a client would fall back to a full login.
         let ticket = clinic.session(&identity, None).ticket();
         let resume = clinic.connect(&identity, Some(ticket)).endpoint.poll_transmit().unwrap();
         let sessions = clinic.gateway.in_session();
@@ -85,9 +85,9 @@ fn a_flipped_bit_anywhere_in_a_resumption_ends_it() {
         assert_eq!(clinic.gateway.in_session(), sessions);
         let conn = clinic.open(kind);
         let (answers, _) = clinic.send(conn, &resume);
-        assert_eq!(opcode_of(&answers[0]), Opcode::ResumeReply, "and none of them burnt the token");
+        assert_eq!(opcode_of(&answers[0]), Opcode::ResumeReply, "corrupt requests must not consume the token");
     }
-    // RESUME_REPLY.
+    // Corrupt each byte of `RESUME_REPLY`.
     let mut clinic = Clinic::new(25);
     let identity = clinic.enrolled(wearable(1));
     for at in 0.. {
@@ -99,7 +99,7 @@ fn a_flipped_bit_anywhere_in_a_resumption_ends_it() {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_in_a_pairing_ends_it() {
+fn flipped_bit_fails_a_pairing() {
     for (kind, stride) in [(ClientKind::Wearable, 1), (ClientKind::Patient, 67)] {
         for nth in 0..4 {
             let mut clinic = Clinic::new(26);
@@ -129,7 +129,7 @@ fn a_flipped_bit_anywhere_in_a_pairing_ends_it() {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_in_a_session_ends_it() {
+fn flipped_bit_in_a_record_ends_the_session() {
     let mut clinic = Clinic::new(27);
     let device = clinic.enrolled(wearable(1));
     let status = status();
@@ -157,7 +157,7 @@ fn a_flipped_bit_anywhere_in_a_session_ends_it() {
             *byte ^= 1 << (at % 8);
             let (answers, closed) = clinic.send(talk.conn, &record);
             assert!(answers.is_empty(), "{message:?} byte {at}");
-            // An altered length may also wait for bytes that never come.
+            // If the length field was altered, the gateway may instead keep waiting for more bytes.
             assert!(
                 (closed && clinic.gateway.refusals.len() == refusals + 1) || at < 4,
                 "{message:?} byte {at}"
@@ -168,7 +168,7 @@ fn a_flipped_bit_anywhere_in_a_session_ends_it() {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_in_what_the_gateway_says_reaches_no_person() {
+fn alert_with_a_flipped_bit_is_never_shown() {
     let mut clinic = Clinic::new(28);
     let identity = clinic.enrolled(patient("P001"));
     for at in 0.. {
@@ -183,12 +183,12 @@ fn a_flipped_bit_anywhere_in_what_the_gateway_says_reaches_no_person() {
         assert!(talk.alerts().is_empty(), "byte {at} of DIRECT_MSG");
         assert!(talk.fault().is_some() || at < 4);
     }
-    // The broadcast: refused by itself, or with the whole session when its frame is damaged.
+    // A broadcast with a corrupt body is rejected without ending the session.
     let mut talk = clinic.session(&identity, None);
     let frame = clinic.broadcast("to all");
     let (said, _) = clinic.answers(talk.conn);
     let opcodes: Vec<Opcode> = said.iter().map(|frame| opcode_of(frame)).collect();
-    assert_eq!(opcodes, [Opcode::Heartbeat, Opcode::EncMsg], "the time goes first");
+    assert_eq!(opcodes, [Opcode::Heartbeat, Opcode::EncMsg], "the gateway's time precedes the alert");
     for at in frame::HEADER_LEN..frame.len() {
         let mut altered = frame.clone();
         altered[at] ^= 1 << (at % 8);
@@ -197,5 +197,5 @@ fn a_flipped_bit_anywhere_in_what_the_gateway_says_reaches_no_person() {
     }
     talk.events.clear();
     talk.endpoint.handle_bytes(&frame, clinic.now, &mut clinic.rng);
-    assert_eq!(talk.alerts().len(), 1, "and the true one still opens");
+    assert_eq!(talk.alerts().len(), 1, "the genuine broadcast still decrypts");
 }

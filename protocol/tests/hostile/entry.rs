@@ -1,4 +1,4 @@
-//! Who may come in: names, keys, ports, codes, tokens and clocks.
+//! Tests of client authentication: IDs, keys, ports, pairing codes, tokens and clocks.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::common::*;
 const TOLERANCE: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_wrong_doctor_is_noticed_at_the_first_message() {
+fn wrong_gateway_is_detected_at_the_first_message() {
     for suite in SUITES {
         let kind = suite.kind();
         let (mut clinic, elsewhere) = (Clinic::of(suite, 1), Clinic::of(suite, 2));
@@ -31,7 +31,7 @@ fn a_wrong_doctor_is_noticed_at_the_first_message() {
 }
 
 #[test]
-fn unknown_wrong_key_and_revoked_look_the_same_to_the_peer() {
+fn unknown_wrong_key_and_revoked_clients_get_the_same_refusal() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 3);
@@ -56,7 +56,7 @@ fn unknown_wrong_key_and_revoked_look_the_same_to_the_peer() {
 }
 
 #[test]
-fn a_credential_works_on_its_own_port_only() {
+fn credential_works_only_on_its_own_port() {
     for (kind, port) in
         [(ClientKind::Wearable, ClientKind::Patient), (ClientKind::Patient, ClientKind::Wearable)]
     {
@@ -68,7 +68,7 @@ fn a_credential_works_on_its_own_port_only() {
         clinic.run(&mut talk, honest);
         assert_eq!(talk.refusal(), Some(&Refusal::Suite));
         assert_eq!(clinic.last_refusal(), &Fault::PeerSuite);
-        // Its own program does not even try.
+        // The client endpoint itself refuses to connect over the wrong channel.
         let pinned = clinic.pinned(kind);
         let terms = clinic.terms(kind, channel(port), ClockFlag::Synced);
         let tried = ClientEndpoint::connect(identity, pinned, None, terms, clinic.now, &mut clinic.rng);
@@ -77,7 +77,7 @@ fn a_credential_works_on_its_own_port_only() {
 }
 
 #[test]
-fn a_token_works_on_its_own_port_only() {
+fn token_works_only_on_its_own_port() {
     let mut clinic = Clinic::new(6);
     let identity = clinic.enrolled(wearable(1));
     let ticket = clinic.session(&identity, None).ticket();
@@ -89,11 +89,11 @@ fn a_token_works_on_its_own_port_only() {
 }
 
 #[test]
-fn tls_that_ends_in_the_middle_is_refused_by_both_ends() {
+fn tls_interception_fails_login_resumption_and_pairing() {
     let mut clinic = Clinic::new(7);
     let id = patient("P001");
     let identity = clinic.enrolled(id.clone());
-    // A login relayed from one TLS connection into another.
+    // Relay a login from one TLS connection to another.
     let conn = clinic.open_on(ClientKind::Patient, OTHER_TLS);
     let (pinned, now) = (clinic.pinned(ClientKind::Patient), clinic.now);
     let mut talk = clinic.talk(&identity, None, conn, pinned, TLS, now);
@@ -103,9 +103,9 @@ fn tls_that_ends_in_the_middle_is_refused_by_both_ends() {
         frame
     });
     assert_eq!(talk.fault(), Some(&Fault::DeniedGateway));
-    assert_eq!(sent, [Opcode::Hello], "nothing is sent to a gateway that is not proved");
+    assert_eq!(sent, [Opcode::Hello], "only HELLO is sent to an unauthenticated gateway");
 
-    // A resumption.
+    // Relay a resumption from one TLS connection to another.
     let ticket = clinic.session(&identity, None).ticket();
     let conn = clinic.open_on(ClientKind::Patient, OTHER_TLS);
     let (pinned, now) = (clinic.pinned(ClientKind::Patient), clinic.now);
@@ -114,7 +114,7 @@ fn tls_that_ends_in_the_middle_is_refused_by_both_ends() {
     assert_eq!(clinic.gateway.refusals.last(), Some(&Fault::Mistake(Mistake::ResumeMac)));
     assert!(!talk.endpoint.is_established());
 
-    // A pairing with the right code.
+    // Relay a pairing with the correct code from one TLS connection to another.
     let other = patient("P002");
     let code = clinic.gateway.offer(other.clone(), &mut clinic.rng);
     let conn = clinic.open_on(ClientKind::Patient, OTHER_TLS);
@@ -124,8 +124,8 @@ fn tls_that_ends_in_the_middle_is_refused_by_both_ends() {
 }
 
 #[test]
-fn the_gateway_refuses_a_proof_from_another_tls_connection() {
-    // The client's half of the check above: a proof made for one exporter value, taken to a gateway with another.
+fn gateway_rejects_proof_from_another_tls_connection() {
+    // Replay a client's proof on a connection with a different TLS exporter value.
     let mut clinic = Clinic::new(8);
     let identity = clinic.enrolled(patient("P001"));
     let (_, frames) = clinic.recorded(&identity, None);
@@ -138,7 +138,7 @@ fn the_gateway_refuses_a_proof_from_another_tls_connection() {
 }
 
 #[test]
-fn a_code_for_another_patient_is_refused() {
+fn pairing_code_for_another_patient_is_rejected() {
     let mut clinic = Clinic::new(11);
     let code = clinic.gateway.offer(patient("P001"), &mut clinic.rng);
     let (outcome, _) = clinic.pair(&patient("P002"), code, honest);
@@ -147,7 +147,7 @@ fn a_code_for_another_patient_is_refused() {
 }
 
 #[test]
-fn a_wrong_clock_keeps_nobody_out_and_a_patient_is_told_by_how_much() {
+fn clock_skew_allows_login_and_notifies_the_patient() {
     for kind in [ClientKind::Patient, ClientKind::Wearable] {
         for (skew, resuming) in [(29_000_i64, false), (-31_000, false), (31_000, true)] {
             let mut clinic = Clinic::new(13);
@@ -175,7 +175,7 @@ fn a_wrong_clock_keeps_nobody_out_and_a_patient_is_told_by_how_much() {
 }
 
 #[test]
-fn no_clock_is_for_wearables_only() {
+fn only_wearables_may_log_in_without_a_clock() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 14);

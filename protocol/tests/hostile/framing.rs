@@ -1,4 +1,4 @@
-//! Lengths, opcodes and versions that are none, and bytes as they come.
+//! Tests of invalid lengths, opcodes and versions, and of fragmented input.
 
 use vitalward_protocol::{
     credential::{ClientKind, Suite},
@@ -10,7 +10,7 @@ use vitalward_protocol::{
 use crate::common::*;
 
 #[test]
-fn impossible_lengths_and_unknown_opcodes_are_refused_in_every_state() {
+fn invalid_frame_headers_are_rejected_in_every_state() {
     let bad: [(Vec<u8>, FrameError); 3] = [
         (vec![0, 0, 0, 0], FrameError::Empty),
         (vec![0, 0, 0, 1, 99], FrameError::UnknownOpcode(99)),
@@ -41,7 +41,7 @@ fn impossible_lengths_and_unknown_opcodes_are_refused_in_every_state() {
 }
 
 #[test]
-fn a_body_may_be_large_only_in_session() {
+fn large_frames_are_allowed_only_after_login() {
     let mut clinic = Clinic::new(30);
     let identity = clinic.enrolled(wearable(1));
     let conn = clinic.open(ClientKind::Wearable);
@@ -56,7 +56,7 @@ fn a_body_may_be_large_only_in_session() {
 }
 
 #[test]
-fn a_truncated_message_is_refused_or_waited_for_but_never_believed() {
+fn truncated_hello_is_never_accepted() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 31);
@@ -75,7 +75,7 @@ fn a_truncated_message_is_refused_or_waited_for_but_never_believed() {
 }
 
 #[test]
-fn a_conversation_byte_by_byte_loses_nothing() {
+fn login_succeeds_when_delivered_byte_by_byte() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 32);
@@ -94,7 +94,7 @@ fn a_conversation_byte_by_byte_loses_nothing() {
 }
 
 #[test]
-fn another_version_is_told_which_one_is_spoken_and_later_hellos_are_understood() {
+fn unknown_version_is_refused_but_extended_hello_is_accepted() {
     let mut clinic = Clinic::of(Suite::Wearable, 45);
     let identity = clinic.enrolled(wearable(1));
     let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
@@ -104,14 +104,14 @@ fn another_version_is_told_which_one_is_spoken_and_later_hellos_are_understood()
         let (answers, closed) = clinic.send(conn, &frame::encode(opcode, &[2, 0xff, 0xff]));
         assert!(closed);
         assert_eq!(clinic.last_refusal(), &Fault::PeerVersion(2));
-        assert_eq!(answers, [frame::encode(Opcode::Error, &[0, 1])], "version 1 is spoken");
+        assert_eq!(answers, [frame::encode(Opcode::Error, &[0, 1])], "the error names version 1");
     }
-    // A device of tomorrow offers another suite first and brings an extension: kind 300, two bytes.
+    // Simulate a future device that prefers an unknown suite and sends a two-byte extension of kind 300.
     assert_eq!(body[..3], [1, 1, 2]);
     let rest = &without_extensions(body)[3..];
     let tomorrow = [&[1, 2, 9, 2][..], rest, &[1, 0xac, 2, 2, 7, 7]].concat();
     let conn = clinic.open(ClientKind::Wearable);
     let (answers, _) = clinic.send(conn, &frame::encode(Opcode::Hello, &tomorrow));
     assert_eq!(opcode_of(&answers[0]), Opcode::HelloReply);
-    assert_eq!(answers[0][frame::HEADER_LEN], 2, "in a suite that both have");
+    assert_eq!(answers[0][frame::HEADER_LEN], 2, "a common suite is selected");
 }

@@ -1,4 +1,4 @@
-//! Of two copies of a gateway, with the same keys, clients follow the one with the latest life.
+//! Tests that clients accept only the newest incarnation among gateways with the same keys.
 
 use vitalward_protocol::{
     endpoint::client::Event, error::Fault, life::Life, opcode::Opcode, time::UnixMillis,
@@ -12,7 +12,7 @@ fn life(clinic: &Clinic, began: UnixMillis) -> Life {
     Life::sign(began, &clinic.gateway.identity.alerts)
 }
 
-/// The lives that a client was told to keep.
+/// The incarnations that the client endpoint reported for storage.
 fn kept(talk: &Talk) -> Vec<&Life> {
     let lives = talk.events.iter().filter_map(|event| match event {
         Event::Life(life) => Some(life),
@@ -22,12 +22,12 @@ fn kept(talk: &Talk) -> Vec<&Life> {
 }
 
 #[test]
-fn a_client_keeps_the_latest_life_and_shows_it_to_a_gateway_that_lives_an_earlier_one() {
+fn client_rejects_and_notifies_a_superseded_gateway() {
     for (seed, client) in (70..).zip([patient("P001"), wearable(1)]) {
         let mut clinic = Clinic::new(seed);
         let identity = clinic.enrolled(client);
         let session = clinic.session(&identity, None);
-        assert!(kept(&session).is_empty(), "a gateway that was never restored has none");
+        assert!(kept(&session).is_empty(), "a gateway that was never restored has no incarnation");
 
         let [first, second] = [BEGAN, UnixMillis(BEGAN.0 + 1)].map(|began| life(&clinic, began));
         clinic.gateway.life = second.clone();
@@ -46,28 +46,28 @@ fn a_client_keeps_the_latest_life_and_shows_it_to_a_gateway_that_lives_an_earlie
             assert_eq!(
                 clinic.gateway.later_lives,
                 std::slice::from_ref(&second),
-                "it is told which one it missed"
+                "the gateway must receive the newer incarnation"
             );
             let key = clinic.gateway.identity.alerts.verifying_key();
             assert_eq!(clinic.gateway.later_lives[0].verify(&key), Ok(UnixMillis(BEGAN.0 + 1)));
-            assert!(talk.closed_by_gateway, "it says goodbye");
+            assert!(talk.closed_by_gateway, "the client must disconnect cleanly");
         }
     }
 }
 
 #[test]
-fn a_copy_of_a_release_that_knows_of_no_lives_is_not_served_either() {
+fn superseded_release_without_incarnations_is_rejected() {
     let mut clinic = Clinic::new(72);
     let identity = clinic.enrolled(patient("P001"));
     clinic.known_life = life(&clinic, BEGAN);
     clinic.gateway.is_of_before_lives = true;
     let mut talk = clinic.session(&identity, None);
     assert_eq!(talk.fault(), Some(&Fault::DeniedOldCopy { since: BEGAN }));
-    assert!(!talk.events.iter().any(|event| matches!(event, Event::GroupKey(_))), "so it opens no alert");
+    assert!(!talk.events.iter().any(|event| matches!(event, Event::GroupKey(_))), "no group key may be accepted");
 }
 
 #[test]
-fn nobody_but_the_gateway_can_make_up_a_life() {
+fn forged_incarnation_is_rejected() {
     let mut clinic = Clinic::new(73);
     let identity = clinic.enrolled(wearable(1));
     let forged = Life::sign(BEGAN, &crypto::identity::SigningKey::generate(&mut clinic.rng));
@@ -78,7 +78,7 @@ fn nobody_but_the_gateway_can_make_up_a_life() {
     assert_eq!(
         talk.fault(),
         Some(&Fault::DeniedProof("signature of LIFE")),
-        "a client keeps nothing that it could not show"
+        "the client must reject an unverifiable incarnation"
     );
     assert!(kept(&talk).is_empty());
 

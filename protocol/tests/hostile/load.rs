@@ -1,4 +1,4 @@
-//! Clients that wait, flood or stay too long.
+//! Tests of time and size limits with slow, flooding and long-lived clients.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use vitalward_protocol::{
 use crate::common::*;
 
 #[test]
-fn a_slow_or_silent_client_is_dropped_before_it_logs_in() {
+fn slow_or_silent_client_times_out_before_login() {
     let mut clinic = Clinic::new(41);
     let identity = clinic.enrolled(wearable(1));
     let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
@@ -49,7 +49,7 @@ fn a_slow_or_silent_client_is_dropped_before_it_logs_in() {
 }
 
 #[test]
-fn what_is_sent_ahead_of_an_answer_is_bounded() {
+fn input_buffer_is_bounded_while_work_is_pending() {
     let mut clinic = Clinic::new(42);
     let identity = clinic.enrolled(wearable(1));
     let mut endpoint = GatewayEndpoint::new(ClientKind::Wearable, Channel::Plain, clinic.now);
@@ -64,7 +64,7 @@ fn what_is_sent_ahead_of_an_answer_is_bounded() {
 }
 
 #[test]
-fn a_message_too_long_for_a_record_leaves_the_session_usable() {
+fn oversized_message_leaves_the_session_usable() {
     let mut clinic = Clinic::new(43);
     let identity = clinic.enrolled(wearable(1));
     let mut talk = clinic.session(&identity, None);
@@ -84,7 +84,7 @@ fn a_message_too_long_for_a_record_leaves_the_session_usable() {
 }
 
 #[test]
-fn a_session_that_has_lived_its_time_ends_at_both_ends() {
+fn expired_session_ends_on_both_sides() {
     for client_looks in [true, false] {
         let mut clinic = Clinic::new(44);
         let identity = clinic.enrolled(wearable(1));

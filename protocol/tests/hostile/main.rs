@@ -1,5 +1,5 @@
-//! What a hostile or broken peer may try, each with what happens instead. Every test ends with nobody in a session
-//! that should not be. Attacks with a name, and the weak variants where they work, are in `attacks/`.
+//! Tests with hostile or broken peers, none of which may obtain an unauthorised session. Named attacks and the weak
+//! models that they break are in `attacks/`.
 
 #[path = "../common/mod.rs"]
 mod common;

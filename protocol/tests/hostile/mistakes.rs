@@ -1,5 +1,6 @@
-//! What whoever writes a client reads at the gateway after a mistake (`gateway refusals`). The client itself is told no more than before.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's helpers may stop it")]
+//! Tests of the diagnostics that `gateway refusals` shows to client developers. The client itself receives only a
+//! generic refusal.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use vitalward_protocol::{
     credential::{ClientKind, Suite},
@@ -13,10 +14,10 @@ use vitalward_protocol::{
 
 use crate::common::*;
 
-/// All are clients of one gateway.
+/// A shared seed, so that every harness creates a gateway with the same keys.
 const SEED: u64 = 81;
 
-/// What is said of a frame that a stranger sends first.
+/// Sends `bytes` on a new connection, and returns the gateway's fault and its message.
 fn first(kind: ClientKind, bytes: &[u8]) -> (Fault, String) {
     let mut clinic = Clinic::new(SEED);
     let conn = clinic.open(kind);
@@ -27,7 +28,7 @@ fn first(kind: ClientKind, bytes: &[u8]) -> (Fault, String) {
     (fault, said)
 }
 
-/// A good HELLO with its body changed.
+/// Builds a valid HELLO frame and applies `change` to its body.
 fn hello(change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut clinic = Clinic::of(Suite::Wearable, SEED);
     let identity = clinic.enrolled(wearable(1));
@@ -38,8 +39,8 @@ fn hello(change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
 }
 
 #[test]
-fn a_malformed_message_is_told_by_field_and_byte() {
-    // Version, one suite, nonce, share of 32 bytes, time, clock, hint, extensions.
+fn malformed_message_error_names_field_and_offset() {
+    // HELLO layout: version, one suite, nonce, 32-byte share, time, clock flag, hint, extensions.
     let (clock, length) = (1 + 2 + 32 + 33 + 6, hello(|_| {}).len() - HEADER_LEN);
     let cases = [
         (hello(|body| body[clock] = 7), format!("Hello: clock at byte {clock}")),
@@ -55,14 +56,15 @@ fn a_malformed_message_is_told_by_field_and_byte() {
     for (bytes, expected) in cases {
         let (fault, said) = first(ClientKind::Wearable, &bytes);
         assert_eq!(said, format!("peer sent a malformed {expected}"));
-        assert_eq!(fault.refusal(), Some(Refusal::Protocol), "the client is told nothing of it");
+        assert_eq!(fault.refusal(), Some(Refusal::Protocol), "the client gets no details");
     }
 }
 
 #[test]
-fn a_malformed_message_of_a_session_is_told_by_its_innermost_field() {
+fn malformed_record_error_names_the_innermost_field() {
     let sample = batch(1..=1).encode();
-    // Hash, one sample, number, boot id, time since the reset, no wall-clock time, simulated, count, code, unit.
+    // VITALS layout: hash, sample count, sequence number, boot ID, uptime, absent wall-clock time, simulated flag,
+    // quantity count, code, unit.
     let unit = sample.windows(5).position(|bytes| bytes == b"\x04/min").unwrap();
     let mut umlaut = sample.clone();
     umlaut[unit + 1] = 0xfc;
@@ -85,7 +87,7 @@ fn a_malformed_message_of_a_session_is_told_by_its_innermost_field() {
 }
 
 #[test]
-fn a_length_that_counts_itself_is_told_when_the_rest_does_not_come() {
+fn overstated_frame_length_is_reported_at_timeout() {
     let mut clinic = Clinic::new(84);
     let conn = clinic.open(ClientKind::Wearable);
     let mut bytes = hello(|_| {});
@@ -96,13 +98,13 @@ fn a_length_that_counts_itself_is_told_when_the_rest_does_not_come() {
     let now = later(clinic.now, LOGIN_LIMIT);
     clinic.gateway.handle_timeout(now, &mut clinic.rng.clone());
     let (answers, closed) = clinic.answers(conn);
-    assert!(answers.is_empty() && closed, "the client is told nothing");
+    assert!(answers.is_empty() && closed, "the client gets no reply");
     let said = clinic.last_refusal().to_string();
     assert_eq!(said, format!("login not complete: {counted} bytes announced, {came} came"));
 }
 
 #[test]
-fn a_client_that_gives_up_in_the_middle_of_a_frame_is_told_of_as_well() {
+fn disconnect_in_mid_frame_is_reported() {
     let now = Clinic::new(SEED).now;
     let hung_up_after = |bytes: &[u8]| {
         let mut endpoint = GatewayEndpoint::new(ClientKind::Wearable, Channel::Plain, now);
@@ -111,12 +113,12 @@ fn a_client_that_gives_up_in_the_middle_of_a_frame_is_told_of_as_well() {
     };
     let unfinished = Fault::Mistake(Mistake::Unfinished { announced: 9, came: 2 });
     assert_eq!(hung_up_after(&[0, 0, 0, 9, 1, 1]), Some(unfinished));
-    assert_eq!(hung_up_after(&[]), None, "who only looks whether the port is open has made no mistake");
+    assert_eq!(hung_up_after(&[]), None, "a connection that sends nothing is not an error");
 }
 
 #[test]
-fn a_key_share_of_another_length_is_told_with_the_one_that_is_due() {
-    // Suite 4 beside suite 2, and no key for it.
+fn key_share_error_states_the_expected_length() {
+    // Offer suite 4 as well as suite 2, but omit the ML-KEM key.
     let (fault, said) = first(
         ClientKind::Wearable,
         &hello(|body| {
@@ -124,12 +126,12 @@ fn a_key_share_of_another_length_is_told_with_the_one_that_is_due() {
             body.insert(3, 4);
         }),
     );
-    assert_eq!(said, "key share of 32 bytes; for the suites offered it has 1216");
+    assert_eq!(said, "key share of 32 bytes; the offered suites need 1216");
     assert_eq!(fault.refusal(), Some(Refusal::Protocol));
 }
 
 #[test]
-fn tls_on_the_wearables_port_is_told_as_such() {
+fn tls_on_the_wearable_port_gets_a_specific_error() {
     let client_hello = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3];
     let (fault, said) = first(ClientKind::Wearable, &client_hello);
     assert!(said.contains("speaks TLS") && said.contains("wearables' port"), "{said}");

@@ -1,4 +1,4 @@
-//! What nobody is to see is opened as PROBE alone, and nothing else is.
+//! Tests that test broadcasts are accepted only in PROBE frames, and real alerts never are.
 
 use vitalward_protocol::{
     alert::{Alert, Audience, Draft},
@@ -11,13 +11,13 @@ use vitalward_protocol::{
 
 use super::common::*;
 
-#[allow(clippy::unwrap_used, reason = "a test's helpers may stop it")]
+#[allow(clippy::unwrap_used, reason = "test helpers may panic")]
 fn alert(clinic: &Clinic, audience: Audience) -> Alert {
     Draft { audience, ..draft("probe") }.sign(&clinic.gateway.identity.alerts).unwrap()
 }
 
 #[test]
-fn a_probe_is_no_alert_and_an_alert_is_no_probe_whatever_frame_carries_them() {
+fn probe_and_alert_frames_are_not_interchangeable() {
     let mut clinic = Clinic::new(62);
     let identity = clinic.enrolled(patient("P001"));
     let mut talk = clinic.session(&identity, None);
@@ -31,11 +31,11 @@ fn a_probe_is_no_alert_and_an_alert_is_no_probe_whatever_frame_carries_them() {
         talk.endpoint.handle_bytes(&frame, clinic.now, &mut clinic.rng);
         let event = talk.endpoint.poll_event();
         match opcode {
-            Opcode::Probe => assert!(event.is_none(), "nobody is told of a probe: {event:?}"),
+            Opcode::Probe => assert!(event.is_none(), "an invalid probe must produce no event: {event:?}"),
             _ => assert!(matches!(event, Some(Event::AlertRefused(Fault::PeerLimit(_)))), "{event:?}"),
         }
     }
-    // No byte may differ, and after all that the true one still opens.
+    // A probe with any altered byte is ignored, and the genuine probe still decrypts afterwards.
     let probe = alert(&clinic, Audience::Drill);
     let frame = clinic.gateway.seal(&probe, clinic.now, &mut clinic.rng);
     for at in HEADER_LEN..frame.len() {
@@ -49,7 +49,7 @@ fn a_probe_is_no_alert_and_an_alert_is_no_probe_whatever_frame_carries_them() {
 }
 
 #[test]
-fn what_nobody_is_to_see_is_refused_in_the_patients_own_session() {
+fn test_broadcast_is_rejected_as_a_direct_message() {
     let mut clinic = Clinic::new(63);
     let identity = clinic.enrolled(patient("P001"));
     let mut talk = clinic.session(&identity, None);

@@ -1,4 +1,4 @@
-//! What was said before, said again.
+//! Tests of replayed tokens and records.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use vitalward_protocol::{
 use crate::common::*;
 
 #[test]
-fn a_replayed_token_is_refused_and_the_full_login_goes_on_there() {
+fn replayed_token_is_rejected_but_full_login_is_allowed() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 18);
@@ -23,10 +23,10 @@ fn a_replayed_token_is_refused_and_the_full_login_goes_on_there() {
         assert_eq!(clinic.last_refusal(), &Fault::DeniedToken);
         assert_eq!(opcode_of(&answers[0]), Opcode::Error);
         assert!(!closed);
-        // Once per connection: it is not for trying tokens.
+        // Only one RESUME is allowed per connection, to limit token guessing.
         let (_, closed) = clinic.send(conn, &resume);
         assert!(closed && matches!(clinic.last_refusal(), Fault::PeerOutOfOrder { .. }));
-        // The owner of a spent token logs in fully without reconnecting.
+        // A client with an unusable token falls back to a full login on the same connection.
         let spent = Ticket { token: [9; 16], suite, key: crypto::Secret::new([9; 32]) };
         let talk = clinic.session(&identity, Some(spent));
         assert!(talk.endpoint.is_established() && !talk.is_resumed());
@@ -34,7 +34,7 @@ fn a_replayed_token_is_refused_and_the_full_login_goes_on_there() {
 }
 
 #[test]
-fn a_forged_resumption_burns_no_token() {
+fn forged_resumption_does_not_consume_the_token() {
     let mut clinic = Clinic::new(19);
     let identity = clinic.enrolled(wearable(1));
     let ticket = clinic.session(&identity, None).ticket();
@@ -44,13 +44,13 @@ fn a_forged_resumption_burns_no_token() {
     assert!(clinic.session(&identity, Some(ticket)).is_resumed());
 }
 
-/// The same name, no key: what a thief of a token alone has.
+/// Creates an identity with the victim's ID but different keys, like an attacker who stole only the token.
 fn clinic_impostor(identity: &Arc<ClientIdentity>) -> Arc<ClientIdentity> {
     Clinic::new(99).identity(identity.id.clone())
 }
 
 #[test]
-fn replayed_vitals_are_refused_as_a_record_and_taken_as_samples() {
+fn replayed_record_is_rejected_but_resent_samples_are_accepted() {
     let mut clinic = Clinic::new(21);
     let id = wearable(1);
     let identity = clinic.enrolled(id.clone());
@@ -61,7 +61,7 @@ fn replayed_vitals_are_refused_as_a_record_and_taken_as_samples() {
     assert!(closed);
     assert_eq!(clinic.last_refusal(), &Fault::PeerRecord(Opcode::Vitals));
     assert!(!clinic.has_session(&id));
-    // The device did not get the answer and sends the samples again.
+    // The device missed the acknowledgement and resends the samples in a new session.
     let mut talk = clinic.session(&identity, None);
     let record = talk.vitals(1..=3, clinic.now);
     let (answers, _) = clinic.send(talk.conn, &record);

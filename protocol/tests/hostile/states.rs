@@ -1,4 +1,4 @@
-//! Each message in each state, and from whom it may come.
+//! Tests of which messages are allowed in each state and from each kind of peer.
 
 use crypto::identity::SigningKey;
 use vitalward_protocol::{
@@ -23,11 +23,11 @@ use vitalward_protocol::{
 
 use crate::common::*;
 
-/// Brings a connection into a state; the bytes are those of a PAIR_START.
+/// Opens a connection and advances it to the state under test. The bytes are a `PAIR_START` frame.
 type Enter = Box<dyn Fn(&mut Clinic, &[u8]) -> ConnId>;
 
 #[test]
-fn an_opcode_in_the_wrong_state_ends_the_conversation() {
+fn opcode_in_the_wrong_state_closes_the_connection() {
     use Opcode::{Hello, KeyVerification, PairEnrol, PairStart, Resume};
     for suite in SUITES {
         let kind = suite.kind();
@@ -76,7 +76,7 @@ fn an_opcode_in_the_wrong_state_ends_the_conversation() {
                 let fault = clinic.last_refusal();
                 if *name == "session" {
                     assert_eq!(fault, &Fault::PeerRecord(*opcode));
-                    assert!(answers.is_empty(), "nothing is said in clear after a login");
+                    assert!(answers.is_empty(), "no cleartext may be sent after login");
                 } else if allowed.contains(opcode) {
                     assert!(!matches!(fault, Fault::PeerOutOfOrder { .. }), "{name}: {opcode:?} {fault:?}");
                 } else {
@@ -89,7 +89,7 @@ fn an_opcode_in_the_wrong_state_ends_the_conversation() {
 }
 
 #[test]
-fn a_client_takes_only_the_next_message_from_its_gateway() {
+fn client_accepts_only_the_expected_next_message() {
     let mut clinic = Clinic::new(35);
     let identity = clinic.enrolled(wearable(1));
     let ticket = || Ticket { token: [1; 16], suite: Suite::Wearable, key: crypto::Secret::new([1; 32]) };
@@ -125,7 +125,7 @@ fn a_client_takes_only_the_next_message_from_its_gateway() {
 }
 
 #[test]
-fn a_client_says_only_what_its_kind_may_say() {
+fn gateway_rejects_wrong_kind_or_out_of_range_messages() {
     let mut clinic = Clinic::new(36);
     let someone = clinic.enrolled(patient("P001"));
     let device = clinic.enrolled(wearable(1));
@@ -185,7 +185,7 @@ fn a_client_says_only_what_its_kind_may_say() {
     }
 }
 
-/// What comes of a body that a gateway seals for a client.
+/// Sends `body` from the gateway to a client of `kind`, and returns the resulting instruction or fault.
 fn told(clinic: &mut Clinic, kind: ClientKind, opcode: Opcode, body: &[u8]) -> Result<Instruction, Fault> {
     let identity = clinic.enrolled(somebody(kind));
     let mut talk = clinic.session(&identity, None);
@@ -200,7 +200,7 @@ fn told(clinic: &mut Clinic, kind: ClientKind, opcode: Opcode, body: &[u8]) -> R
 }
 
 #[test]
-fn a_client_obeys_only_what_its_kind_may_be_told_within_limits() {
+fn client_rejects_wrong_kind_or_out_of_range_instructions() {
     let mut clinic = Clinic::new(39);
     let offer = |header: usize, length| {
         postcard::to_allocvec(&FirmwareOffer { image: 1, header: vec![1; header], length }).unwrap()
@@ -238,7 +238,7 @@ fn a_client_obeys_only_what_its_kind_may_be_told_within_limits() {
 }
 
 #[test]
-fn a_receipt_counts_only_from_the_patient_whose_it_is() {
+fn receipt_on_behalf_of_another_patient_is_rejected() {
     let mut clinic = Clinic::new(38);
     let (victim, attacker) = (clinic.enrolled(patient("P001")), clinic.enrolled(patient("P002")));
     let mut talk = clinic.session(&attacker, None);
