@@ -1,5 +1,5 @@
-//! A simulated client: a patient's computer or a wearable. What it has stored survives a crash; its endpoint, and a
-//! wearable's token, do not.
+//! A simulated patient client or wearable. Its stored state survives a crash; its protocol endpoint and a wearable's
+//! session token do not.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -30,24 +30,24 @@ use rand_chacha::{ChaCha20Rng, rand_core::Rng};
 
 use crate::{conversation::Conversation, now_at};
 
-/// What a patient's computer keeps.
+/// The persistent state of a simulated patient client.
 #[derive(Debug, Default)]
 pub struct PatientMemory {
-    /// Alerts that were shown to the person, in order.
+    /// The alerts shown to the patient, in order.
     pub shown: Vec<AlertId>,
-    /// How many alerts were opened under the group key.
+    /// The number of alerts decrypted with the group key.
     pub by_broadcast: usize,
-    /// With the clinic, from [`SimClient::converse`] on.
+    /// The patient's conversation with staff; `None` until [`SimClient::converse`] is called.
     pub conversation: Option<Conversation>,
     seen: BTreeMap<AlertId, Alert>,
 }
 
-/// What a wearable keeps.
+/// The persistent state of a simulated wearable.
 #[derive(Debug)]
 pub struct WearableMemory {
-    /// The numbers of all samples that the gateway acknowledged.
+    /// The sequence numbers of all samples that the gateway acknowledged.
     pub acked: BTreeSet<Seq>,
-    /// Those of them that nobody has looked for in the store.
+    /// Acknowledged samples that have not yet been checked against the store.
     pub(crate) just_acked: Vec<Seq>,
     unsent: VecDeque<Sample>,
     in_flight: Option<Seq>,
@@ -69,17 +69,17 @@ impl WearableMemory {
         }
     }
 
-    /// Samples that are not acknowledged.
+    /// Returns the number of unacknowledged samples.
     #[must_use]
     pub fn unsent(&self) -> usize {
         self.unsent.len()
     }
 }
 
-/// What kind of client it is, with what that kind keeps.
+/// The kind of a simulated client, with its persistent state.
 #[derive(Debug)]
 pub enum Role {
-    /// A patient's computer.
+    /// A patient client.
     Patient(PatientMemory),
     /// A wearable.
     Wearable(WearableMemory),
@@ -87,7 +87,7 @@ pub enum Role {
 
 #[derive(Debug)]
 enum Phase {
-    /// Not connected; connects at that time, if at all.
+    /// Disconnected, with the time of the next connection attempt if one is planned.
     Offline(Option<u64>),
     Pairing(PairingEndpoint),
     Online(ClientEndpoint),
@@ -99,22 +99,22 @@ struct Paired {
     pinned: PinnedGateway,
 }
 
-/// A client in memory.
+/// A simulated patient client or wearable.
 #[derive(Debug)]
 pub struct SimClient {
-    /// Who it is, or wants to be.
+    /// The client's ID, which it also requests when pairing.
     pub id: ClientId,
-    /// The patient whose it is.
+    /// The patient to whom the client belongs.
     pub wearer: PatientId,
-    /// What its kind keeps.
+    /// The client's kind and persistent state.
     pub role: Role,
-    /// The suites that it offers.
+    /// The cipher suites that the client offers.
     pub suites: Vec<Suite>,
-    /// How far its wall clock is off, in milliseconds.
+    /// The offset of the client's wall clock from true time, in milliseconds.
     pub skew_ms: i64,
-    /// Why its conversations ended, in order.
+    /// The faults that ended the client's sessions or pairing attempts, in order.
     pub faults: Vec<Fault>,
-    /// Sessions so far: how many by a full login, how many by a token.
+    /// Session counts: (full logins, resumptions with a token).
     pub logins: (u32, u32),
     code: Option<PairingCode>,
     paired: Option<Paired>,
@@ -156,7 +156,7 @@ impl SimClient {
         let mut bytes = [0; 16];
         rng.fill_bytes(&mut bytes);
         let memory = WearableMemory::new(BootId(rng.next_u64()));
-        // Devices of all sorts: new ones, one without AES in hardware, one from before there were others.
+        // Mix three device types: current, without hardware AES, and an older one with only the original cipher suite.
         let suites: [&[Suite]; 3] =
             [&[Suite::Hybrid, Suite::Wearable, Suite::Ascon], &[Suite::Ascon], &[Suite::Wearable]];
         let suites = suites[usize::from(bytes[0]) % suites.len()].to_vec();
@@ -165,7 +165,7 @@ impl SimClient {
         Self { suites, ..client }
     }
 
-    /// The same client as it was paired, with nothing measured and nothing shown.
+    /// Copies the client with its pairing, but without samples or alerts.
     pub(crate) fn copy(&self, time: u64) -> Self {
         let role = match &self.role {
             Role::Patient(_) => Role::Patient(PatientMemory::default()),
@@ -177,19 +177,19 @@ impl SimClient {
         Self { suites, ticket, paired, phase, ..Self::new(self.id.clone(), self.wearer.clone(), role) }
     }
 
-    /// Whether it is in session.
+    /// Whether the client has an established session.
     #[must_use]
     pub fn is_in_session(&self) -> bool {
         matches!(&self.phase, Phase::Online(endpoint) if endpoint.is_established())
     }
 
-    /// Whether it has an identity and a pinned gateway.
+    /// Whether the client has an identity and has pinned the gateway's keys.
     #[must_use]
     pub const fn is_paired(&self) -> bool {
         self.paired.is_some()
     }
 
-    /// Whether it neither works on something nor is about to: in session with everything acknowledged, or out.
+    /// Whether the client is idle: connected with all samples acknowledged, or offline with no retry planned.
     pub(crate) fn is_settled(&self) -> bool {
         let delivered = !matches!(&self.role, Role::Wearable(memory) if !memory.unsent.is_empty());
         match &self.phase {
@@ -281,7 +281,7 @@ impl SimClient {
         self.after(time, rng);
     }
 
-    /// Follows up on whatever the endpoint has to say.
+    /// Processes the endpoint's pending output and events, then sends queued samples and messages.
     fn after(&mut self, time: u64, rng: &mut ChaCha20Rng) {
         self.transmit();
         if let Phase::Pairing(endpoint) = &mut self.phase
@@ -309,11 +309,11 @@ impl SimClient {
         self.consult(time);
     }
 
-    /// A paired patient's program takes part in its conversation from now on.
+    /// Returns a paired patient's conversation with staff, starting it on first use.
     pub fn converse(&mut self) -> &mut Conversation {
         let (Some(Paired { identity, pinned }), Role::Patient(memory)) = (&self.paired, &mut self.role)
         else {
-            panic!("no paired patient");
+            panic!("the client is not a paired patient");
         };
         memory.conversation.get_or_insert_with(|| Conversation::new(identity, &pinned.alerts, &self.wearer))
     }
@@ -336,7 +336,7 @@ impl SimClient {
         }
         let connection = self.link;
         if let Event::Established { suite, resumed, .. } = &event {
-            assert_eq!(*suite, self.suites[0], "the best or the first of those offered");
+            assert_eq!(*suite, self.suites[0], "the session must use the first cipher suite offered");
             let (full, by_token) = self.logins;
             self.logins = if *resumed { (full, by_token + 1) } else { (full + 1, by_token) };
         }
@@ -417,7 +417,7 @@ impl SimClient {
         self.take((0..samples).map(|_| (None, heart_rate())), time);
     }
 
-    /// What the device knows at this moment, with its time.
+    /// Queues and sends one sample of `quantities`, stamped with the wearable's wall clock.
     pub(crate) fn feel(&mut self, quantities: Vec<Quantity>, time: u64) {
         let wall = self.now(time).wall;
         self.take([(Some(wall), quantities)], time);
@@ -439,7 +439,7 @@ impl SimClient {
         self.transmit();
     }
 
-    /// Sends the oldest samples, one batch at a time; what is sent stays until it is acknowledged.
+    /// Sends the oldest samples, one batch at a time. Samples stay queued until they are acknowledged.
     fn send_vitals(&mut self, time: u64) {
         let now = self.now(time);
         let (Role::Wearable(memory), Phase::Online(endpoint)) = (&mut self.role, &mut self.phase) else {
@@ -466,7 +466,7 @@ impl SimClient {
         self.go_offline(None);
     }
 
-    /// The client turns against the ward: its endpoint goes on without it.
+    /// Takes the client offline and returns its established endpoint, for use as an eavesdropper.
     pub(crate) fn defect(&mut self) -> Option<ClientEndpoint> {
         match std::mem::replace(&mut self.phase, Phase::Offline(None)) {
             Phase::Online(endpoint) if endpoint.is_established() => Some(endpoint),
@@ -486,7 +486,7 @@ impl SimClient {
 
     pub(crate) fn connection_lost(&mut self, time: u64, rng: &mut ChaCha20Rng) {
         let stays_out = matches!(self.phase, Phase::Offline(None));
-        // A code is good for one try; whether it was used up, the person must find out.
+        // A pairing code allows one attempt, and the interrupted attempt may have consumed it.
         let lost_while_pairing = matches!(self.phase, Phase::Pairing(_));
         if lost_while_pairing {
             self.code = None;
@@ -534,7 +534,7 @@ impl SimClient {
         std::mem::take(&mut self.events)
     }
 
-    /// Whether it has closed its connection, once.
+    /// Whether the client has closed its connection since the last call.
     pub(crate) fn take_hangup(&mut self) -> bool {
         let hangup = std::mem::take(&mut self.hangup);
         if hangup {
@@ -548,7 +548,7 @@ impl SimClient {
     }
 }
 
-/// Half a second and some jitter.
+/// Returns the time of the next connection attempt: 500 ms from now plus up to 500 ms of jitter.
 fn backoff(time: u64, rng: &mut ChaCha20Rng) -> u64 {
     time + 500 + rng.next_u64() % 500
 }

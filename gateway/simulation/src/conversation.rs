@@ -1,4 +1,4 @@
-//! A patient's conversation: the [`Thread`] that the program has, on a disk that is memory.
+//! A simulated patient's conversation with staff: the real client's [`Thread`] with in-memory storage.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -15,14 +15,14 @@ use protocol::{
 
 use crate::{Index, Sim, now_at};
 
-/// What a patient's computer has of it.
+/// The patient client's copy of a conversation.
 #[derive(Debug)]
 pub struct Conversation {
-    /// As its screen would show it.
+    /// The messages as the patient would see them.
     pub thread: Thread,
-    /// Whole or in part.
+    /// The contents of complete and partly downloaded attachments.
     pub files: BTreeMap<MessageId, Vec<u8>>,
-    /// Chunks that it has sent and got.
+    /// The number of attachment chunks sent and received.
     pub chunks: usize,
     records: Vec<Vec<u8>>,
     parties: Parties,
@@ -52,7 +52,7 @@ impl Conversation {
         self.keep(self.thread.write(id, time, body, self.identity.receipts.as_ref().unwrap()).unwrap());
     }
 
-    /// Only what is on the disk is left.
+    /// Rebuilds the conversation from its stored records and files, as after a restart.
     pub(crate) fn restart(&mut self) {
         self.thread = Thread::new(self.parties.clone());
         self.records.iter().for_each(|record| self.thread.apply(Record::decode(record).unwrap()));
@@ -90,7 +90,7 @@ impl Conversation {
 }
 
 impl Sim {
-    /// A patient writes, with a file if there is one.
+    /// Sends a message from a patient, with an optional attachment.
     pub fn write(&mut self, client: Index, id: MessageId, text: &str, file: Option<&[u8]>) {
         let attachment = file.map(|file| Attachment::of("file", file).unwrap());
         self.at_computer(client, |conversation, time| {
@@ -99,12 +99,12 @@ impl Sim {
         });
     }
 
-    /// A patient takes a message back.
+    /// Withdraws the message `of` on behalf of a patient.
     pub fn withdraw(&mut self, client: Index, id: MessageId, of: MessageId) {
         self.at_computer(client, |conversation, time| conversation.write(id, time, Body::Withdrawal(of)));
     }
 
-    /// A patient reads all that has come.
+    /// Marks all messages that a patient has received as read.
     pub fn read(&mut self, client: Index) {
         self.at_computer(client, |conversation, _| {
             let read: Vec<Record> =

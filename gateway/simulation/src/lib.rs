@@ -1,15 +1,15 @@
-//! The real ward in simulated time. [`Node`] is the gateway's program: the ward, store and connections that are shipped, over
-//! pipes instead of sockets. [`Sim`] puts clients around it, and a network with a seed that cuts, delays and swallows. [`Ward`]
-//! lets all kinds of trouble happen to them and checks the rules meanwhile.
+//! Runs the real ward in simulated time. [`Node`] is the gateway's production code, on pipes instead of sockets.
+//! [`Sim`] adds clients and a seeded network that cuts connections and delays or drops data. [`Ward`] injects faults
+//! and checks invariants.
 //!
-//! The same seed gives the same trouble. The gateway's keys are not seeded, and what it does at one moment it does in any order:
-//! the rules hold in all of them.
+//! The same seed gives the same faults. The gateway's keys and the order of its simultaneous tasks are not seeded, so
+//! the invariants must hold in any order.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::missing_panics_doc,
-    reason = "a broken rule stops the run, and that is the whole purpose"
+    reason = "the simulation reports a violated invariant by panicking"
 )]
 
 mod client;
@@ -59,32 +59,32 @@ pub use self::{
     trouble::{Operation, Ward},
 };
 
-/// A time by which everything that was going on has come to rest.
+/// The longest simulated time that the ward may take to become idle.
 const QUIET_LIMIT: Duration = Duration::from_secs(120);
 const ALERT_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
-/// Samples that are looked up at once.
+/// The number of samples read from the store per query.
 const PAGE: u32 = 500;
 
-/// A broadcast as it was seen on the wires.
+/// A broadcast captured on the simulated network.
 #[derive(Debug, Clone)]
 pub struct Broadcast {
-    /// Its epoch.
+    /// The epoch of the group key that encrypted the broadcast.
     pub epoch: Epoch,
     /// The ENC_MSG frame.
     frame: Vec<u8>,
-    /// When it was first seen.
+    /// The simulated time at which the broadcast was first captured.
     seen: u64,
-    /// The connections that the gateway sent it on: those of the group's members.
+    /// The group members' connections on which the gateway sent the broadcast.
     members: BTreeSet<ConnId>,
 }
 
-/// A client's number in [`Sim::clients`].
+/// A client's index in [`Sim::clients`].
 pub type Index = usize;
 
-/// A ward, its clients, their wires and the time.
+/// A gateway and its clients on a simulated network, in simulated time.
 #[derive(Debug)]
 pub struct Sim {
-    /// The doctor's gateway.
+    /// The gateway under test.
     pub node: Node,
     /// Patients and wearables.
     pub clients: Vec<SimClient>,
@@ -92,13 +92,13 @@ pub struct Sim {
     pub broadcasts: Vec<Broadcast>,
     /// Longest delay of a segment on the network, in milliseconds.
     pub max_delay_ms: u64,
-    /// How often each sample is stored, as far as that was looked up.
+    /// The number of stored copies of each sample, counted up to `cursor`.
     rows: BTreeMap<(DeviceId, Seq), u32>,
-    /// The last sample that was looked up.
+    /// The outbox position of the last sample counted.
     cursor: u64,
-    /// Rules that were broken.
+    /// The invariant violations found so far.
     violations: Vec<String>,
-    /// Endpoints of clients that were thrown out: they hold old keys and listen on.
+    /// Endpoints of revoked clients, which try to decrypt broadcasts with their old keys.
     outsiders: Vec<ClientEndpoint>,
     connections: BTreeMap<ConnId, (Connection, FrameReader)>,
     next_connection: u64,
@@ -122,7 +122,7 @@ impl Sim {
         }
     }
 
-    /// A ward of `patients` and `wearables`, paired and in session.
+    /// Creates a ward with the given numbers of patients and wearables, all paired and connected.
     #[must_use]
     pub fn ward(seed: u64, patients: usize, wearables: usize) -> Self {
         let mut sim = Self::new(seed, Node::new(1_000_000), Vec::new());
@@ -142,7 +142,7 @@ impl Sim {
         sim
     }
 
-    /// A ward in which the same clients are paired as in this one, whose gateway must be down: pairing takes most of the time.
+    /// Copies the ward with its paired clients, which is much faster than pairing again. The gateway must be stopped.
     #[must_use]
     pub fn copy(&self, seed: u64) -> Self {
         let clients = self.clients.iter().map(|client| client.copy(self.time())).collect();
@@ -151,13 +151,13 @@ impl Sim {
         copy
     }
 
-    /// Milliseconds of simulated time.
+    /// Returns the simulated time in milliseconds.
     #[must_use]
     pub const fn time(&self) -> u64 {
         self.node.time()
     }
 
-    /// The patients.
+    /// Returns the IDs of all simulated patients.
     #[must_use]
     pub fn patients(&self) -> Vec<PatientId> {
         let ids = self.clients.iter().filter_map(|client| match &client.id {
@@ -167,8 +167,8 @@ impl Sim {
         ids.collect()
     }
 
-    /// Opens an offer for a client, in place of the computer that it has if it has one; the client, with fresh keys, is given the
-    /// code. False if nobody may be invited: a wearable whose wearer is not paired.
+    /// Gives a client a new pairing code, to replace any earlier pairing with fresh keys. Returns false for a wearable
+    /// whose patient is not paired.
     pub fn pair(&mut self, client: Index) -> bool {
         let SimClient { id, wearer, .. } = &self.clients[client];
         let invitation = Invitation {
@@ -197,20 +197,20 @@ impl Sim {
         self.node.look(move |view| view.client(&id)).is_some_and(|client| client.standing == Standing::Active)
     }
 
-    /// The connection of a client breaks; both ends notice at once.
+    /// Breaks a client's connection; both ends notice immediately.
     pub fn cut(&mut self, client: Index) {
         self.drop_connection_of(client);
         let time = self.time();
         self.clients[client].connection_lost(time, &mut self.rng);
     }
 
-    /// A client is switched off, or its radio is, until it comes back. It says nothing, and keeps what it has.
+    /// Takes a client offline without a disconnect message until `come_back` is called. The client retains its state.
     pub fn switch_off(&mut self, client: Index) {
         self.drop_connection_of(client);
         self.clients[client].stay_out();
     }
 
-    /// The connection of a client swallows everything from now on; both ends have to notice by themselves.
+    /// Silently drops all further data on a client's connection, so both ends must time out.
     pub fn swallow(&mut self, client: Index) {
         let wire = self.clients[client].connection().and_then(|id| self.connections.get_mut(&id));
         if let Some((wire, _)) = wire {
@@ -218,14 +218,14 @@ impl Sim {
         }
     }
 
-    /// A client's program dies and starts again: what it stored stays, the rest goes.
+    /// Crashes and restarts a client. Only its stored state survives.
     pub fn crash_client(&mut self, client: Index) {
         self.drop_connection_of(client);
         let time = self.time();
         self.clients[client].crash(time, &mut self.rng);
     }
 
-    /// The gateway's program dies. It serves again after [`Node::start`].
+    /// Crashes the gateway. Restart it with [`Node::start`].
     pub fn crash_gateway(&mut self) {
         self.node.crash();
         self.connections.clear();
@@ -235,7 +235,7 @@ impl Sim {
         }
     }
 
-    /// Takes a client's right to log in away. Its endpoint is kept as an eavesdropper that never hears of its end.
+    /// Revokes a client. Its endpoint never receives the revocation and remains as an eavesdropper.
     pub fn revoke(&mut self, client: Index) {
         self.outsiders.extend(self.clients[client].defect());
         let (kind, name) = (self.clients[client].id.kind(), self.clients[client].id.to_string());
@@ -250,20 +250,21 @@ impl Sim {
         self.clients[client].stay_out();
     }
 
-    /// The person at the patient's computer leaves.
+    /// Ends a session at the patient's request.
     pub fn leave(&mut self, client: Index) {
         let time = self.time();
         self.clients[client].disconnect(Farewell::EndedByPatient, time);
         self.collect();
     }
 
-    /// A client that stayed out comes back.
+    /// Reconnects a client that was staying offline.
     pub fn come_back(&mut self, client: Index) {
         let time = self.time();
         self.clients[client].come_back(time);
     }
 
-    /// The doctor raises an alert for the whole ward, for these patients, or for those whom the alert that it cancels was for.
+    /// Broadcasts an emergency alert to the whole ward, to the patients in `to`, or to the recipients of the alert that
+    /// it cancels.
     pub fn raise(
         &mut self,
         text: &str,
@@ -274,34 +275,34 @@ impl Sim {
         let request =
             AlertRequest { text, kind: AlertKind::Emergency, to, expires_in: ALERT_LIFETIME, cancels, by };
         let id = self.node.ask(async |ward| ward.broadcasts().raise_alert(request).await).unwrap();
-        // Whoever is thrown out next was meant by it.
+        // Send the alert now, so that a client revoked next still counts as a legitimate recipient.
         self.node.settle();
         self.collect();
         id
     }
 
-    /// A wearable measures `samples` more values.
+    /// Makes a wearable record and send `samples` heart-rate samples.
     pub fn measure(&mut self, client: Index, samples: usize) {
         let time = self.time();
         self.clients[client].measure(samples, time);
         self.collect();
     }
 
-    /// A wearable says what it knows at this moment.
+    /// Makes a wearable record and send one sample of `quantities`.
     pub fn feel(&mut self, client: Index, quantities: Vec<Quantity>) {
         let time = self.time();
         self.clients[client].feel(quantities, time);
         self.collect();
     }
 
-    /// The person at the patient's computer confirms having read an alert.
+    /// Makes a patient confirm that they have read an alert.
     pub fn acknowledge(&mut self, client: Index, alert: AlertId) {
         let time = self.time();
         self.clients[client].acknowledge(alert, time);
         self.collect();
     }
 
-    /// Lets everything happen that is next, but not later than `limit`.
+    /// Advances the simulation to its next event, or to `limit` if that is earlier.
     pub fn step(&mut self, limit: u64) {
         let wires = self.connections.values().filter_map(|(wire, _)| wire.next_arrival());
         let next = wires.chain(self.clients.iter().filter_map(SimClient::next_time)).min();
@@ -312,7 +313,7 @@ impl Sim {
         self.collect();
     }
 
-    /// Lets `duration` pass.
+    /// Advances the simulation by `duration`.
     pub fn run_for(&mut self, duration: Duration) {
         let end = self.time() + u64::try_from(duration.as_millis()).unwrap();
         while self.time() < end {
@@ -320,18 +321,18 @@ impl Sim {
         }
     }
 
-    /// Runs until nothing is under way: no bytes on a wire, nobody logging in or about to.
+    /// Runs until no data is in transit and no client is logging in or waiting to reconnect.
     pub fn run_until_quiet(&mut self) {
         let limit = self.time() + u64::try_from(QUIET_LIMIT.as_millis()).unwrap();
         self.collect();
         loop {
-            // What has arrived at the gateway may be answered.
+            // Let the gateway respond to the data that it has received.
             self.node.settle();
             self.collect();
             if self.is_quiet() {
                 return;
             }
-            assert!(self.time() < limit, "the ward does not come to rest: {:?}", self.clients);
+            assert!(self.time() < limit, "the ward did not become idle: {:?}", self.clients);
             self.step(limit);
         }
     }
@@ -341,7 +342,7 @@ impl Sim {
             && self.clients.iter().all(SimClient::is_settled)
     }
 
-    /// Brings what has arrived to the ends.
+    /// Delivers the network data that is due to the gateway and the clients.
     fn deliver(&mut self) {
         let time = self.time();
         let ids: Vec<ConnId> = self.connections.keys().copied().collect();
@@ -362,7 +363,7 @@ impl Sim {
         }
     }
 
-    /// Does what is due by time: heartbeats, silence, reconnects.
+    /// Fires the clients' due timers: heartbeats, idle timeouts and reconnections.
     fn wake(&mut self) {
         let time = self.time();
         for index in 0..self.clients.len() {
@@ -394,7 +395,8 @@ impl Sim {
         self.clients[index].connected(id, channel, time, &mut self.rng);
     }
 
-    /// Takes what the ends want to say and puts it on the wires; judges what the clients saw.
+    /// Puts the output of the gateway and clients on the network, and checks the clients' events against the
+    /// invariants.
     fn collect(&mut self) {
         loop {
             let mut moved = false;
@@ -439,7 +441,7 @@ impl Sim {
         }
     }
 
-    /// Connections that one end closed and whose last bytes have arrived end for the other one too.
+    /// Ends half-closed connections whose last bytes have arrived. Returns whether there were any.
     fn hang_up(&mut self) -> bool {
         let over = self.connections.iter().filter_map(|(id, (wire, _))| wire.is_over().map(|end| (*id, end)));
         let over: Vec<(ConnId, End)> = over.collect();
@@ -471,7 +473,7 @@ impl Sim {
         }
     }
 
-    /// Looks for broadcasts in what the gateway says. Each is shown to everyone who must not be able to open it.
+    /// Captures broadcasts in the gateway's output and checks that no revoked client can decrypt them.
     fn overhear(&mut self, id: ConnId, bytes: &[u8]) {
         let Some((_, reader)) = self.connections.get_mut(&id) else { return };
         reader.push(bytes);
@@ -490,20 +492,20 @@ impl Sim {
                 outsider.handle_bytes(&frame, now, &mut self.rng);
                 while let Some(event) = outsider.poll_event() {
                     if let Event::Alert { alert, epoch } = event {
-                        self.violations.push(format!("an outsider opened {} of epoch {epoch:?}", alert.id()));
+                        self.violations.push(format!("a revoked client decrypted {} of epoch {epoch:?}", alert.id()));
                     }
                 }
             }
-            // Its epoch comes first, in clear.
+            // The frame's body starts with the unencrypted key epoch.
             let (epoch, _) = postcard::take_from_bytes(&said.body).unwrap();
             self.broadcasts.push(Broadcast { epoch, frame, seen, members: [id].into() });
         }
     }
 
-    /// Shows a newcomer the latest broadcasts of the time before it; `judge` sees what it can open.
+    /// Replays recent broadcasts to a client that joined after them, to check that it cannot decrypt them.
     fn try_the_past(&mut self, index: Index, connection: ConnId) {
         let time = self.time();
-        // What was sent at this very moment may be on its way to it.
+        // Skip broadcasts from this millisecond: the gateway may still be sending them to this client.
         let is_past = |sent: &&Broadcast| sent.seen < time && !sent.members.contains(&connection);
         let past = self.broadcasts.iter().rev().take(3).filter(is_past);
         let past: Vec<Vec<u8>> = past.map(|sent| sent.frame.clone()).collect();
@@ -519,7 +521,7 @@ impl Sim {
                 let is_theirs = |sent: &Broadcast| sent.epoch == *epoch && sent.members.contains(&connection);
                 if !self.broadcasts.iter().any(is_theirs) {
                     let id = &self.clients[index].id;
-                    self.violations.push(format!("{id} opened {} of {epoch} without membership", alert.id()));
+                    self.violations.push(format!("{id} decrypted {} of {epoch} without being a group member", alert.id()));
                 }
             }
             Event::VitalsAcked(_) => {
@@ -539,7 +541,7 @@ impl Sim {
         }
     }
 
-    /// Counts the samples that were stored since the last look.
+    /// Counts the samples stored since the last call.
     fn look_for_samples(&mut self) {
         loop {
             let cursor = self.cursor;
@@ -552,13 +554,13 @@ impl Sim {
         }
     }
 
-    /// How often each sample is stored.
+    /// Returns the number of stored copies of each sample.
     pub fn samples(&mut self) -> &BTreeMap<(DeviceId, Seq), u32> {
         self.look_for_samples();
         &self.rows
     }
 
-    /// Checks everything that must hold at any moment, and returns all that was ever broken.
+    /// Checks the invariants and returns all violations found so far.
     pub fn check(&mut self) -> &[String] {
         for client in &self.clients {
             if let Role::Patient(memory) = &client.role {
@@ -572,9 +574,9 @@ impl Sim {
         &self.violations
     }
 
-    /// How far an alert is with each patient of its audience who is still paired: `None` before the first receipt.
+    /// Returns an alert's receipt stage for each recipient who is still paired; `None` means no receipt yet.
     pub fn receipts(&mut self, alert: AlertId) -> BTreeMap<PatientId, Option<Stage>> {
-        let progress = self.node.look(move |view| view.progress(alert)).expect("an alert that was raised");
+        let progress = self.node.look(move |view| view.progress(alert)).expect("the alert must exist");
         let paired = progress.recipients.into_iter().filter(|recipient| recipient.is_paired);
         let stage = |r: &RecipientProgress| {
             r.acknowledged.map(|_| Stage::Acknowledged).or_else(|| r.decrypted.map(|_| Stage::Decrypted))
@@ -583,7 +585,7 @@ impl Sim {
     }
 }
 
-/// Both clocks at a simulated time, for a machine whose wall clock is `skew_ms` off.
+/// Returns the wall and monotonic clocks at a simulated time, with the wall clock offset by `skew_ms`.
 pub(crate) const fn now_at(time: u64, skew_ms: i64) -> Now {
     Now { wall: UnixMillis((WALL_START + time).saturating_add_signed(skew_ms)), mono: Monotonic(time) }
 }

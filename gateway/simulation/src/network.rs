@@ -1,5 +1,5 @@
-//! Wires: two ordered byte streams per connection, cut into other segments than were sent, each with its own delay. A
-//! stream loses nothing but its end: that is what TCP does.
+//! Simulated TCP: two ordered byte streams per connection, split into random segments with random delays. As in TCP,
+//! data can be lost only from the end of a stream.
 
 use std::collections::VecDeque;
 
@@ -8,9 +8,9 @@ use rand_chacha::rand_core::Rng;
 /// One end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
-    /// The client's.
+    /// The client's end.
     Client,
-    /// The gateway's.
+    /// The gateway's end.
     Gateway,
 }
 
@@ -30,7 +30,7 @@ impl Stream {
         let mut rest = bytes;
         let mut earliest = self.0.back().map_or(time, |(arrival, _)| *arrival);
         while !rest.is_empty() {
-            // Mostly whole frames, sometimes a few bytes.
+            // Usually send the rest as one segment; one time in four, split off up to 16 bytes.
             let cut =
                 if rng.next_u32().is_multiple_of(4) { 1 + rng.next_u32() as usize % 16 } else { rest.len() };
             let (segment, later) = rest.split_at(cut.min(rest.len()));
@@ -40,7 +40,7 @@ impl Stream {
         }
     }
 
-    /// Everything that has arrived, in one read.
+    /// Removes and returns all bytes that have arrived by `time`.
     fn arrived(&mut self, time: u64) -> Option<Vec<u8>> {
         let mut read = Vec::new();
         while let Some((_, segment)) = self.0.pop_front_if(|(arrival, _)| *arrival <= time) {
@@ -63,7 +63,7 @@ impl Connection {
         to_gateway.or_else(|| self.to_client.arrived(time).map(|bytes| (End::Client, bytes)))
     }
 
-    /// An end closes: what it has sent still arrives, what comes to it does not matter any more.
+    /// Closes one end. The data that it sent still arrives; data in transit to it is discarded.
     pub(crate) fn close(&mut self, by: End) {
         self.closed_by.get_or_insert(by);
         self.stream(by).0.clear();
@@ -75,7 +75,7 @@ impl Connection {
         self.to_client.0.clear();
     }
 
-    /// The end that closed, once its last bytes have arrived.
+    /// Returns the end that closed the connection, once its last bytes have arrived.
     pub(crate) fn is_over(&self) -> Option<End> {
         self.closed_by.filter(|_| self.is_empty() && !self.swallows)
     }

@@ -1,6 +1,5 @@
-//! The gateway's program in simulated time: a real ward on a real store serves real connections, over pipes. Its time goes on
-//! only while it is asked to work, and only when nothing is left to do at the moment: neither this machine's load nor its disk
-//! takes any.
+//! The gateway in simulated time: the real ward, store and connection code, over pipes. Time advances only while the
+//! simulation drives the gateway and all its tasks are idle, so host load and disk speed do not affect it.
 
 use std::{
     collections::BTreeMap,
@@ -47,22 +46,22 @@ use crate::now_at;
 
 /// The default of `gateway --clock-tolerance`.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
-/// More than a gateway lets wait for a socket.
+/// The pipe capacity in bytes, which exceeds what the gateway queues for one socket.
 const PIPE: usize = 1 << 20;
 
-/// All gateways have the same keys: making them would take longer than many a simulation.
+/// Keys shared by all simulated gateways, because key generation takes longer than many simulations.
 static IDENTITY: LazyLock<StoredIdentity> = LazyLock::new(|| new_identity(&doctor()).unwrap());
 
 fn doctor() -> DoctorId {
     "D001".parse().unwrap()
 }
 
-/// The time of one gateway: that of the runtime in which it is read.
+/// One gateway's time source, which follows the paused clock of the current Tokio runtime.
 #[derive(Debug, Default)]
 struct SimulatedTime {
-    /// The wall clock's milliseconds when the age was zero.
+    /// The wall clock, in Unix milliseconds, when `age()` was zero.
     wall: AtomicU64,
-    /// Milliseconds in which the machine slept. No program counts them, but its clock does.
+    /// Milliseconds of simulated system suspend, which advance the clock but not the runtime's timers.
     slept: AtomicU64,
 }
 
@@ -79,26 +78,26 @@ impl TimeSource for SimulatedTime {
     }
 }
 
-/// Times that no gateway uses at present: a [`Clock`] wants one that lives for ever.
+/// A pool of unused time sources. They are leaked and reused because a [`Clock`] needs a `'static` reference.
 static SPARE: Mutex<Vec<&'static SimulatedTime>> = Mutex::new(Vec::new());
 
-/// A gateway between its starts and crashes.
+/// A simulated gateway that can be crashed and restarted.
 #[derive(Debug)]
 pub struct Node {
-    /// Milliseconds of simulated time.
+    /// The simulated time in milliseconds.
     time: u64,
-    /// How far its wall clock is ahead.
+    /// How far the gateway's wall clock is ahead of true time.
     skew_ms: i64,
     source: &'static SimulatedTime,
     disk: TempDir,
     running: Option<Running>,
 }
 
-/// What a crash takes. The runtime goes first, and with it all that uses the program.
+/// The gateway state that is lost in a crash. `runtime` is dropped first, which ends the tasks that use `program`.
 #[derive(Debug)]
 struct Running {
     runtime: Runtime,
-    /// When it started, by its own time and by that of the simulation.
+    /// The gateway's start time on the runtime's clock and in simulated milliseconds.
     began: (Instant, u64),
     program: Program,
 }
@@ -113,7 +112,7 @@ struct Program {
 /// A client's end of a connection.
 struct Line {
     writer: WriteHalf<DuplexStream>,
-    /// Reads what the gateway says.
+    /// The task that reads the gateway's output.
     ear: AbortHandle,
 }
 
@@ -123,7 +122,7 @@ impl Drop for Line {
     }
 }
 
-/// What the gateway has said, in order; `None`: it closed the connection.
+/// The gateway's output in order. `None` means that it closed the connection.
 #[derive(Debug, Default)]
 struct Said {
     words: Mutex<Vec<(ConnId, Option<Vec<u8>>)>>,
@@ -155,7 +154,7 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// A new gateway, in service.
+    /// Creates and starts a gateway.
     #[must_use]
     pub fn new(time: u64) -> Self {
         let mut node = Self::installed(time);
@@ -164,7 +163,7 @@ impl Node {
     }
 
     fn installed(time: u64) -> Self {
-        // In memory, where there is a place for files: each commit is synced.
+        // Prefer an in-memory file system, because every commit is synced.
         let memory = Path::new("/dev/shm");
         let disk = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
         let spare = SPARE.lock().unwrap_or_else(PoisonError::into_inner).pop();
@@ -172,10 +171,10 @@ impl Node {
         Self { time, skew_ms: 0, source, disk: disk.unwrap(), running: None }
     }
 
-    /// Another gateway with the same disk as this one, which must be down.
+    /// Starts another gateway on a copy of this gateway's data. This gateway must be stopped.
     #[must_use]
     pub fn copy(&self) -> Self {
-        assert!(!self.is_up(), "the disk is in use");
+        assert!(!self.is_up(), "stop the gateway before copying it");
         let mut copy = Self::installed(self.time);
         fs::copy(self.database(), copy.database()).unwrap();
         let [from, to] = [self, &copy].map(|node| node.disk.path().join("samples"));
@@ -187,16 +186,16 @@ impl Node {
         copy
     }
 
-    /// What a backup of this moment has; the gateway must be down.
+    /// Returns the database file's contents as a backup. The gateway must be stopped.
     #[must_use]
     pub fn backup(&self) -> Vec<u8> {
-        assert!(!self.is_up(), "the disk is in use");
+        assert!(!self.is_up(), "stop the gateway before backing it up");
         fs::read(self.database()).unwrap()
     }
 
-    /// Starts out of a backup, in a new life; the gateway must be down.
+    /// Restores a backup and starts the gateway as a new incarnation. The gateway must be stopped.
     pub fn restore(&mut self, backup: &[u8]) {
-        assert!(!self.is_up(), "the disk is in use");
+        assert!(!self.is_up(), "stop the gateway before restoring it");
         self.disk = tempfile::tempdir().unwrap();
         fs::write(self.database(), backup).unwrap();
         self.start();
@@ -208,7 +207,7 @@ impl Node {
         self.disk.path().join("ward.db")
     }
 
-    /// Starts the program on what is stored.
+    /// Starts the gateway from its stored data.
     pub fn start(&mut self) {
         let runtime = Builder::new_current_thread()
             .enable_time()
@@ -242,36 +241,36 @@ impl Node {
         self.running = Some(Running { runtime, began, program: Program { context, store, lines, said } });
     }
 
-    /// The program dies: what is committed stays, the rest goes.
+    /// Crashes the gateway. Only committed data survives.
     pub fn crash(&mut self) {
         self.running = None;
     }
 
-    /// Whether it serves.
+    /// Whether the gateway is running.
     #[must_use]
     pub const fn is_up(&self) -> bool {
         self.running.is_some()
     }
 
-    /// Its keys.
+    /// Returns the gateway's identity keys.
     #[must_use]
     pub fn identity(&self) -> &'static GatewayIdentity {
         &IDENTITY.keys
     }
 
-    /// Milliseconds of simulated time.
+    /// Returns the simulated time in milliseconds.
     #[must_use]
     pub const fn time(&self) -> u64 {
         self.time
     }
 
-    /// The true time.
+    /// Returns the simulated time without the gateway's clock offset.
     #[must_use]
     pub const fn now(&self) -> Now {
         now_at(self.time, 0)
     }
 
-    /// Somebody sets its wall clock: so far ahead of the true time.
+    /// Sets the gateway's wall clock `ahead_ms` ahead of true time.
     pub fn set_clock(&mut self, ahead_ms: i64) {
         self.skew_ms = ahead_ms;
         if let Some(running) = &self.running {
@@ -286,7 +285,7 @@ impl Node {
         self.source.wall.store(wall - age, Ordering::SeqCst);
     }
 
-    /// Runs the program until `work` is done.
+    /// Runs the gateway until `work` completes.
     fn run<T>(&mut self, work: impl AsyncFnOnce(&mut Program) -> T) -> T {
         let Running { runtime, began, program } = self.running.as_mut().expect("the gateway is down");
         let (done, now) = runtime.block_on(async { (work(program).await, Instant::now()) });
@@ -294,7 +293,7 @@ impl Node {
         done
     }
 
-    /// Lets the program work until then, or until it says something. Time passes also while it is down.
+    /// Runs the gateway until `time` or until it produces output. Time also advances while the gateway is stopped.
     pub fn work_until(&mut self, time: u64) {
         if !self.is_up() {
             self.time = self.time.max(time);
@@ -310,7 +309,7 @@ impl Node {
         });
     }
 
-    /// The gateway's machine sleeps for so many milliseconds. Whoever is connected must be cut off first.
+    /// Simulates a system suspend of `ms` milliseconds. Disconnect all clients first.
     pub fn sleep(&mut self, ms: u64) {
         self.source.slept.fetch_add(ms, Ordering::SeqCst);
         self.time += ms;
@@ -319,14 +318,14 @@ impl Node {
         }
     }
 
-    /// Lets the program finish all that it has to do at this moment, which takes a millisecond.
+    /// Lets the gateway finish its pending work, which takes one simulated millisecond.
     pub fn settle(&mut self) {
         if self.is_up() {
             self.run(async |_| tokio::time::sleep(Duration::from_millis(1)).await);
         }
     }
 
-    /// Asks the ward something, or for something, as a verb would.
+    /// Runs `question` against the ward, as an API handler would.
     ///
     /// # Panics
     /// If the gateway is down.
@@ -334,7 +333,7 @@ impl Node {
         self.run(async |program| question(&program.context.ward).await)
     }
 
-    /// Looks into what is committed.
+    /// Runs a query against the store's committed data.
     ///
     /// # Panics
     /// If the gateway is down, or the store fails.
@@ -345,7 +344,7 @@ impl Node {
         self.run(async |program| program.store.list(job).await.unwrap())
     }
 
-    /// Commits something, past the ward.
+    /// Commits a write directly to the store, bypassing the ward.
     ///
     /// # Panics
     /// If the gateway is down, or the store fails.
@@ -356,12 +355,12 @@ impl Node {
         self.run(async |program| program.store.write(job).await.unwrap())
     }
 
-    /// A connection comes in on the port for this kind.
+    /// Accepts a connection on the port for clients of `kind`.
     pub fn accept(&mut self, id: ConnId, kind: ClientKind, channel: Channel) {
         self.run(async |program| {
             let (ours, theirs) = tokio::io::duplex(PIPE);
             let (reader, writer) = tokio::io::split(ours);
-            // Each from an address of its own: how many codes one may try goes by the real time.
+            // Give each connection its own address, because the per-address limit on pairing attempts uses real time.
             let source = IpAddr::from(Ipv4Addr::from_bits(u32::try_from(id.0).unwrap()));
             let place = program.context.limits.place(kind).await.unwrap();
             let context = Arc::clone(&program.context);
@@ -379,26 +378,26 @@ impl Node {
         });
     }
 
-    /// Brings bytes to the gateway's end of a connection, if that is still there.
+    /// Delivers bytes to the gateway if the connection still exists.
     pub fn deliver(&mut self, id: ConnId, bytes: &[u8]) {
         if self.is_up() {
             self.run(async |program| {
                 if let Some(line) = program.lines.get_mut(&id) {
-                    // One that the gateway has closed takes nothing.
+                    // The write fails harmlessly if the gateway has closed the connection.
                     line.writer.write_all(bytes).await.ok();
                 }
             });
         }
     }
 
-    /// The link of a connection is gone, and the gateway notices at once.
+    /// Breaks a connection; the gateway notices immediately.
     pub fn cut(&mut self, id: ConnId) {
         if let Some(running) = &mut self.running {
             running.program.lines.remove(&id);
         }
     }
 
-    /// What it has said, in order; `None` closes the connection.
+    /// Drains the gateway's output in order. `None` means that it closed the connection.
     pub fn take_output(&mut self) -> Vec<(ConnId, Option<Vec<u8>>)> {
         self.running.as_ref().map(|running| running.program.said.take()).unwrap_or_default()
     }
@@ -412,7 +411,7 @@ async fn listen(id: ConnId, mut reader: ReadHalf<DuplexStream>, said: Arc<Said>)
     said.put(id, None);
 }
 
-/// A thread of the runtime that is busy keeps its time from going on.
+/// Freezes simulated time until the guard is dropped: Tokio does not advance a paused clock while a blocking task runs.
 fn stand_still() -> Stillness {
     let (end, ended) = mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || ended.recv());

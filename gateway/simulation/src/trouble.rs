@@ -1,4 +1,5 @@
-//! What can happen to a ward, and what must hold all the while and when it is over. Random numbers or a fuzzer choose.
+//! Fault injection for a simulated ward, with the invariants that must hold during and after it. A random generator or
+//! a fuzzer chooses the operations.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
@@ -13,9 +14,9 @@ use rand_chacha::{ChaCha20Rng, rand_core::Rng};
 
 use crate::{Role, Sim};
 
-/// What happens to the ward. Numbers are reduced to what exists.
+/// An action or fault to apply to the ward. `who` is a client index, modulo the number of clients.
 #[derive(Debug, Clone, Copy, Arbitrary)]
-#[expect(missing_docs, reason = "the names say it")]
+#[expect(missing_docs, reason = "the variant names are self-explanatory")]
 pub enum Operation {
     Run { ms: u16 },
     Raise,
@@ -36,7 +37,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// One of them, each as often as it makes the most trouble.
+    /// Picks a random operation, weighted towards those most likely to expose bugs.
     pub fn random(rng: &mut ChaCha20Rng) -> Self {
         let mut number = |bound: u16| u16::try_from(rng.next_u64() % u64::from(bound)).unwrap();
         let who = number(256).to_le_bytes()[0];
@@ -62,10 +63,10 @@ impl Operation {
     }
 }
 
-/// A ward, and what has happened to it.
+/// A simulated ward with the history of the operations applied to it.
 #[derive(Debug)]
 pub struct Ward {
-    /// The ward.
+    /// The underlying simulation.
     pub sim: Sim,
     /// Every alert that was raised.
     pub alerts: Vec<AlertId>,
@@ -75,26 +76,26 @@ pub struct Ward {
 
 impl fmt::Display for Ward {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "the trouble of VITALWARD_SEED={}", self.seed)?;
+        writeln!(f, "operations for VITALWARD_SEED={}", self.seed)?;
         writeln!(f, "{:?}", self.history)?;
         self.sim.violations.iter().try_for_each(|violation| writeln!(f, "- {violation}"))
     }
 }
 
 impl Ward {
-    /// A ward of `patients` and `wearables`, paired and in session.
+    /// Creates a ward with the given numbers of patients and wearables, all paired and connected.
     #[must_use]
     pub fn new(seed: u64, patients: usize, wearables: usize) -> Self {
         Self::of(seed, || Sim::ward(seed, patients, wearables))
     }
 
-    /// This ward.
+    /// Starts tracking nonce reuse, then wraps the simulation that `sim` builds.
     pub fn of(seed: u64, sim: impl FnOnce() -> Sim) -> Self {
         ledger::watch();
         Self { sim: sim(), alerts: Vec::new(), history: Vec::new(), seed }
     }
 
-    /// Lets something happen.
+    /// Applies an operation and checks the invariants.
     pub fn apply(&mut self, operation: Operation) {
         self.history.push(operation);
         let sim = &mut self.sim;
@@ -142,7 +143,7 @@ impl Ward {
         self.check();
     }
 
-    /// Lets time pass.
+    /// Advances the simulation by `ms`, checking the invariants every 250 ms.
     pub fn run(&mut self, ms: u64) {
         let end = self.sim.time() + ms;
         while self.sim.time() < end {
@@ -151,15 +152,15 @@ impl Ward {
         }
     }
 
-    /// At every moment: no outsider and no newcomer reads a broadcast of a time it does not belong to, no alert is shown twice,
-    /// nothing is acknowledged that is not stored once, no nonce comes twice under one key.
+    /// Asserts the invariants: only group members at the time can decrypt a broadcast, no alert is shown twice, every
+    /// acknowledged sample is stored exactly once, and no nonce is reused under one key.
     pub fn check(&mut self) {
         let is_fine = self.sim.check().is_empty();
         assert!(is_fine, "{self}");
     }
 
-    /// Trouble ends. Everybody who is enrolled comes back, the clinic gives the others a new code; then all are in session, have
-    /// every alert that holds and have delivered every sample.
+    /// Ends all faults, reconnects enrolled clients and pairs the others again. Then asserts that every client is
+    /// connected, has every active alert and has delivered every sample.
     pub fn settle(&mut self) {
         self.sim.max_delay_ms = 40;
         for who in 0..self.sim.clients.len() {
@@ -167,7 +168,7 @@ impl Ward {
             self.sim.come_back(who);
         }
         self.run(60_000);
-        // A wearable can be paired when its wearer is.
+        // Pair patients first, because a wearable needs a paired patient.
         for kind in [ClientKind::Patient, ClientKind::Wearable] {
             let mut given = false;
             for who in 0..self.sim.clients.len() {
@@ -182,23 +183,23 @@ impl Ward {
             }
         }
         for client in &self.sim.clients {
-            assert!(client.is_in_session(), "{} did not come back: {:?}\n{self}", client.id, client.faults);
+            assert!(client.is_in_session(), "{} did not reconnect: {:?}\n{self}", client.id, client.faults);
             if let Role::Wearable(memory) = &client.role {
-                assert_eq!(memory.unsent(), 0, "{} could not deliver\n{self}", client.id);
+                assert_eq!(memory.unsent(), 0, "{} has undelivered samples\n{self}", client.id);
             }
         }
         for alert in self.alerts.clone() {
-            // One that was called off is not shown any more to whoever missed it; that it was is.
+            // A patient who missed a cancelled alert receives only the cancellation.
             let is_called_off = self.sim.node.look(move |view| view.cancelled_by(alert)).is_some();
             assert!(
                 is_called_off || self.is_received_by_all(alert),
-                "{alert} was not received by all\n{self}"
+                "{alert} did not reach all recipients\n{self}"
             );
         }
         assert!(self.sim.samples().values().all(|times| *times == 1), "a sample is stored twice\n{self}");
     }
 
-    /// Whether every patient of an alert's audience who is still paired has decrypted it, and said so.
+    /// Whether every recipient who is still paired has sent a decryption receipt for the alert.
     pub fn is_received_by_all(&mut self, alert: AlertId) -> bool {
         self.sim.receipts(alert).values().all(|stage| *stage >= Some(Stage::Decrypted))
     }

@@ -1,5 +1,5 @@
-//! Alarm burden: how often ordinary recordings call a person, and how many alarms unstable links raise. `--nocapture` prints the
-//! figures.
+//! Alarm burden: how often ordinary recordings cause a call to staff, and how many alarms unstable links raise.
+//! `--nocapture` prints the figures.
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "test helpers")]
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
@@ -27,7 +27,8 @@ fn has_labelled_vt(labels: &str, time: f64) -> bool {
     recent.map(|(_, symbol)| symbol).collect::<String>().contains("VVV")
 }
 
-/// Every call but those for labelled VT counts, so this is an upper bound of the false calls. Staff accept each at once.
+/// Counts all calls to staff except those for labelled VT, giving an upper bound on false calls. Staff accept each
+/// alarm immediately.
 #[test]
 fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
     const RELEASED: usize = 2;
@@ -37,7 +38,7 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
         return eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
     };
     let (mut calls, mut seconds) = (BTreeMap::<String, usize>::new(), 0);
-    // These have induced hypoxia or exercise.
+    // Skip the collections with induced hypoxia or exercise.
     for found in found.iter().filter(|found| {
         !matches!(found.collection, Collection::Camera | Collection::Clips | Collection::Running)
     }) {
@@ -76,14 +77,14 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
                 }
             });
         }
-        assert!(true_calls > 0 || found.name != "mitdb/m223", "its slow VT must call");
+        assert!(true_calls > 0 || found.name != "mitdb/m223", "the slow VT in mitdb/m223 must call staff");
     }
     let total: usize = calls.values().sum();
     println!("{total} calls in {seconds} s, {} per patient-day: {calls:#?}", total * 86_400 / seconds);
     assert!((1..=RELEASED).contains(&total));
 }
 
-/// The links of a patient's computer and wearable fail once a minute for 15 minutes.
+/// The connections of a patient client and a wearable fail once a minute for 15 minutes.
 #[test]
 fn unstable_links_raise_a_tenth_of_the_last_releases_alarms() {
     const RELEASED: [usize; 5] = [30; 5];

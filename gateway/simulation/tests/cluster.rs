@@ -1,12 +1,12 @@
-//! A ward under random trouble: patients and wearables that come, go, crash and are revoked, on a network that cuts,
-//! delays and swallows. The rules are checked after every event.
+//! Tests a ward under random faults: clients join, leave, crash and are revoked, while the network cuts connections and
+//! delays or drops data. The invariants are checked after every event.
 //!
-//! `VITALWARD_SIM_RUNS=5000` runs more than the small share of CI; `VITALWARD_SEED=n` makes the same trouble again.
+//! `VITALWARD_SIM_RUNS=5000` runs more seeds than CI does; `VITALWARD_SEED=n` reproduces one run.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 use std::collections::BTreeSet;
@@ -19,25 +19,25 @@ use rand_chacha::{
 use simulation::{Operation, PatientMemory, Role, Sim, Ward, WearableMemory};
 
 fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|text| text.parse().expect("a number"))
+    std::env::var(variable).ok().map(|text| text.parse().expect("the environment variable must be a number"))
 }
 
 fn patient(sim: &Sim, client: usize) -> &PatientMemory {
     match &sim.clients[client].role {
         Role::Patient(memory) => memory,
-        Role::Wearable(_) => panic!("a wearable"),
+        Role::Wearable(_) => panic!("expected a patient, found a wearable"),
     }
 }
 
 fn wearable(sim: &Sim, client: usize) -> &WearableMemory {
     match &sim.clients[client].role {
         Role::Wearable(memory) => memory,
-        Role::Patient(_) => panic!("a patient"),
+        Role::Patient(_) => panic!("expected a wearable, found a patient"),
     }
 }
 
 #[test]
-fn every_rule_holds_through_random_trouble() {
+fn invariants_hold_under_random_faults() {
     let seeds = match number("VITALWARD_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..number("VITALWARD_SIM_RUNS").unwrap_or(30),
@@ -51,12 +51,12 @@ fn every_rule_holds_through_random_trouble() {
             ward.apply(Operation::random(&mut rng));
         }
         ward.settle();
-        assert!(ledger::len() > 0, "the ledger of nonces was watched");
+        assert!(ledger::len() > 0, "nonce tracking must be active");
     }
 }
 
 #[test]
-fn a_patient_and_a_wearable_pair_log_in_talk_and_come_back() {
+fn clients_pair_exchange_data_and_resume_sessions() {
     let mut sim = Sim::ward(1, 1, 1);
     assert!(sim.is_enrolled(0) && sim.is_enrolled(1));
 
@@ -85,7 +85,7 @@ fn a_patient_and_a_wearable_pair_log_in_talk_and_come_back() {
 }
 
 #[test]
-fn wearables_of_all_suites_serve_in_one_ward() {
+fn one_ward_serves_wearables_of_all_cipher_suites() {
     let mut ward = Ward::new(1_500, 1, 12);
     let lists: BTreeSet<Vec<u8>> = ward.sim.clients[1..]
         .iter()
@@ -103,7 +103,7 @@ fn wearables_of_all_suites_serve_in_one_ward() {
 }
 
 #[test]
-fn with_1_10_and_100_patients_every_broadcast_is_decrypted() {
+fn broadcasts_reach_1_10_and_100_patients() {
     for patients in [1, 10, 100] {
         let mut ward = Ward::new(1_000 + u64::try_from(patients).unwrap(), patients, 0);
         for _ in 0..3 {
@@ -118,13 +118,13 @@ fn with_1_10_and_100_patients_every_broadcast_is_decrypted() {
         }
         for client in 0..patients {
             let by_broadcast = patient(&ward.sim, client).by_broadcast;
-            assert_eq!(by_broadcast, ward.alerts.len(), "by the group key, not by a resend");
+            assert_eq!(by_broadcast, ward.alerts.len(), "alerts must arrive under the group key, not by a resend");
         }
     }
 }
 
 #[test]
-fn an_alert_in_the_same_millisecond_as_a_revocation_is_not_for_the_revoked() {
+fn alert_immediately_after_revocation_excludes_revoked_client() {
     let mut ward = Ward::new(2_000, 3, 0);
     let time = ward.sim.time();
     ward.sim.revoke(1);
@@ -136,11 +136,11 @@ fn an_alert_in_the_same_millisecond_as_a_revocation_is_not_for_the_revoked() {
     assert_eq!(ward.sim.receipts(alert).len(), 2);
     assert!(ward.is_received_by_all(alert));
     assert!(!ward.sim.clients[1].is_in_session());
-    assert_eq!(ward.sim.broadcasts[0].epoch.step, 0, "sealed under the first key of a new generation");
+    assert_eq!(ward.sim.broadcasts[0].epoch.step, 0, "the alert must use the first key of a new generation");
 }
 
 #[test]
-fn after_a_farewell_the_next_alert_is_sealed_anew_and_its_key_goes_first() {
+fn group_key_rotates_before_first_alert_after_a_client_leaves() {
     let mut ward = Ward::new(2_500, 3, 0);
     let is_in = async |ward: &gateway::ward::Ward| ward.overview().patients().await.unwrap()[1].connected;
     ward.sim.leave(1);
@@ -148,7 +148,7 @@ fn after_a_farewell_the_next_alert_is_sealed_anew_and_its_key_goes_first() {
         let soon = ward.sim.time() + 1;
         ward.sim.step(soon);
     }
-    // Within the pause that collects idle rekeys.
+    // Raise the alert during the delay that batches group key rotations.
     ward.apply(Operation::Raise);
     assert_eq!(ward.sim.broadcasts[0].epoch.step, 0);
     ward.sim.run_until_quiet();
@@ -160,7 +160,7 @@ fn after_a_farewell_the_next_alert_is_sealed_anew_and_its_key_goes_first() {
 }
 
 #[test]
-fn samples_whose_acknowledgement_was_lost_are_sent_again_and_stored_once() {
+fn samples_resent_after_lost_ack_are_stored_once() {
     let mut ward = Ward::new(2_700, 1, 1);
     for _ in 0..5 {
         let stored = ward.sim.samples().len();
@@ -169,7 +169,7 @@ fn samples_whose_acknowledgement_was_lost_are_sent_again_and_stored_once() {
             let soon = ward.sim.time() + 1;
             ward.sim.step(soon);
         }
-        // Committed, and the answer is on its way.
+        // Cut the connection after the commit, while the acknowledgement is in transit.
         ward.sim.cut(1);
         ward.sim.run_until_quiet();
         ward.check();
@@ -180,7 +180,7 @@ fn samples_whose_acknowledgement_was_lost_are_sent_again_and_stored_once() {
 }
 
 #[test]
-fn a_client_that_restarts_within_the_grace_gets_the_alert_once() {
+fn client_restarting_within_grace_period_gets_alert_once() {
     let mut ward = Ward::new(3_000, 2, 0);
     ward.apply(Operation::Cut { who: 0 });
     ward.apply(Operation::Raise);
@@ -191,11 +191,11 @@ fn a_client_that_restarts_within_the_grace_gets_the_alert_once() {
     assert!(ward.is_received_by_all(alert));
     let memory = patient(&ward.sim, 0);
     assert_eq!(memory.shown, ward.alerts);
-    assert_eq!(memory.by_broadcast, 0, "it came in the patient's own session");
+    assert_eq!(memory.by_broadcast, 0, "the alert must arrive in the patient's own session");
 }
 
 #[test]
-fn a_silent_peer_is_noticed_within_ten_seconds() {
+fn silent_peer_is_detected_within_ten_seconds() {
     let mut ward = Ward::new(4_000, 1, 1);
     let connected = async |ward: &gateway::ward::Ward| {
         ward.overview().patients().await.unwrap()[0].connected

@@ -1,6 +1,6 @@
-//! Conversations on bad days: both write at once, clocks differ, links drop within pictures, programs crash, and the gateway comes back
-//! from a backup. `VITALWARD_SIM_RUNS` and `VITALWARD_SEED` as in `cluster`.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's helpers may stop it")]
+//! Tests conversations under faults: simultaneous messages, clock skew, interrupted attachments, crashes and restores
+//! from backup. `VITALWARD_SIM_RUNS` sets the number of runs; `VITALWARD_SEED` reproduces one.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,7 +29,7 @@ fn id(n: usize) -> MessageId {
     MessageId::from_bytes((n as u128).to_be_bytes())
 }
 
-/// Each is another one.
+/// Returns random bytes with a JPEG signature, different for each `n`.
 fn picture(n: usize, size: usize) -> Vec<u8> {
     let mut picture = vec![0; size.max(3)];
     ChaCha20Rng::seed_from_u64(n as u64).fill_bytes(&mut picture);
@@ -62,7 +62,7 @@ fn staff_write(sim: &mut Sim, client: usize, id: MessageId, text: &str, file: Op
     });
 }
 
-/// All of a conversation as the staff read it, page by page.
+/// Reads a whole conversation as a staff member, page by page.
 fn staff_read(sim: &mut Sim, client: usize) -> Vec<MessageView> {
     let (patient, mut all, mut before) = (patient(sim, client), Vec::new(), None);
     loop {
@@ -91,7 +91,7 @@ fn staff_open(sim: &mut Sim, client: usize, number: u64) -> Option<Vec<u8>> {
     }
 }
 
-/// Who said what has stood on the patient's screen, in order.
+/// Returns the ID and text of each message on the patient's screen, in order.
 fn on_screen(sim: &mut Sim, client: usize) -> Vec<(String, String)> {
     let lines = sim.clients[client].converse().thread.lines();
     let text = |body: &Body| if let Body::Text { text, .. } = body { Some(text.clone()) } else { None };
@@ -106,7 +106,8 @@ struct Sent {
     is_withdrawn: bool,
 }
 
-/// One run; gives how many messages a backup lacked that a patient's computer had.
+/// Runs one seed of random faults. Returns how many messages were missing from a restored backup but held by a patient
+/// client.
 fn bad_days(seed: u64) -> usize {
     let mut rng = ChaCha20Rng::seed_from_u64(seed);
     let mut below = |bound: usize| rng.next_u32() as usize % bound;
@@ -175,7 +176,8 @@ fn bad_days(seed: u64) -> usize {
     recovered
 }
 
-/// What staff did after the backup, and what had not reached the patient, has gone with the disk. Nothing else may be lost.
+/// Removes from `sent` the only data that a restore may lose: staff messages and files that are in neither the backup
+/// nor the patient client. Returns the number of messages that only a client holds.
 fn forget_what_was_nowhere_else(sim: &mut Sim, sent: &mut BTreeMap<MessageId, Sent>) -> usize {
     let mut recovered = 0;
     for client in 0..PATIENTS {
@@ -207,12 +209,12 @@ fn check(sim: &mut Sim, client: usize, sent: &BTreeMap<MessageId, Sent>, seed: u
     assert_eq!(
         on_screen(sim, client),
         standing.collect::<Vec<_>>(),
-        "seed {seed}: both have the same, in one order"
+        "seed {seed}: patient and staff must see the same messages in the same order"
     );
     for one in &stored {
         assert!(
             one.text.as_ref().is_none_or(|text| text.ends_with(&format!(" of {client}"))),
-            "seed {seed}: another's"
+            "seed {seed}: found another patient's message"
         );
         assert!(matches!(one.state, MessageState::Read | MessageState::Withdrawn), "seed {seed}: {one:?}");
     }
@@ -221,7 +223,7 @@ fn check(sim: &mut Sim, client: usize, sent: &BTreeMap<MessageId, Sent>, seed: u
         if one.is_withdrawn && one.is_patients && found.is_empty() {
             continue;
         }
-        assert_eq!(found.len(), 1, "seed {seed}: {} is there once", one.text);
+        assert_eq!(found.len(), 1, "seed {seed}: {} must be stored exactly once", one.text);
         if one.is_withdrawn {
             assert!(!one.is_patients || found[0].text.is_none(), "seed {seed}: {} was withdrawn", one.text);
             continue;
@@ -231,29 +233,29 @@ fn check(sim: &mut Sim, client: usize, sent: &BTreeMap<MessageId, Sent>, seed: u
             let is_whole = staff_open(sim, client, found[0].number).as_ref() == Some(file);
             assert!(
                 is_whole && sim.clients[client].converse().files[id] == *file,
-                "seed {seed}: the file of {}",
+                "seed {seed}: the attachment of {} differs",
                 one.text
             );
         }
     }
     let patients_own = stored.iter().filter(|one| one.by.is_none()).map(|one| &one.id);
-    assert!(patients_own.is_sorted(), "seed {seed}: in the order in which they were written");
+    assert!(patients_own.is_sorted(), "seed {seed}: the patient's messages must be in the order written");
     let is_read = |status| matches!(status, Status::Read | Status::Withdrawn);
     assert!(sim.clients[client].converse().thread.lines().all(|line| is_read(line.status)), "seed {seed}");
 }
 
 #[test]
-fn nothing_is_doubled_lost_or_another_patients_through_random_trouble() {
+fn random_faults_never_lose_duplicate_or_misroute_messages() {
     let number = |variable| std::env::var(variable).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = number("VITALWARD_SEED")
         .map_or_else(|| 0..number("VITALWARD_SIM_RUNS").unwrap_or(8), |seed| seed..seed + 1);
     let recovered: usize = seeds.map(bad_days).sum();
-    println!("{recovered} times a message came back from a patient's computer");
+    println!("{recovered} messages were recovered from patient clients");
     assert!(recovered > 0);
 }
 
 #[test]
-fn the_largest_picture_goes_on_where_its_link_broke_and_words_and_emergencies_overtake_it() {
+fn largest_upload_resumes_without_blocking_texts_or_alerts() {
     let mut sim = ward(1, 1, 0);
     let file = picture(1, MAX_FILE as usize);
     sim.write(0, id(1), "a picture", Some(&file));
@@ -276,12 +278,12 @@ fn the_largest_picture_goes_on_where_its_link_broke_and_words_and_emergencies_ov
     assert!(staff_open(&mut sim, 0, 1) == Some(file));
     assert!(
         sim.clients[0].converse().chunks <= (MAX_FILE / CHUNK) as usize + 4,
-        "one is sent again after a cut, at most"
+        "each disconnection may repeat at most one chunk"
     );
 }
 
 #[test]
-fn a_file_that_is_not_what_its_message_says_is_deleted_and_its_sender_is_told() {
+fn mismatched_attachment_is_deleted_and_rejected() {
     let mut sim = ward(1, 1, 0);
     sim.switch_off(0);
     sim.write(0, id(1), "a picture", Some(&picture(1, 50_000)));
@@ -297,7 +299,7 @@ fn a_file_that_is_not_what_its_message_says_is_deleted_and_its_sender_is_told() 
 }
 
 #[test]
-fn what_is_withdrawn_in_time_never_arrives_and_a_new_computer_gets_nothing_that_the_last_one_had() {
+fn new_client_receives_neither_withdrawn_nor_delivered_messages() {
     let mut sim = ward(1, 1, 0);
     staff_write(&mut sim, 0, id(1), "old", None);
     sim.write(0, id(2), "mine", None);
@@ -307,7 +309,7 @@ fn what_is_withdrawn_in_time_never_arrives_and_a_new_computer_gets_nothing_that_
     assert_eq!(
         staff_read(&mut sim, 0).iter().filter(|one| one.text.is_some()).count(),
         2,
-        "it is not theirs"
+        "a patient cannot withdraw a staff message"
     );
     sim.switch_off(0);
     staff_write(&mut sim, 0, id(4), "for somebody else", None);
@@ -326,7 +328,7 @@ fn what_is_withdrawn_in_time_never_arrives_and_a_new_computer_gets_nothing_that_
 }
 
 #[test]
-fn a_computer_that_floods_is_told_that_it_is_too_much_until_the_next_day() {
+fn flooding_client_is_rejected_until_the_next_day() {
     let mut sim = ward(1, 1, 0);
     sim.max_delay_ms = 1;
     sim.crash_gateway();
@@ -338,7 +340,7 @@ fn a_computer_that_floods_is_told_that_it_is_too_much_until_the_next_day() {
     assert_eq!(last(&mut sim), Status::Rejected(Rejection::TOO_MUCH));
     sim.withdraw(0, id(600), id(1));
     sim.run_until_quiet();
-    assert_eq!(staff_read(&mut sim, 0)[0].text, None, "withdrawing is never too much");
+    assert_eq!(staff_read(&mut sim, 0)[0].text, None, "withdrawals are exempt from the daily limit");
     let next_day = |sim: &mut Sim| {
         sim.cut(0);
         sim.node.sleep(24 * 3_600_000);
@@ -353,11 +355,11 @@ fn a_computer_that_floods_is_told_that_it_is_too_much_until_the_next_day() {
     sim.node.restore(&empty);
     sim.run_until_quiet();
     next_day(&mut sim);
-    assert_eq!(staff_read(&mut sim, 0).len(), 501, "nor is what a backup lacks");
+    assert_eq!(staff_read(&mut sim, 0).len(), 501, "the daily limit must not lose messages that are resent after a restore");
 }
 
 #[test]
-fn what_a_patient_withdraws_before_it_has_left_is_never_sent() {
+fn message_withdrawn_while_offline_is_never_sent() {
     let mut sim = ward(1, 1, 0);
     sim.switch_off(0);
     sim.write(0, id(1), "rather not", None);

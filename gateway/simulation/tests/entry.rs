@@ -1,9 +1,9 @@
-//! Codes and tokens at the real gateway, with the wire in the test's hands.
+//! Tests pairing codes and session tokens against the real gateway. The tests relay every byte themselves.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -37,7 +37,7 @@ struct Clinic {
     node: Node,
     rng: ChaCha20Rng,
     connections: u64,
-    /// What the gateway has said and nobody has read.
+    /// The gateway's unread output, per connection.
     unread: BTreeMap<ConnId, Vec<u8>>,
 }
 
@@ -58,7 +58,7 @@ impl Talk {
 
     fn ticket(&mut self) -> Ticket {
         let place = self.events.iter().position(|event| matches!(event, Event::Ticket { .. }));
-        match self.events.remove(place.expect("a ticket")) {
+        match self.events.remove(place.expect("the gateway must issue a ticket")) {
             Event::Ticket { ticket, .. } => ticket,
             _ => unreachable!(),
         }
@@ -82,7 +82,7 @@ impl Clinic {
         Self { node, rng, connections: 0, unread: BTreeMap::new() }
     }
 
-    /// The code of an offer for a client of P001.
+    /// Issues a pairing code for a client of P001.
     fn invite(&mut self, kind: ClientKind, replaces: bool) -> PairingCode {
         let patient = "P001".parse().unwrap();
         let (by, network, code) = (By::program("a test"), None, None);
@@ -98,7 +98,7 @@ impl Clinic {
         conn
     }
 
-    /// Sends this, and gives what was said on the connection since it was last read.
+    /// Sends `bytes` and returns the gateway's unread output on that connection.
     fn send(&mut self, conn: ConnId, bytes: &[u8]) -> Vec<u8> {
         self.node.deliver(conn, bytes);
         self.node.settle();
@@ -108,7 +108,7 @@ impl Clinic {
         self.unread.remove(&conn).unwrap_or_default()
     }
 
-    /// Pairs as far as the grant; a connection that is `cut` ends when the gateway has answered the code.
+    /// Runs pairing up to the grant. With `cut`, drops the connection after the gateway's first response.
     fn pair(&mut self, id: &ClientId, code: PairingCode, cut: bool) -> (Option<Outcome>, ConnId) {
         let (kind, rng) = (id.kind(), &mut self.rng);
         let candidate = Candidate {
@@ -145,7 +145,7 @@ impl Clinic {
         Talk { endpoint: endpoint.unwrap(), conn, events: Vec::new() }
     }
 
-    /// Carries bytes both ways until nothing moves.
+    /// Relays bytes between client and gateway until both are idle.
     fn run(&mut self, talk: &mut Talk) {
         loop {
             talk.events.extend(std::iter::from_fn(|| talk.endpoint.poll_event()));
@@ -182,7 +182,7 @@ impl Clinic {
     }
 }
 
-/// A clinic, and who is paired next there: P001, or the wearable of P001, who is.
+/// Returns a clinic and the ID of the client to pair. For a wearable, its patient P001 is paired first.
 fn somebody(kind: ClientKind) -> (Clinic, ClientId) {
     let mut clinic = Clinic::new();
     if kind == ClientKind::Patient {
@@ -203,7 +203,7 @@ fn refused(outcome: Option<Outcome>) -> Refusal {
 }
 
 #[test]
-fn a_wrong_code_has_three_tries_and_a_dropped_connection_is_no_free_guess() {
+fn code_allows_three_attempts_including_dropped_connections() {
     for kind in KINDS {
         let (mut clinic, id) = somebody(kind);
         let code = clinic.invite(kind, false);
@@ -215,14 +215,14 @@ fn a_wrong_code_has_three_tries_and_a_dropped_connection_is_no_free_guess() {
         assert_eq!(
             refused(clinic.pair(&id, code, false).0),
             Refusal::CodeUnknown,
-            "even the right one is spent"
+            "the correct code must fail after three wrong attempts"
         );
         assert!(!clinic.is_known(&id));
     }
 }
 
 #[test]
-fn a_used_and_an_expired_code_are_refused() {
+fn used_and_expired_codes_are_refused() {
     for kind in KINDS {
         let (mut clinic, id) = somebody(kind);
         let code = clinic.invite(kind, true);
@@ -239,7 +239,7 @@ fn a_used_and_an_expired_code_are_refused() {
 }
 
 #[test]
-fn a_place_that_was_taken_since_the_code_was_given_is_not_taken_again() {
+fn older_code_cannot_replace_a_newer_pairing() {
     let mut clinic = Clinic::new();
     let [first, second] = [(); 2].map(|()| clinic.invite(ClientKind::Patient, false));
     clinic.paired(&patient("P001"), first);
@@ -248,7 +248,7 @@ fn a_place_that_was_taken_since_the_code_was_given_is_not_taken_again() {
 }
 
 #[test]
-fn a_granted_binding_counts_only_after_a_full_login_and_then_ends_the_earlier_one() {
+fn new_pairing_revokes_the_old_one_only_after_a_full_login() {
     let mut clinic = Clinic::new();
     let id = patient("P001");
     let code = clinic.invite(ClientKind::Patient, false);
@@ -256,7 +256,7 @@ fn a_granted_binding_counts_only_after_a_full_login_and_then_ends_the_earlier_on
     let code = clinic.invite(ClientKind::Patient, true);
     let (outcome, conn) = clinic.pair(&id, code, false);
     let mut olds = clinic.session(&old, None);
-    assert!(olds.endpoint.is_established(), "the earlier computer still works");
+    assert!(olds.endpoint.is_established(), "the old client must work until the new one logs in");
     let ticket = olds.ticket();
 
     let new = Arc::new(outcome.unwrap().unwrap().identity);
@@ -267,11 +267,11 @@ fn a_granted_binding_counts_only_after_a_full_login_and_then_ends_the_earlier_on
     assert!(olds.events.iter().any(|event| matches!(event, Event::Disconnected(Farewell::Revoked))));
     assert_eq!(clinic.session(&old, None).refusal(), Some(&Refusal::NotPaired));
     let resumed = clinic.session(&old, Some(ticket));
-    assert_eq!(resumed.refusal(), Some(&Refusal::NotPaired), "the token is gone, and so is the key");
+    assert_eq!(resumed.refusal(), Some(&Refusal::NotPaired), "both the old token and the old key must be revoked");
 }
 
 #[test]
-fn a_late_resume_does_not_displace_the_session_that_came_after_it() {
+fn delayed_resume_does_not_displace_a_newer_session() {
     let mut clinic = Clinic::new();
     let code = clinic.invite(ClientKind::Patient, false);
     let (identity, mut first) = clinic.paired(&patient("P001"), code);
@@ -281,7 +281,7 @@ fn a_late_resume_does_not_displace_the_session_that_came_after_it() {
     let mut talk = clinic.session(&identity, None);
     clinic.send(conn, &held_back);
     let refusals = clinic.node.ask(async |ward| ward.sessions().refusals(1));
-    assert_eq!(refusals[0].reason, Fault::DeniedToken.to_string(), "a newer token took its place");
+    assert_eq!(refusals[0].reason, Fault::DeniedToken.to_string(), "a newer token has replaced the old one");
     clinic.run(&mut talk);
     assert!(talk.endpoint.is_established());
     assert!(clinic.node.ask(async |ward| ward.overview().patients().await.unwrap()[0].connected));

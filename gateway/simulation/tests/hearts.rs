@@ -1,5 +1,5 @@
-//! Recorded hearts through the wearable's firmware and the gateway's alarms, in simulated time: one that was taken for stopped and was
-//! not, and some that are made to stop.
+//! Plays heart recordings through the firmware and the gateway's alarms in simulated time, including a known false
+//! asystole and recordings edited to contain a real one.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -7,10 +7,10 @@
     clippy::print_stderr,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "a test's helpers may stop it, and count a record's samples"
+    reason = "test helpers may panic, and sample counts fit their types"
 )]
 
-#[expect(dead_code, reason = "the firmware's tests use the rest")]
+#[expect(dead_code, reason = "only the firmware's tests use all of this module")]
 #[path = "../../../wearable-fw/core/tests/extremes/patient.rs"]
 mod patient;
 
@@ -40,10 +40,10 @@ fn recording(name: &str) -> Option<Record> {
         return None;
     };
     let found = found.iter().find(|found| found.name.ends_with(name));
-    Some(found.unwrap_or_else(|| panic!("there is no {name}")).read().unwrap())
+    Some(found.unwrap_or_else(|| panic!("recording {name} not found")).read().unwrap())
 }
 
-/// The ward's alarms after its wearable has measured this for a second.
+/// Sends one second of readings from the wearable and returns the ward's alarms.
 fn after_second(sim: &mut Sim, readings: Readings) -> Vec<AlarmView> {
     let (wearable, none) = (1, Err(Reason::NoSignal));
     let second = Second {
@@ -59,7 +59,7 @@ fn after_second(sim: &mut Sim, readings: Readings) -> Vec<AlarmView> {
     sim.node.ask(async |ward| ward.monitoring().alarms())
 }
 
-/// The alarms about the heart that there are after each second of a record.
+/// Returns the asystole alarm, if any, after each second of a recording.
 fn alarms(record: &Record) -> Vec<Option<AlarmView>> {
     let mut sim = Sim::ward(1, 1, 1);
     let seconds = play(record).unwrap().moments.into_iter().map(|moment| {
@@ -70,7 +70,7 @@ fn alarms(record: &Record) -> Vec<Option<AlarmView>> {
 }
 
 #[test]
-fn a_heart_that_only_seems_to_stop_is_no_alarm_of_high_priority() {
+fn false_asystole_raises_no_asystole_alarm() {
     let Some(record) = recording("a103l") else { return };
     let alarms = alarms(&record);
     assert!(alarms.len() > 300);
@@ -78,11 +78,11 @@ fn a_heart_that_only_seems_to_stop_is_no_alarm_of_high_priority() {
 }
 
 #[test]
-fn a_heart_that_stops_is_an_alarm_within_ten_seconds() {
+fn asystole_raises_an_alarm_within_ten_seconds() {
     const STOPS: usize = 60;
     for name in ["a103l", "m100"] {
         let Some(mut record) = recording(name) else { return };
-        // Good electrodes, and nothing but breathing to be seen: a line that is quite flat means that one is off.
+        // Leave respiration and noise in the ECG, because a perfectly flat line is detected as lead off.
         if let Some(ecg) = &mut record.signals.ecg {
             let length = ecg.samples.len().min((ecg.rate_hz * 90.0) as usize);
             ecg.samples.truncate(length);
@@ -109,7 +109,7 @@ fn a_heart_that_stops_is_an_alarm_within_ten_seconds() {
 }
 
 #[test]
-fn firmware_sends_at_once_whatever_is_beyond_a_default_limit() {
+fn firmware_treats_values_beyond_default_limits_as_abnormal() {
     for sign in Sign::ALL {
         let known = match sign {
             Sign::HeartRate => KnownQuantity::HEART_RATE,

@@ -1,5 +1,5 @@
-//! A rehearsal over what is stored, beside the alarms that there really were.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's helpers may stop it")]
+//! Compares the alarm-limit preview, which replays stored samples, with the alarms that were really raised.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use simulation::Sim;
 
 const WEARABLE: usize = 1;
 
-/// Seconds, heart rate, oxygen.
+/// The patient's vital signs in phases: (duration in seconds, heart rate, oxygen saturation).
 const COURSE: [(usize, i32, i32); 9] = [
     (20, 70, 97),
     (70, 135, 97),
@@ -28,7 +28,7 @@ const COURSE: [(usize, i32, i32); 9] = [
     (70, 70, 89),
 ];
 
-/// A ward in which that has happened, and somebody took each alarm at once.
+/// Returns a ward that has played `COURSE`, with each alarm accepted immediately.
 fn ward() -> Sim {
     let mut sim = Sim::ward(1, 1, 1);
     for (seconds, rate, oxygen) in COURSE {
@@ -56,7 +56,7 @@ fn rehearsed(sim: &mut Sim, own: &[(Sign, &str)]) -> RehearsalView {
 }
 
 #[test]
-fn a_rehearsal_finds_the_alarms_that_there_were() {
+fn limit_preview_reproduces_the_real_alarms() {
     let mut sim = ward();
     let all = rehearsed(&mut sim, &[(Sign::HeartRate, "off"), (Sign::SpO2, "off")]);
     let is_by_limits = |condition| matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_));
@@ -80,7 +80,7 @@ fn a_rehearsal_finds_the_alarms_that_there_were() {
 }
 
 #[test]
-fn a_rehearsal_says_what_other_limits_miss_and_what_they_only_delay() {
+fn limit_preview_reports_alarms_that_wider_limits_miss() {
     let mut sim = ward();
     let same = rehearsed(&mut sim, &[]);
     assert!(same.alarms.iter().all(|count| count.before == count.after && count.missed == 0), "{same:?}");
@@ -89,7 +89,7 @@ fn a_rehearsal_says_what_other_limits_miss_and_what_they_only_delay() {
     let missed: Vec<_> = wider.missed.iter().map(|spell| (spell.condition, spell.priority)).collect();
     let fast = Condition::TooHigh(Sign::HeartRate);
     let low = Condition::TooLow(Sign::SpO2);
-    // 83 % is not far below 88, and 170 not 30 above 140.
+    // Neither value is urgent under the wider limits: 83 % is too close to 88, and 170 is not more than 30 above 140.
     assert_eq!(
         missed,
         [(low, Priority::High), (fast, Priority::High), (low, Priority::Medium), (fast, Priority::Medium)]

@@ -1,9 +1,9 @@
-//! Days and a week in a clinic, in simulated time.
+//! Endurance tests: two days and a week of a clinic in simulated time.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 use std::time::Duration;
@@ -16,20 +16,20 @@ use rand_chacha::{
 use simulation::{Role, Ward};
 
 const HOUR: u64 = 3_600;
-/// Wearables have a sample every 5 min and send it at once, the longest interval that people may set: a week of live vitals would take
-/// this test an hour. Their radios are off in between.
+/// Seconds between samples: the longest configurable interval, 5 minutes. A week of live vitals would take an hour to
+/// simulate. Wearables are offline between samples.
 const ROUND: u64 = Interval::LONGEST.millis() as u64 / 1_000;
-/// So long a radio is on.
+/// Seconds for which a wearable stays online to upload.
 const CALL: u64 = 10;
 
 #[test]
-fn in_two_days_of_4_patients_no_sample_is_lost_and_every_alert_reaches_everybody() {
+fn two_days_with_4_patients_lose_no_sample_or_alert() {
     live::<4>(2);
 }
 
 #[test]
 #[ignore = "slow; .ci/release runs it with -- --ignored"]
-fn in_a_week_of_20_patients_no_sample_is_lost_and_every_alert_reaches_everybody() {
+fn a_week_with_20_patients_loses_no_sample_or_alert() {
     live::<20>(7);
 }
 
@@ -44,7 +44,7 @@ fn live<const PATIENTS: usize>(days: u64) {
     (0..2 * PATIENTS).for_each(|client| ward.sim.switch_off(client));
     for round in 0..rounds {
         let time = round * ROUND % (24 * HOUR);
-        // People look at their computers in the morning and in the evening, for half an hour.
+        // Patients are online for half an hour each morning and evening.
         match time {
             25_200 | 68_400 => (0..PATIENTS).for_each(|patient| ward.sim.come_back(patient)),
             27_000 | 70_200 => (0..PATIENTS).for_each(|patient| ward.sim.switch_off(patient)),
@@ -52,12 +52,12 @@ fn live<const PATIENTS: usize>(days: u64) {
         }
         (PATIENTS..2 * PATIENTS).for_each(|wearable| ward.sim.measure(wearable, 1));
         if time < 6 * HOUR {
-            // At night the doctor's computer sleeps. Nobody is connected.
+            // The gateway's computer is suspended at night, with no clients connected.
             ward.sim.node.sleep(ROUND * 1_000);
             continue;
         }
         for (n, is_near) in is_near.iter_mut().enumerate() {
-            // Whoever wears it goes out of the gateway's reach for hours, and comes back for one.
+            // On average, a wearable is out of range for three hours and then in range for one.
             *is_near ^= below(if *is_near { 12 } else { 36 }) == 0;
             if *is_near {
                 ward.sim.come_back(PATIENTS + n);
@@ -67,7 +67,7 @@ fn live<const PATIENTS: usize>(days: u64) {
             ward.alerts.push(ward.sim.raise("evacuate", None, None));
         }
         if time == 12 * HOUR {
-            // Somebody sets the gateway's clock, and somebody else sets it right a day later.
+            // Offset the gateway's clock by up to two hours, and correct it a day later.
             let ahead_ms = i64::try_from(below(4 * HOUR)).unwrap() - 2 * HOUR.cast_signed();
             ward.sim.node.set_clock(if steps % 2 == 0 { ahead_ms * 1_000 } else { 0 });
             steps += 1;
@@ -96,7 +96,7 @@ fn live<const PATIENTS: usize>(days: u64) {
     assert!(crashes > 0 && steps > 1 && alerts > days, "{crashes} {steps} {alerts}");
     let samples = usize::try_from(rounds).unwrap();
     for client in &ward.sim.clients[PATIENTS..] {
-        let Role::Wearable(memory) = &client.role else { panic!("a patient") };
+        let Role::Wearable(memory) = &client.role else { panic!("expected a wearable, found a patient") };
         assert_eq!(memory.acked.len(), samples);
     }
     assert_eq!(ward.sim.samples().len(), PATIENTS * samples);
