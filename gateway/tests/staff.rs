@@ -1,5 +1,5 @@
-//! Verbs of the staff as people and scripts type them, with the program itself.
-#![allow(clippy::unwrap_used, reason = "clippy.toml allows it in tests; these are their helpers")]
+//! Tests staff accounts, PINs and tokens through the real `gateway` command line.
+#![allow(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::{
     io::{BufRead, BufReader, Write},
@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 
-/// A gateway that runs, killed when dropped.
+/// A running gateway process, killed on drop.
 struct Gateway(Child, tempfile::TempDir);
 
 impl Drop for Gateway {
@@ -43,7 +43,7 @@ impl Gateway {
         asking.args(verb).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         asking.envs(token.map(|token| ("VITALWARD_TOKEN", token)));
         let mut asking = asking.spawn().unwrap();
-        // It may have ended before it read anything.
+        // The command may exit without reading its input.
         asking.stdin.take().unwrap().write_all(typed.as_bytes()).ok();
         asking.wait_with_output().unwrap()
     }
@@ -57,7 +57,7 @@ impl Gateway {
 }
 
 #[test]
-fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_part() {
+fn staff_and_tokens_are_limited_to_their_roles() {
     let gateway = Gateway::start();
     let said =
         |output: Output| String::from_utf8(output.stdout).unwrap() + str::from_utf8(&output.stderr).unwrap();
@@ -66,10 +66,10 @@ fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_p
     let nurse = gateway.answer("", &["staff", "add", "Nurse A", "--role", "nurse"]);
     let pin = nurse["pin"].as_str().unwrap();
     let admin = gateway.answer("4071\r\n", &["staff", "add", "B", "--role", "administrator", "--pin", "-"]);
-    assert_eq!(admin.get("pin"), None, "who typed it knows it");
+    assert_eq!(admin.get("pin"), None, "a PIN chosen by the user must not be echoed");
     let enter = ["patient", "add", "Patient A", "--as", "nurse a"];
     assert_eq!(gateway.answer(pin, &enter)["id"], "P001");
-    // First who asks, then what else is secret.
+    // Standard input has the caller's PIN first, then the new account's PIN.
     gateway.answer("4071\n2580\n", &["staff", "add", "C", "--role", "doctor", "--pin", "-", "--as", "B"]);
     gateway.answer("2580\n", &["duty", "Nurse A", "on", "--patient", "p001", "--as", "C"]);
     gateway.answer(pin, &["patient", "discharge", "P001", "--yes", "--as", "Nurse A"]);
@@ -92,7 +92,7 @@ fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_p
 }
 
 #[test]
-fn a_pin_that_is_mistyped_once_costs_one_try_whatever_the_verb_asks() {
+fn wrong_pin_costs_one_attempt_for_every_command() {
     let gateway = Gateway::start();
     gateway.answer("4071\n", &["staff", "add", "B", "--role", "administrator", "--pin", "-"]);
     let waveform = &["waveform", "W1", "--signal", "ecg"][..];

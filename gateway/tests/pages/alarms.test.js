@@ -3,12 +3,12 @@ import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
-import { browser, look, pictures, Ward } from "./support.js";
+import { browser, openPage, pictures, Ward } from "./support.js";
 
 let ward;
 let opened;
 let page;
-const troubles = [];
+const pageErrors = [];
 
 before(async () => {
   ward = await Ward.open([{ name: "Patient A" }, { name: "Patient B" }, { name: "Patient C" }]);
@@ -18,7 +18,7 @@ afterEach(() => page?.context().close());
 after(async () => {
   await opened?.close();
   await ward?.close();
-  assert.deepEqual(troubles.filter((text) => !/status of 400/.test(text)), []);
+  assert.deepEqual(pageErrors.filter((text) => !/status of 400/.test(text)), []);
 });
 
 /** @param {string} path */
@@ -32,7 +32,7 @@ const json = (...args) => JSON.parse(ward.ask(...args, "--json"));
 
 /** @param {string} path @param {object} options */
 async function open(path, options = {}) {
-  page = await look(opened, { reducedMotion: "reduce", ...options }, troubles);
+  page = await openPage(opened, { reducedMotion: "reduce", ...options }, pageErrors);
   await page.goto(json("web").link);
   await page.locator("nav").waitFor();
   await visit(path);
@@ -45,7 +45,7 @@ async function inspect(name) {
   assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), []);
 }
 
-test("a risky limit is set only after a confirmation, and marks the bed", async () => {
+test("a risky limit needs confirmation and marks the bed", async () => {
   await open("/bed/P001", { viewport: { width: 390, height: 800 } });
   await press("Change limits");
   await page.getByRole("group", { name: "SpO₂ %" }).getByLabel("Low").fill("58");
@@ -61,7 +61,7 @@ test("a risky limit is set only after a confirmation, and marks the bed", async 
 
 test("ordering scale 2 offers matching limits", async () => {
   await open("/bed/P002");
-  await press("Order scale 2 (88 to 92 %)");
+  await press("Order SpO₂ scale 2 (88 to 92 %)");
   const high = page.getByRole("dialog").getByLabel("High");
   assert.equal(await high.inputValue(), "92");
   await high.clear();
@@ -77,27 +77,27 @@ test("a child is admitted with a warning and observed without a score", async ()
   await press("OK");
   await shows("#notice", /default alarm limits are for adults/);
   await visit("/bed/P004");
-  await shows(".card", /Children get no score/);
-  await press("Observe");
+  await shows(".card", /Children get no NEWS2 score/);
+  await press("Record observations");
   await page.getByRole("dialog").getByLabel("Blood pressure").fill("60/30");
   await press("OK");
   await shows(".card", /pressure 60\/30/);
   await shows(".monitoring", /BP 60\/30! \(\d+ s ago\)/);
-  assert.doesNotMatch(await page.locator(".cards").innerText(), /NEWS2/);
+  assert.doesNotMatch(await page.locator(".cards").innerText(), /(?<!Children get no )NEWS2/);
   await visit("/");
   await shows("li.bed", /BP 60\/30! \(\d+ s ago\)/);
   await shows("li.bed", "Child with ADULT limits");
-  await press("I take it");
+  await press("Accept");
   await shows(".alarm-line[data-priority=accepted]", /Patient D/);
   await inspect("wall");
 });
 
-test("an unanswered alarm is named before a standby and outlasts a discharge", async () => {
+test("an unanswered alarm stays latched through standby and discharge", async () => {
   await open("/bed/P003");
   ward.wearable("W003", "heart", "stop");
   await shows(".needs", "NO HEARTBEAT");
   await press("Standby");
-  await shows("dialog", /ALARM at this moment: NO HEARTBEAT.*stay latched/);
+  await shows("dialog", /ACTIVE ALARM: NO HEARTBEAT.*stay latched/);
   await press("OK");
   await shows("#notice", /on standby for 1 h/);
   await shows(".needs", /NO HEARTBEAT at .*\d\d:\d\d, put on standby by .*: check the patient/);
@@ -109,20 +109,20 @@ test("an unanswered alarm is named before a standby and outlasts a discharge", a
   const row = page.locator(".needs li", { hasText: "Patient C: NO HEARTBEAT" });
   await row.waitFor();
   await inspect("discharged");
-  await row.getByRole("button", { name: "I take it" }).click();
+  await row.getByRole("button", { name: "Accept" }).click();
   await row.waitFor({ state: "detached" });
 });
 
-test("reminder times are set in the form of alarm times", async () => {
+test("reminder times are set in the escalation times form", async () => {
   await open("/gateway");
-  await press("When alarms go on");
-  await page.getByLabel(/accepted high alarm/).fill("2.5");
+  await press("Escalation times");
+  await page.getByLabel(/accepted high-priority alarm/).fill("2.5");
   await press("OK");
   await page.getByRole("dialog").waitFor({ state: "detached" });
   assert.equal(json("alarm", "times").remind_high_ms, 150_000);
 });
 
-test("a lost sign is marked as no longer monitored from its alarm", async () => {
+test("monitoring of a lost parameter can be stopped from its alarm", async () => {
   await open("/bed/P002");
   json("alarm", "times", "--no-data", "5s");
   ward.wearable("W002", "finger", "off");
@@ -132,20 +132,20 @@ test("a lost sign is marked as no longer monitored from its alarm", async () => 
   await shows(".monitoring", "SpO₂ NOT MONITORED");
 });
 
-test("an alarm's course is translated and claims no recovery that was not seen", async () => {
+test("translated alarm texts claim no unobserved recovery", async () => {
   await open("/", { locale: "de", timezoneId: "UTC" });
   await page.locator("nav").waitFor();
   const heart = { condition: "no_heartbeat", state: "on", text: "", what: "NO HEARTBEAT", since: "2020-03-04T12:00:00Z" };
   const low = { ...heart, condition: "heart_rate_low", sign: "HR", figures: "HR 28 < 50", count: 3 };
   for (const [alarm, text] of [
-    [{ ...heart, state: "latched", latch: "late", advice: "check", lasted_ms: 25_000 }, "KEIN HERZSCHLAG um 4. März 2020 12:00 für 25 s, verspätet gemeldet: nach dem Patienten sehen"],
-    [{ ...heart, state: "latched", latch: "undated", advice: "check" }, "KEIN HERZSCHLAG, verspätet gemeldet, Zeit unbekannt: nach dem Patienten sehen"],
-    [{ ...heart, reminder: true, text: "reminder: NO HEARTBEAT" }, "Erinnerung: KEIN HERZSCHLAG"],
+    [{ ...heart, state: "latched", latch: "late", advice: "check", lasted_ms: 25_000 }, "KEINE HERZAKTION um 4. März 2020 12:00 für 25 s, verspätet gemeldet: nach dem Patienten sehen"],
+    [{ ...heart, state: "latched", latch: "undated", advice: "check" }, "KEINE HERZAKTION, verspätet gemeldet, Zeit unbekannt: nach dem Patienten sehen"],
+    [{ ...heart, reminder: true, text: "reminder: NO HEARTBEAT" }, "Erinnerung: KEINE HERZAKTION"],
     [{ ...low, advice: "settling" }, "HR 28 < 50 (3-mal), vorerst behoben"],
-    [{ ...low, advice: "unmeasured" }, "HR 28 < 50 (3-mal) (letzter Wert, jetzt keiner)"],
+    [{ ...low, advice: "unmeasured" }, "HR 28 < 50 (3-mal) (letzter Wert, keine aktuelle Messung)"],
     [{ ...heart, condition: "ventricular_tachycardia", value: 180 }, "Kammertachykardie 180 /min"],
     [{ ...heart, condition: "ventricular_fibrillation", advice: "ended" }, "KAMMERFLIMMERN beendet: nach dem Patienten sehen"],
-    [{ ...heart, condition: "computer_lost" }, "Computer aus"],
+    [{ ...heart, condition: "computer_lost" }, "App offline"],
   ]) assert.equal(await page.evaluate(async (one) => (await import("/files/bed.js")).said(one), alarm), text);
 });
 
@@ -171,10 +171,10 @@ test("a rhythm is shown by name, and only while it is current", async () => {
   }
 });
 
-test("the banner counts the unanswered alarms behind the first", async () => {
+test("the banner counts further unanswered alarms", async () => {
   ward.ask("alarm", "times", "--next", "1s", "--all", "2s", "--nobody", "3s");
   for (const name of ["Patient D", "Patient E"]) ward.ask("observe", json("patient", "add", name).id, "--bp", "60/30");
   await open("/");
-  await shows(".alarm-line", /more · NOBODY ANSWERS \(\d+\)/);
+  await shows(".alarm-line", /more · UNANSWERED \(\d+\)/);
   await inspect("unanswered");
 });

@@ -1,5 +1,5 @@
-// Old devices from end to end: a client that shares no code with the gateway, mosquitto, aedes, and Node-RED as `deploy/up` starts it.
-// `.ci/pages devices` runs it.
+// End-to-end tests of legacy devices, with an independent client implementation, mosquitto, aedes, and Node-RED as
+// started by `deploy/up`. Run them with `.ci/pages devices`.
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { createCipheriv, createDecipheriv } from "node:crypto";
@@ -12,26 +12,26 @@ import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { Aedes } from "aedes";
-import { Ward, browser, look, pictures, until } from "./support.js";
+import { Ward, browser, openPage, pictures, until } from "./support.js";
 
 const source = process.env.VITALWARD_SOURCE;
 const gateway = join(process.env.VITALWARD_PROGRAMS, "gateway");
 const old = join(source, "../shared/pico");
 const noCaptures = !existsSync(old) && `SKIP: there are no captures in ${old}`;
 const noMosquitto = spawnSync("mosquitto_sub", ["--help"]).error && "SKIP: apt-get install mosquitto mosquitto-clients";
-/** Unoptimised programs get a load that they can bear. */
-const [CROWD, MINUTES] = basename(process.env.VITALWARD_PROGRAMS) === "debug" ? [20, 3] : [100, 60];
+/** The number of devices and minutes of data; smaller for debug builds. */
+const [MAX_DEVICES, MINUTES] = basename(process.env.VITALWARD_PROGRAMS) === "debug" ? [20, 3] : [100, 60];
 const RATE = 19.3;
-const PATIENCE = 240_000;
+const TIMEOUT_MS = 240_000;
 const IV = "A".repeat(16);
-/** The fields in the order of their topics. */
+/** The record fields in the order in which they are published over MQTT. */
 const PUBLISHED = ["Temp", "PulseSig", "Acel_x", "Acel_y", "Acel_z", "TempMcu", "TempMpu"];
 
 const keyOf = (n) => `key-${String(n).padStart(12, "0")}`;
 const keyLine = (id, n) => JSON.stringify({ id, key: keyOf(n), iv: IV });
 const range = (count) => [...Array(count).keys()];
 
-/** A record on the wire: in one chain as a box makes it, or block by block as the simulator does. */
+/** Encrypts a record as one CBC chain, like a real legacy device, or block by block, like the legacy simulator. */
 function encrypted(record, key, isChained) {
   const json = JSON.stringify(record);
   const filled = json.padEnd(json.length - (json.length % 16) + 16, "&");
@@ -39,7 +39,7 @@ function encrypted(record, key, isChained) {
   return (isChained ? cbc(filled).match(/.{32}/g) : filled.match(/.{16}/g).map(cbc)).join("+");
 }
 
-/** The records of both captures. */
+/** Decrypts the records in the two captured traffic files. */
 function captures() {
   return [["capture_simulator.bin", IV], ["capture_negative_axes.bin", "1234567890123456"]].map(([file, key]) => {
     const plain = (block) => createDecipheriv("aes-128-cbc", key, IV).setAutoPadding(false).update(block, "hex", "ascii");
@@ -48,7 +48,7 @@ function captures() {
   });
 }
 
-/** Sends records as box `n`, so many a second. Half of the boxes are simulators. */
+/** Sends `rate` records per second as device `n`. Half of the devices use the legacy simulator's encryption. */
 async function send(address, n, records, rate) {
   const socket = connect(Number(address.split(":")[1]), "127.0.0.1").setNoDelay();
   await once(socket, "connect");
@@ -62,7 +62,7 @@ async function send(address, n, records, rate) {
   socket.end();
 }
 
-/** A gateway with so many boxes, each a patient's. */
+/** Starts a gateway with `count` legacy devices, each assigned to a patient. */
 async function wardOf(t, count, more = "") {
   const ward = new Ward();
   t.after(() => ward.close());
@@ -72,14 +72,14 @@ async function wardOf(t, count, more = "") {
   return ward.begin([], "off", ["--config", join(ward.home, "gateway.toml")]);
 }
 
-/** Waits until so many samples are stored; none was refused or missed. */
+/** Waits until `count` samples are stored, and asserts that none was refused, missed or renumbered. */
 async function hasStored(ward, count) {
-  await until(`${count} samples are stored`, () => JSON.parse(ward.ask("status", "--json")).samples === count, PATIENCE);
+  await until(`${count} samples are stored`, () => JSON.parse(ward.ask("status", "--json")).samples === count, TIMEOUT_MS);
   assert.deepEqual(ward.gateway.lines.filter((line) => /"event":"(gap|refused|renumbered)"/.test(line)), []);
 }
 
-for (const count of [5, CROWD]) {
-  test(`the captures, replayed by ${count} devices at their pace, are stored and reach aedes in order`, { skip: noCaptures }, async (t) => {
+for (const count of [5, MAX_DEVICES]) {
+  test(`captures from ${count} devices are stored and published in order`, { skip: noCaptures }, async (t) => {
     const heard = range(count).map(() => []);
     const broker = await Aedes.createBroker();
     broker.subscribe("Pico/#", ({ topic, payload }, done) => {
@@ -93,7 +93,7 @@ for (const count of [5, CROWD]) {
     const both = captures();
     const sent = range(count).map((n) => both[n % 2]);
     await Promise.all(sent.map((records, n) => send(ward.at.legacy, n, records, RATE)));
-    await until("the broker has all", () => sent.every((records, n) => heard[n].length >= 7 * records.length), PATIENCE);
+    await until("the broker has received every value", () => sent.every((records, n) => heard[n].length >= 7 * records.length), TIMEOUT_MS);
     await hasStored(ward, sent.flat().length);
     sent.forEach((records, n) => assert.deepEqual(heard[n], records.flatMap((record) => PUBLISHED.map((field) => record[field]))));
   });
@@ -101,7 +101,7 @@ for (const count of [5, CROWD]) {
 
 const made = (n) => ({ Temp: "37.125", TempMcu: "24.250", PulseSig: (n / 1000).toFixed(3), Acel_x: "-0.11", Acel_y: "-0.22", Acel_z: "0.933", TempMpu: "25.375" });
 
-test(`${MINUTES} minutes of five devices, sent as fast as the gateway reads, are there after kill -9, each record once and in order`, async (t) => {
+test(`${MINUTES} minutes of records survive kill -9, once each and in order`, async (t) => {
   const ward = await wardOf(t, 5);
   const records = range(Math.round(60 * MINUTES * RATE)).map(made);
   await Promise.all(range(5).map((n) => send(ward.at.legacy, n, records, Infinity)));
@@ -121,7 +121,7 @@ test(`${MINUTES} minutes of five devices, sent as fast as the gateway reads, are
   assert.deepEqual([...next.values()], range(5).map(() => records.length));
 });
 
-test("one command starts everything, and a new box is on the ward's screen and with every topic on the board", { skip: noMosquitto }, async (t) => {
+test("deploy/up shows a new device on the ward overview and dashboard", { skip: noMosquitto }, async (t) => {
   const home = mkdtempSync(join(tmpdir(), "vitalward-up-"));
   const env = { ...process.env, VITALWARD_HOME: home, BROKER_PORT: "0", BOARD_PORT: "0", LEGACY_PORT: "0", WEB_PORT: "0" };
   const up = spawn(join(source, "deploy/up"), [home], { env, stdio: ["ignore", "pipe", "inherit"] });
@@ -129,7 +129,7 @@ test("one command starts everything, and a new box is on the ward's screen and w
   let [said, isOn] = ["", true];
   t.after(async () => { isOn = false; up.kill(); await ended; rmSync(home, { recursive: true }); });
   up.stdout.on("data", (more) => { said += more; });
-  await until("it has started", () => said.includes("Ctrl-C") || assert.equal(up.exitCode, null, said), 2 * PATIENCE);
+  await until("deploy/up has started", () => said.includes("Ctrl-C") || assert.equal(up.exitCode, null, said), 2 * TIMEOUT_MS);
   const at = Object.fromEntries([...said.matchAll(/^ {2}(\w+) +(.*)/gm)].map(([, part, where]) => [part, where]));
   const ask = (...words) => execFileSync(gateway, words, { env });
   writeFileSync(join(home, "own.txt"), keyLine("own", 1));
@@ -139,8 +139,8 @@ test("one command starts everything, and a new box is on the ward's screen and w
 
   const opened = await browser();
   t.after(() => opened.close());
-  const page = await look(opened, { viewport: { width: 1280, height: 1080 } }, []);
-  page.setDefaultTimeout(PATIENCE / 4);
+  const page = await openPage(opened, { viewport: { width: 1280, height: 1080 } }, []);
+  page.setDefaultTimeout(TIMEOUT_MS / 4);
   const sending = send(at.boxes, 1, (function* records() {
     if (!noCaptures) yield* captures()[1];
     for (let n = 0; isOn; n++) yield made(1000 + n);
@@ -154,7 +154,7 @@ test("one command starts everything, and a new box is on the ward's screen and w
   for (const box of ["box1", "box2", "box3"]) await page.getByRole("row").filter({ hasText: box }).getByText("36.600").waitFor();
   const own = page.getByRole("row").filter({ hasText: "own" });
   const row = new RegExp(`^own 37.125 \\d.\\d{3} -0.11 -0.22 0.933 24.250 25.375 127.0.0.1 \\d+ ${at.boxes.replace(":", " ")}$`);
-  await until("the board has every topic", async () => row.test((await own.innerText()).trim().split(/\s+/).join(" ")));
+  await until("the dashboard shows every topic", async () => row.test((await own.innerText()).trim().split(/\s+/).join(" ")));
   await page.screenshot({ path: join(pictures, "board.png") });
   await own.click();
   await page.getByText("Charts: own").waitFor();
@@ -162,9 +162,9 @@ test("one command starts everything, and a new box is on the ward's screen and w
   await sending;
   await page.getByText("own, which is SILENT").waitFor();
   await own.filter({ hasNotText: "37.125" }).waitFor();
-  assert.equal((await fetch(new URL("/flows", at.board))).status, 404, "the editor is off");
+  assert.equal((await fetch(new URL("/flows", at.board))).status, 404, "the Node-RED editor must be disabled");
 
   up.kill();
   assert.deepEqual(await ended, [0, null]);
-  assert.equal(String(spawnSync("pgrep", ["-af", home]).stdout), "", "nothing of it is left");
+  assert.equal(String(spawnSync("pgrep", ["-af", home]).stdout), "", "deploy/up must leave no processes running");
 });

@@ -1,4 +1,4 @@
-// The linter for what browsers run, and for its tests.
+// ESLint configuration for the browser scripts and their tests.
 import js from "@eslint/js";
 
 const browser = ["document", "window", "location", "history", "navigator", "localStorage", "fetch", "console", "setTimeout", "setInterval", "performance",
@@ -14,7 +14,7 @@ export default [
     rules: {
       eqeqeq: "error", "no-eval": "error", "no-implied-eval": "error", "no-new-func": "error", "no-script-url": "error", 
       "no-var": "error", "prefer-const": "error", "no-unused-vars": ["error", { args: "all", argsIgnorePattern: "^_$" }], "no-promise-executor-return": "off",
-      "no-restricted-properties": ["error", { property: "innerHTML", message: "what somebody typed stays text" }, { property: "outerHTML" }, { property: "insertAdjacentHTML" }],
+      "no-restricted-properties": ["error", { property: "innerHTML", message: "user input must never be parsed as HTML; use textContent" }, { property: "outerHTML" }, { property: "insertAdjacentHTML" }],
       complexity: ["error", 22],
     },
   },

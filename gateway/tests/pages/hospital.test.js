@@ -1,4 +1,5 @@
-// A hospital's devices on the pages, through a real broker. What they send is SIMULATED, and plain: Node.js has no Ascon.
+// Browser tests of MQTT monitors through a real broker. The data is SIMULATED, and unencrypted because Node.js has no
+// Ascon.
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
@@ -7,7 +8,7 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import { browser, look, pictures, until, Ward } from "./support.js";
+import { browser, openPage, pictures, until, Ward } from "./support.js";
 
 const env = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
 const skip = ["mosquitto", "mosquitto_pub"].some((name) => spawnSync(name, ["--help"], { env }).error) && "SKIP: apt-get install mosquitto mosquitto-clients";
@@ -26,15 +27,15 @@ function send(port, patient, vitals) {
   spawnSync("mosquitto_pub", ["-h", "127.0.0.1", "-p", port, "-t", `hospital/h1/ward/w1/patient/${patient}`, "-m", envelope], { timeout: 5_000 });
 }
 
-async function isForEverybody(page, name) {
+async function checkAccessibility(page, name) {
   const { violations } = await new AxeBuilder({ page }).analyze();
   assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], name);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
   await page.screenshot({ path: join(pictures, `hospital-${name}.png`), fullPage: true });
 }
 
-test("a hospital's beds show pressure and score while they are current, are named on the wall, and offer nothing that their devices cannot do", { skip }, async (t) => {
-  const [ward, port, opened, troubles] = [new Ward(), await freePort(), await browser(), []];
+test("MQTT monitor beds show only current values and supported actions", { skip }, async (t) => {
+  const [ward, port, opened, pageErrors] = [new Ward(), await freePort(), await browser(), []];
   const broker = spawn("mosquitto", ["-p", port], { env, stdio: "ignore" });
   const sending = setInterval(() => [send(port, "patient_10", { ...WELL, lactate: null }), send(port, "patient_2", WELL)], 500);
   t.after(() => Promise.all([clearInterval(sending), broker.kill(), opened.close(), ward.close()]));
@@ -42,32 +43,32 @@ test("a hospital's beds show pressure and score while they are current, are name
   writeFileSync(settings, `[[mqtt]]\nbroker = "mqtt://127.0.0.1:${port}"\nallow_plain = true\nsubscribe = "hospital/+/ward/+/patient/+"\n`);
   await ward.begin([], "127.0.0.1:0", ["--config", settings, "--profile", "development"]);
   ward.ask("keys", "provision", "h1_patient_2", "h1_patient_10", "--json");
-  const page = await look(opened, { viewport: { width: 390, height: 800 } }, troubles);
-  page.on("websocket", () => troubles.push("signals were asked for"));
+  const page = await openPage(opened, { viewport: { width: 390, height: 800 } }, pageErrors);
+  page.on("websocket", () => pageErrors.push("the page requested waveforms, which MQTT monitors do not have"));
   await page.goto(JSON.parse(ward.ask("web", "--json")).link);
   const shows = (text) => until(`the page shows ${text}`, async () => text.test(await page.locator("main").innerText()), 40_000);
   const visit = (path) => page.goto(new URL(path, page.url()).href);
 
   await shows(/patient_2.*BP 121\/78\s+Anomaly [01]\.\d\d\s+no rhythm analysis\s+insecure link.*patient_10.*Anomaly --/s);
   await page.locator(".waves").first().waitFor({ state: "hidden" });
-  await isForEverybody(page, "wall");
+  await checkAccessibility(page, "wall");
   await page.getByRole("button", { name: "No name yet" }).first().click();
   await page.getByLabel("Name").fill("Patient A");
-  await page.getByRole("button", { name: "OK" }).click();
+  await page.getByRole("button", { name: "OK", exact: true }).click();
   await shows(/Patient A/);
   assert.equal(await page.getByRole("button", { name: "No name yet" }).count(), 1);
 
   await visit("/devices");
   await shows(/h1_patient_2.*h1_patient_10/s);
-  assert.deepEqual(await page.locator("td button").allInnerTexts(), ["Take back", "Take back"]);
+  assert.deepEqual(await page.locator("td button").allInnerTexts(), ["Unassign", "Unassign"]);
   await visit("/handover?hours=1&german=true");
-  await shows(/Noch ohne Namen\s+Gerät: unsichere Verbindung\.\s+HR \d+ .*Blutdruck 121\/78 mmHg · gemessen .*Ersetzt nie NEWS2.*SYS mmHg/s);
+  await shows(/Noch ohne Namen\s+Gerät: unsichere Verbindung\.\s+HR \d+ .*Blutdruck 121\/78 mmHg · gemessen .*ersetzt weder NEWS2.*SYS mmHg/s);
 
   await visit("/bed/patient_2");
   await shows(/121\/78.*never replaces NEWS2 or an alarm.*38 mmHg.*7\.2 × 10⁹\/L/s);
   assert.equal(await page.locator("canvas:visible").count(), 0);
-  await isForEverybody(page, "bed");
+  await checkAccessibility(page, "bed");
   clearInterval(sending);
   await shows(/BP mmHg\s+--\s+no rhythm analysis\s+Anomaly --/);
-  assert.deepEqual(troubles, []);
+  assert.deepEqual(pageErrors, []);
 });

@@ -1,4 +1,4 @@
-// An old device on the pages: from nobody's to a patient's and back. What it sends is made here, and SIMULATED.
+// Browser tests of assigning, monitoring and unassigning a legacy device. Its data is SIMULATED.
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { createCipheriv } from "node:crypto";
@@ -6,14 +6,14 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { browser, look, pictures, until, Ward } from "./support.js";
+import { browser, openPage, pictures, until, Ward } from "./support.js";
 
 const KEY = { id: "box1", key: "k7Qw2mZp9XcV4bNt", iv: "r5Ty8uLs3DfG6hJe" };
 const ward = new Ward();
-const [troubles, sockets] = [[], []];
+const [pageErrors, sockets] = [[], []];
 let [opened, page, temperature] = [undefined, undefined, 36.6];
 
-/** The nth record, each block encrypted alone as a simulator does. No two are alike: that would be a replay. */
+/** Builds record `n`, encrypted block by block like the legacy simulator. Records differ so that none counts as a replay. */
 function record(n, { key, iv }) {
   const bump = (at, width, height) => height * Math.exp(-((((n % 36) - at) / width) ** 2));
   const PulseSig = 2 + bump(7, 1.5, 0.12) + bump(13, 0.8, 1.1) + bump(15, 0.8, -0.25) + bump(23, 2.5, 0.28);
@@ -30,13 +30,13 @@ function send(key) {
 }
 
 async function owner(options) {
-  const own = await look(opened, options, troubles);
+  const own = await openPage(opened, options, pageErrors);
   own.setDefaultTimeout(90_000);
   await own.goto(JSON.parse(ward.ask("web", "--json")).link);
   return own;
 }
 
-async function isForEverybody(seen, name) {
+async function checkAccessibility(seen, name) {
   const { violations } = await new AxeBuilder({ page: seen }).analyze();
   assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], name);
   assert.ok(await seen.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
@@ -61,58 +61,58 @@ after(async () => {
   await ward.close();
 });
 
-test("a device that is nobody's is given to a patient on the wall, whose tile says what it is", async () => {
-  await page.getByText("Device box1 sends, and is nobody's").waitFor();
-  await isForEverybody(page, "waiting");
-  await page.getByRole("button", { name: "Give to a patient" }).click();
-  assert.equal(await page.getByLabel("Who wears it").inputValue(), "");
-  await page.getByLabel("Who wears it").selectOption("P002");
-  await page.getByRole("button", { name: "OK" }).click();
+test("an unassigned legacy device is assigned from the ward overview", async () => {
+  await page.getByText("Device box1 is sending but unassigned").waitFor();
+  await checkAccessibility(page, "waiting");
+  await page.getByRole("button", { name: "Assign to a patient" }).click();
+  assert.equal(await page.getByLabel("Worn by").inputValue(), "");
+  await page.getByLabel("Worn by").selectOption("P002");
+  await page.getByRole("button", { name: "OK", exact: true }).click();
   const bed = page.locator("li.bed").nth(1);
   await bed.getByText("only temperature · insecure link").waitFor();
   assert.deepEqual(await bed.locator(".value").allTextContents(), ["--", "--", "--", "36.6"]);
   await page.locator(".waiting").waitFor({ state: "hidden" });
 });
 
-test("its bed has all seven values and the pulse signal, and its past keeps the mark", async () => {
+test("a legacy device's values and history are marked as insecure", async () => {
   await page.getByRole("link", { name: "Patient B" }).click();
-  await page.getByText(/^Only the temperature is watched/).waitFor();
+  await page.getByText(/^Only temperature is monitored/).waitFor();
   const values = page.getByRole("region", { name: "All values" });
   await values.getByText("36.6 °C").waitFor();
   assert.equal(await values.getByText("box1 (insecure link)").count(), 7);
   assert.equal(await page.getByRole("img", { name: /ECG/ }).count(), 0);
-  await until("a beat fills half of the height", () => page.getByRole("img", { name: "pulse signal" }).evaluate((canvas) => {
+  await until("the pulse waveform fills half of the canvas height", () => page.getByRole("img", { name: "pulse signal" }).evaluate((canvas) => {
     const { data, width, height } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
     return (data.findLastIndex(Boolean) - data.findIndex(Boolean)) / 4 / width > height / 2;
   }), 60_000);
-  await isForEverybody(page, "bed");
+  await checkAccessibility(page, "bed");
   const time = `patient=P002&since=${Date.now() - 600_000}&until=${Date.now()}`;
-  await until("it is stored", async () => (await fetched(`/vitals.csv?${time}`)).includes(',"insecure link",'));
+  await until("the samples are stored", async () => (await fetched(`/vitals.csv?${time}`)).includes(',"insecure link",'));
   assert.match(await fetched(`/chart.svg?${time}&width=400&height=200`), /TEMP °C \(insecure link\)/);
 });
 
-test("a fever says how it came, also in German, on a phone and on paper", async () => {
+test("a fever alarm names the insecure link on a phone and in the handover", async () => {
   temperature = 39.5;
   const phone = await owner({ viewport: { width: 360, height: 740 }, locale: "de-DE" });
   await phone.locator(".alarm-line").getByText("39.5 > 38.5 (unsichere Verbindung)").waitFor();
   assert.ok(await phone.locator("header nav").evaluate((nav) => nav.scrollWidth <= nav.clientWidth), "no tab is cut off");
-  await isForEverybody(phone, "phone-wall");
+  await checkAccessibility(phone, "phone-wall");
   await phone.getByRole("link", { name: "Patient B" }).click();
   await phone.getByText("Pulssignal · unsichere Verbindung").waitFor();
-  await isForEverybody(phone, "phone-bed");
+  await checkAccessibility(phone, "phone-bed");
   await phone.context().close();
   assert.match(await fetched("/handover?hours=1&german=true"), /Nur die Temperatur.*38\.5 \(unsichere Verbindung\).*°C \(unsichere Verbindung\)/s);
 });
 
-test("among the devices stands who was refused, and it can only be taken back", async () => {
+test("Devices lists refused legacy devices and offers only Unassign", async () => {
   send({ ...KEY, key: KEY.iv });
   await page.getByRole("link", { name: "Devices" }).click();
-  await page.getByText(/its key is unknown/).waitFor();
+  await page.getByText(/the device's key is unknown/).waitFor();
   const buttons = page.getByRole("row", { name: /box1 \(insecure link\)/ }).getByRole("button");
-  assert.deepEqual(await buttons.allTextContents(), ["Take back"]);
-  await isForEverybody(page, "devices");
+  assert.deepEqual(await buttons.allTextContents(), ["Unassign"]);
+  await checkAccessibility(page, "devices");
   await buttons.click();
-  await page.getByRole("dialog").getByRole("button", { name: "Take back" }).click();
-  await page.getByText("Device box1 sends, and is nobody's").waitFor();
-  assert.deepEqual(troubles, []);
+  await page.getByRole("dialog").getByRole("button", { name: "Unassign" }).click();
+  await page.getByText("Device box1 is sending but unassigned").waitFor();
+  assert.deepEqual(pageErrors, []);
 });

@@ -1,12 +1,12 @@
-// What the wall costs, and how soon it shows a value: 64 beds, 16 of them with two signals, in a real browser on this machine. Prints a table.
-//   .ci/pages measure
+// Measures the resource use and display latency of the ward overview in a real browser: 64 beds, 16 of them with two
+// waveforms. Run it with `.ci/pages measure`.
 import { execFileSync, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { browser, look, start, until, Ward } from "./support.js";
+import { browser, openPage, start, until, Ward } from "./support.js";
 
 const [BEDS, WAVES, SECONDS] = [64, 16, 30];
 const ticks = Number(execFileSync("getconf", ["CLK_TCK"]));
-/** Seconds of a processor that a program has taken, and the memory that it holds, in MB. */
+/** Returns a process's CPU time in seconds and resident memory in MB. */
 const cost = (pid) => {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ");
   const [, resident] = readFileSync(`/proc/${pid}/status`, "utf8").match(/VmRSS:\s+(\d+)/);
@@ -44,7 +44,7 @@ const { pid } = ward.gateway.child;
 await wait(5);
 const [memoryOn, alone] = [cost(pid).memory, await share(pid)];
 const opened = await browser();
-const page = await look(opened, { viewport: { width: 1920, height: 1080 } }, []);
+const page = await openPage(opened, { viewport: { width: 1920, height: 1080 } }, []);
 await page.goto(JSON.parse(ward.ask("web", "--json")).link);
 await page.locator("li.bed").nth(BEDS - 1).waitFor();
 for (let bed = 0; bed < WAVES; bed += 1) await page.locator("button.waves").nth(bed).click();
@@ -63,7 +63,7 @@ await page.evaluate(async () => {
       if (!newest || seen.get(bed.id) === newest.seq) continue;
       const isFirst = !seen.has(bed.id);
       seen.set(bed.id, newest.seq);
-      // Until the frame that has it is on the screen.
+      // Measure up to the animation frame that displays the value.
       if (!isFirst) requestAnimationFrame(() => late.push(newest.age_ms + way + live.now() - bed.told));
     }
   });
@@ -81,8 +81,8 @@ await ward.close();
 late.sort((a, b) => a - b);
 const at = (part) => late[Math.floor(late.length * part)]?.toFixed(0);
 const { stdout } = spawnSync("nproc", { encoding: "utf8" });
-console.log(`${BEDS} beds, ${WAVES} with two signals, ${stdout.trim()} processors, ${SECONDS} s
+console.log(`${BEDS} beds, ${WAVES} with two waveforms, ${stdout.trim()} processors, ${SECONDS} s
 sample to pixel           p50 ${at(0.5)} ms, p99 ${at(0.99)} ms (${late.length} values)
 frames                    ${frames.toFixed(0)} a second, the longest wait ${longest.toFixed(0)} ms
-gateway's processor       ${alone.toFixed(1)} % of one without a page, ${watched.toFixed(1)} % with it
-gateway's memory          ${memoryOff.toFixed(0)} MB with --web off, ${memoryOn.toFixed(0)} MB with it on, ${memoryWatched.toFixed(0)} MB with a page`);
+gateway CPU               ${alone.toFixed(1)} % of one core without a page, ${watched.toFixed(1)} % with it
+gateway memory            ${memoryOff.toFixed(0)} MB with --web off, ${memoryOn.toFixed(0)} MB with it on, ${memoryWatched.toFixed(0)} MB with a page`);

@@ -1,16 +1,17 @@
-// The ward in a real browser, with real programs behind it. `.ci/pages` runs it, and says what is missing where it cannot.
+// Browser tests of the web interface against the real programs. `.ci/pages` runs them, or reports missing
+// prerequisites.
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { browser, look, pictures, until, Ward } from "./support.js";
+import { browser, openPage, pictures, until, Ward } from "./support.js";
 
 const PARTS = ["/", "/bed/P002", "/messages", "/patients", "/access", "/devices", "/staff", "/events", "/gateway", "/settings"];
 let ward;
 let opened;
-const troubles = [];
+const pageErrors = [];
 
 before(async () => {
   ward = await Ward.open([{ name: "Anna Berg" }, { name: "Ben <b>Carr</b>", scenario: "hypoxia" }, { name: "Cem Ak" }]);
@@ -25,9 +26,9 @@ after(async () => {
   await ward?.close();
 });
 
-/** Signed in with the link that the owner gets. */
+/** Opens a page signed in with the owner's link. */
 async function owner(options = {}) {
-  const page = await look(opened, options, troubles);
+  const page = await openPage(opened, options, pageErrors);
   const { link } = JSON.parse(ward.ask("web", "--json"));
   await page.goto(link);
   await page.locator("nav").waitFor();
@@ -39,7 +40,7 @@ const go = (page, path) => page.evaluate((to) => {
   dispatchEvent(new PopStateEvent("popstate"));
 }, path);
 
-test("numbers stand on the wall as they come, and what somebody typed stays text", async () => {
+test("the ward overview shows live vitals and escapes patient names", async () => {
   const page = await owner({ viewport: { width: 1280, height: 720 } });
   const bed = page.locator("li.bed").nth(1);
   await bed.locator(".hr .value", { hasText: /^\d+$/ }).waitFor();
@@ -47,15 +48,15 @@ test("numbers stand on the wall as they come, and what somebody typed stays text
   const pulses = [];
   page.on("websocket", (socket) => socket.on("framereceived", ({ payload }) => payload[1] === 1 && pulses.push((payload.length - 24) / 4)));
   await bed.locator("button.waves").click();
-  await until("five pieces of the pulse", () => pulses.length >= 5);
-  assert.deepEqual(pulses.slice(0, 5), Array(5).fill(100), "the pulse comes each second, as the ECG does");
+  await until("five pulse waveform chunks arrive", () => pulses.length >= 5);
+  assert.deepEqual(pulses.slice(0, 5), Array(5).fill(100), "the pulse waveform must arrive in one-second chunks, like the ECG");
   await until("signals are drawn", () => page.evaluate(async () => (await import("/files/waves.js")).drawn.samples > 500));
-  await bed.getByText(/^\d+ s behind the numbers$/).waitFor();
+  await bed.getByText(/^waveform delay: \d+ s$/).waitFor();
   await page.screenshot({ path: join(pictures, "wall.png") });
   await page.context().close();
 });
 
-test("a piece of a signal that comes late leaves no gap, and one that never comes does", async () => {
+test("a lost waveform chunk leaves a gap, but a late one does not", async () => {
   const page = await owner({ locale: "de" });
   const seen = await page.evaluate(async () => {
     const { sweep } = await import("/files/waves.js");
@@ -67,7 +68,7 @@ test("a piece of a signal that comes late leaves no gap, and one that never come
     canvas.style.width = "1200px";
     sweep("W", canvas);
     socket.onopen();
-    // When each second of an ECG comes: the third 2 s late, and the sixth never.
+    // The arrival time of each one-second ECG chunk: the third is 2 s late and the sixth is lost.
     const comes = [1, 2, 5, 5, 5, null, 7, 8];
     for (let tenth = 0; tenth <= 100; tenth += 1) {
       now = tenth / 10;
@@ -86,11 +87,11 @@ test("a piece of a signal that comes late leaves no gap, and one that never come
     const line = Array.from({ length: canvas.width }, (_, x) => (isInked(x) ? "-" : " ")).join("").trim();
     return { seconds: line.match(/-+| +/g).map(({ length }) => Math.round(length / 94.5)), said: canvas.nextSibling.textContent };
   });
-  assert.deepEqual(seen, { seconds: [5, 1, 2], said: "2 s hinter den Zahlen" });
+  assert.deepEqual(seen, { seconds: [5, 1, 2], said: "Kurvenverzögerung: 2 s" });
   await page.context().close();
 });
 
-test("what is wrong with the gateway stands above the beds, and its times are read as people do", async () => {
+test("gateway warnings, timestamps and limits are shown readably", async () => {
   const page = await owner();
   await page.locator(".worries").getByText(/NO BACKUP is set up/).waitFor();
   const said = await page.evaluate(async () => new (await import("/files/api.js")).Refused("failed", "since 2020-03-04T12:00:00Z").message);
@@ -100,26 +101,26 @@ test("what is wrong with the gateway stands above the beds, and its times are re
   await page.context().close();
 });
 
-test("a call for help is taken by name, and the patient reads who has it", async () => {
+test("the patient sees who accepted their call for help", async () => {
   const patient = await ward.computer("P003");
   const page = await owner();
   patient.child.stdin.write("help\n");
   const line = page.locator(".alarm-line");
-  await page.getByRole("button", { name: /NO SOUND/ }).click();
-  await line.getByText("Cem Ak: CALLS FOR HELP").waitFor();
-  await until("it sounds", () => page.evaluate(async () => (await import("/files/sound.js")).played > 0));
-  // Who is filling in something can take it, too.
+  await page.getByRole("button", { name: /SOUND OFF/ }).click();
+  await line.getByText("Cem Ak: CALL FOR HELP").waitFor();
+  await until("the alarm sounds", () => page.evaluate(async () => (await import("/files/sound.js")).played > 0));
+  // An alarm can be accepted while a form is open.
   await go(page, "/messages");
   await page.getByRole("button", { name: "Message", exact: true }).click();
   await page.keyboard.type("Lunch is late.");
-  assert.equal(await page.getByLabel("Text").inputValue(), "Lunch is late.", "what is typed goes into the form");
+  assert.equal(await page.getByLabel("Text").inputValue(), "Lunch is late.", "the form must keep keyboard focus during an alarm");
   await page.keyboard.press("Escape");
-  await page.getByText(/is lost if you press Esc again/).waitFor();
-  await line.getByRole("button", { name: "I take it" }).click();
-  // Who is not asked needs a PIN; without it nothing has happened, and the alarm still stands above.
+  await page.getByText(/Press Esc again to discard/).waitFor();
+  await line.getByRole("button", { name: "Accept" }).click();
+  // Ben was not called, so he needs a PIN. Cancelling the PIN dialog leaves the alarm in the banner.
   await page.getByRole("dialog").last().getByRole("button", { name: /^Ben/ }).click();
   await page.getByRole("dialog", { name: "Ben" }).getByRole("button", { name: "Cancel" }).click();
-  await line.getByRole("button", { name: "I take it" }).click();
+  await line.getByRole("button", { name: "Accept" }).click();
   await page.getByRole("dialog").last().getByRole("button", { name: /^Ann/ }).click();
   const told = JSON.parse(await patient.line('"coming"'));
   assert.equal(told.by, "Ann");
@@ -127,7 +128,7 @@ test("a call for help is taken by name, and the patient reads who has it", async
   await page.context().close();
 });
 
-test("an accepted high alarm keeps banner and count; a low one is taken at its bed", async () => {
+test("an accepted high-priority alarm stays in the banner and count", async () => {
   const page = await owner();
   const shown = await page.evaluate(async () => {
     const [live, { alarmLine, counts, needsList }] = await Promise.all([import("/files/live.js"), import("/files/alarms.js")]);
@@ -139,28 +140,28 @@ test("an accepted high alarm keeps banner and count; a low one is taken at its b
     return [line.querySelector("p").textContent.split(": ")[1], line.querySelector("button").hidden, counts().alarms,
       ...[...list.querySelectorAll("button:not([hidden])")].map((button) => button.textContent)];
   });
-  assert.deepEqual(shown, ["CALLS FOR HELP", true, 1, "I take it", "Pass on"]);
+  assert.deepEqual(shown, ["CALL FOR HELP", true, 1, "Accept", "Escalate"]);
   await page.context().close();
 });
 
-test("an emergency names who has not read it, and is called off", async () => {
+test("an emergency alert lists unconfirmed patients and can be withdrawn", async () => {
   const page = await owner();
   await go(page, "/messages");
   await page.getByRole("button", { name: "EMERGENCY", exact: true }).click();
-  await page.getByText(/Without a computer, so tell them yourself: Anna Berg, room 1; Ben/).waitFor();
+  await page.getByText(/no app, so inform them yourself: Anna Berg, room 1; Ben/).waitFor();
   await page.getByLabel("Text").fill("Leave by the west stairs.");
-  await page.getByRole("button", { name: /^Send the EMERGENCY/ }).click();
+  await page.getByRole("button", { name: /^Send EMERGENCY alert/ }).click();
   const sent = page.locator("li.emergency").first();
-  await sent.getByText(/Cem Ak, room 3 \((?!no computer)/).waitFor();
-  await sent.getByRole("button", { name: "Call it off" }).click();
-  await page.getByRole("dialog").getByRole("button", { name: "Call it off" }).click();
-  await page.locator("li.emergency").getByText("called off", { exact: true }).waitFor();
+  await sent.getByText(/Cem Ak, room 3 \((?!no patient app)/).waitFor();
+  await sent.getByRole("button", { name: "Withdraw alert" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Withdraw alert" }).click();
+  await page.locator("li.emergency").getByText("cancelled", { exact: true }).waitFor();
   await page.context().close();
 });
 
-test("who works here signs in with name and PIN, and takes an alarm with one press", async () => {
+test("a signed-in nurse accepts alarms and records observations", async () => {
   const { pin } = JSON.parse(ward.ask("staff", "pin", "Ann", "--json"));
-  const page = await look(opened, {}, troubles);
+  const page = await openPage(opened, {}, pageErrors);
   await page.goto(ward.at.web);
   await page.getByLabel("Name").fill("Ann");
   await page.getByLabel("PIN").fill("0000");
@@ -172,79 +173,79 @@ test("who works here signs in with name and PIN, and takes an alarm with one pre
   const patient = ward.programs.find(({ lines }) => lines.some((line) => line.includes('"group"')));
   patient.child.stdin.write("help\n");
   const line = page.locator(".alarm-line");
-  await line.getByText("Cem Ak: CALLS FOR HELP").waitFor();
-  await line.getByRole("button", { name: "I take it" }).click();
-  await page.locator("li.bed").getByText("CALLS FOR HELP (Ann has it)").waitFor();
-  // Who discharges somebody reads of their alarm first.
+  await line.getByText("Cem Ak: CALL FOR HELP").waitFor();
+  await line.getByRole("button", { name: "Accept" }).click();
+  await page.locator("li.bed").getByText("CALL FOR HELP (accepted by Ann)").waitFor();
+  // The discharge dialog warns of the patient's active alarm.
   const desk = await owner();
   await go(desk, "/patients");
   await desk.getByRole("row", { name: /Cem Ak/ }).getByRole("button", { name: "Discharge" }).click();
-  await desk.getByRole("dialog").getByText(/ALARM at this moment: CALLS FOR HELP/).waitFor();
+  await desk.getByRole("dialog").getByText(/ACTIVE ALARM: CALL FOR HELP/).waitFor();
   await desk.keyboard.press("Escape");
   await go(desk, "/bed/P003");
-  await desk.getByRole("heading", { name: /^NEWS2: \d+ by what is known$/ }).waitFor();
-  await desk.getByText(/It still needs: .*systolic blood pressure/).waitFor();
+  await desk.getByRole("heading", { name: /^NEWS2 at least \d+ \(incomplete\)$/ }).waitFor();
+  await desk.getByText(/Missing: .*systolic blood pressure/).waitFor();
   await desk.getByRole("button", { name: "Discharge" }).click();
-  await desk.getByRole("dialog", { name: "Discharge Cem Ak?" }).getByText(/ALARM at this moment/).waitFor();
+  await desk.getByRole("dialog", { name: "Discharge Cem Ak?" }).getByText(/ACTIVE ALARM/).waitFor();
   await desk.context().close();
   await go(page, "/bed/P003");
-  await page.getByRole("button", { name: "Observe", exact: true }).click();
-  const form = page.getByRole("dialog", { name: "Observe: Cem Ak, room 3" });
+  await page.getByRole("button", { name: "Record observations", exact: true }).click();
+  const form = page.getByRole("dialog", { name: "Record observations: Cem Ak, room 3" });
   await form.getByLabel("Blood pressure").fill("95/60");
-  await form.getByLabel("How awake").selectOption("C");
-  await form.getByRole("button", { name: "OK" }).click();
-  await page.getByText("Blood pressure 95/60, C: newly confused").waitFor();
-  // Another patient's fever.
+  await form.getByLabel("Consciousness (ACVPU)").selectOption("C");
+  await form.getByRole("button", { name: "OK", exact: true }).click();
+  await page.getByText("Blood pressure 95/60, C: new confusion").waitFor();
+  // Record a fever as if for the wrong patient, then withdraw the observation.
   ward.ask("observe", "P003", "--temp", "39.6");
-  const fever = page.locator(".needs").getByText("observed TEMP 39.6: beyond its limit");
+  const fever = page.locator(".needs").getByText("observed TEMP 39.6: outside limits");
   await fever.waitFor();
   await page.getByRole("row", { name: /39\.6.*Withdraw/ }).getByRole("button").click();
   await page.getByRole("dialog").getByRole("button", { name: "Withdraw", exact: true }).click();
-  await page.getByRole("row", { name: /39\.6.* A MISTAKE, withdrawn by Ann/ }).waitFor();
-  assert.ok(await page.locator(".card .table").evaluateAll((all) => all.every((one) => one.scrollWidth <= one.clientWidth)), "nothing is out of sight");
-  await page.locator(".needs li", { hasText: /TEMP 39\.6.*observation withdrawn/ }).getByRole("button", { name: "I take it" }).click();
+  await page.getByRole("row", { name: /39\.6.* ENTERED IN ERROR, withdrawn by Ann/ }).waitFor();
+  assert.ok(await page.locator(".card .table").evaluateAll((all) => all.every((one) => one.scrollWidth <= one.clientWidth)), "no table may overflow horizontally");
+  await page.locator(".needs li", { hasText: /TEMP 39\.6.*observation withdrawn/ }).getByRole("button", { name: "Accept" }).click();
   await fever.waitFor({ state: "detached" });
   patient.child.stdin.write("over\n");
   await page.context().close();
 });
 
-test("a patient at home gets an invitation to print, and a code that was used is not shown any more", async (t) => {
+test("home pairing prints an invitation and hides the code once used", async (t) => {
   const clinic = Object.assign(new Ward(), { listen: "0.0.0.0:0" });
   t.after(() => clinic.close());
   await clinic.begin([], "127.0.0.1:0", ["--address", "clinic.example"]);
   if (!JSON.parse(clinic.ask("status", "--json")).patients_address) return t.skip("SKIP: this machine has no network card");
   clinic.ask("patient", "add", "Dora <b>Eng");
-  const page = await look(opened, {}, troubles);
+  const page = await openPage(opened, {}, pageErrors);
   await page.goto(JSON.parse(clinic.ask("web", "--json")).link);
   await page.getByRole("link", { name: "Patients" }).click();
-  await page.getByRole("button", { name: "Pair a computer" }).click();
-  await page.getByLabel("Where is the computer?").selectOption("home");
-  await page.getByRole("button", { name: "Go on" }).click();
+  await page.getByRole("button", { name: "Pair patient app" }).click();
+  await page.getByLabel("Where is the patient's computer?").selectOption("home");
+  await page.getByRole("button", { name: "Continue" }).click();
   const code = await page.locator("dialog .code").textContent();
   await page.screenshot({ path: join(pictures, "invite.png") });
-  const [sheet] = await Promise.all([page.context().waitForEvent("page"), page.getByRole("dialog").getByRole("link", { name: "Invitation to print" }).click()]);
+  const [sheet] = await Promise.all([page.context().waitForEvent("page"), page.getByRole("dialog").getByRole("link", { name: "Print invitation" }).click()]);
   await sheet.getByText("For Dora <b>Eng").waitFor();
   await sheet.screenshot({ path: join(pictures, "invitation.png"), fullPage: true });
   const port = clinic.at.patients.split(":")[1];
   assert.equal(await sheet.locator("code").textContent(), `patient --invite "D001@clinic.example:${port} ${code}"`);
   clinic.run("patient", ["--gateway", `127.0.0.1:${port}`, "--id", "P001", "--pair", code, "--headless"]);
-  await page.getByRole("dialog").getByText("It is connected.").waitFor();
+  await page.getByRole("dialog").getByText("Pairing complete.").waitFor();
   assert.equal(await page.locator("dialog .code").count(), 0);
 
-  await page.getByRole("button", { name: "OK" }).click();
+  await page.getByRole("button", { name: "OK", exact: true }).click();
   await page.getByRole("button", { name: "Pair a device" }).click();
-  await page.getByLabel("Code that the device shows").fill("ABC-DEF-GH2");
-  await page.getByRole("button", { name: "Go on" }).click();
+  await page.getByLabel("Code shown on the device").fill("ABC-DEF-GH2");
+  await page.getByRole("button", { name: "Continue" }).click();
   await page.getByText("Waiting for the device that shows this code").waitFor();
   await page.context().close();
 });
 
-test("a patient is discharged from their bed's page, which leads to the ward", async () => {
+test("discharging from the bed page returns to the ward overview", async () => {
   const { id } = JSON.parse(ward.ask("patient", "add", "Dora Eng", "--json"));
   const page = await owner();
   await page.getByRole("link", { name: "Dora Eng" }).waitFor();
   await go(page, `/bed/${id}`);
-  // An Enter too many discharges nobody.
+  // Pressing Enter twice by accident must not discharge the patient.
   await page.getByRole("button", { name: "Discharge" }).press("Enter");
   await page.getByRole("dialog").waitFor();
   await page.keyboard.press("Enter");
@@ -257,7 +258,7 @@ test("a patient is discharged from their bed's page, which leads to the ward", a
   await page.context().close();
 });
 
-test("a bed's past is read by pointing, enlarged by dragging, and a table; the handover says what was observed", async () => {
+test("trends, CSV, handover and event log show a patient's history", async () => {
   const page = await owner({ viewport: { width: 1280, height: 900 } });
   await go(page, "/bed/P002");
   const [area, picture, said] = [page.locator(".drawing"), page.locator(".drawing img"), page.locator(".chart output")];
@@ -269,36 +270,36 @@ test("a bed's past is read by pointing, enlarged by dragging, and a table; the h
   const hour = await shown();
   await area.scrollIntoViewIfNeeded();
   const { x, y, width } = await area.boundingBox();
-  // A pixel is 3 s, and the ward may be only a few of them old.
+  // One pixel covers 3 s and there may be only a few pixels of data, so try several positions.
   let tries = 0;
-  await until("values where somebody points", async () => {
+  await until("the chart shows the values under the pointer", async () => {
     await page.mouse.move(x + width - 5 - (tries++ % 8), y + 40);
     return /HR \d+/.test(await said.textContent());
   });
   await page.mouse.move(x + width / 2, y + 40);
-  assert.match(await said.textContent(), /HR --/, "where nothing was measured there is no value");
+  assert.match(await said.textContent(), /HR --/, "a time without measurements must show no value");
   await page.mouse.down();
   await page.mouse.move(x + width - 5, y + 40, { steps: 4 });
   await page.mouse.up();
-  await until("the part is enlarged", async () => (await shown()) < hour * 0.6);
+  await until("the chart zooms to the selection", async () => (await shown()) < hour * 0.6);
   const table = await page.context().request.get(new URL(await page.getByRole("link", { name: "CSV" }).getAttribute("href"), ward.at.web).href);
   assert.match(table.headers()["content-disposition"], /vitals-P002\.csv/);
   assert.ok((await table.text()).trim().split("\n").length > 10);
   await page.goto(`${ward.at.web}/handover?hours=8&german=false`);
   await page.getByRole("heading", { name: "Ben <b>Carr</b>, room 2" }).waitFor();
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByRole("row", { name: /blood pressure 95\/\d+, .* Ann$/ }).waitFor();
-  await page.getByRole("row", { name: /39\.6.* A MISTAKE, withdrawn by Ann/ }).waitFor();
+  await page.getByRole("row", { name: /39\.6.* ENTERED IN ERROR, withdrawn by Ann/ }).waitFor();
   assert.ok(await page.locator("section svg").count() >= 3);
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/^HR \d+ .*\(skin\) · measured/).waitFor();
   await page.screenshot({ path: join(pictures, "handover.png"), fullPage: true });
   await page.goto(`${ward.at.web}/events`);
-  await page.getByText(/Cem Ak was observed \(blood/).waitFor();
-  assert.doesNotMatch(await page.locator("main").innerText(), /logged in|a code for/);
+  await page.getByText(/observations of Cem Ak \(blood/).waitFor();
+  assert.doesNotMatch(await page.locator("main").innerText(), /logged in|a pairing code for|a code to link/);
   await page.screenshot({ path: join(pictures, "events.png") });
   await page.context().close();
 });
 
-test("the last one on duty is asked before the ward is left without anybody", async () => {
+test("taking the last staff member off duty needs confirmation", async () => {
   const page = await owner();
   await go(page, "/staff");
   const leave = (name) => page.getByRole("row", { name }).getByRole("button", { name: "Take off duty" }).click();
@@ -310,10 +311,10 @@ test("the last one on duty is asked before the ward is left without anybody", as
   await page.context().close();
 });
 
-test("a nurse who is off duty reads whom to ask, and has no button that would be refused", async () => {
+test("an off-duty nurse sees guidance instead of duty buttons", async () => {
   const { pin } = JSON.parse(ward.ask("staff", "pin", "Ann", "--json"));
   ward.ask("duty", "Ann", "off", "--json");
-  const page = await look(opened, {}, troubles);
+  const page = await openPage(opened, {}, pageErrors);
   await page.goto(ward.at.web);
   await page.getByLabel("Name").fill("Ann");
   await page.getByLabel("PIN").fill(pin);
@@ -328,14 +329,15 @@ test("a nurse who is off duty reads whom to ask, and has no button that would be
   await page.context().close();
 });
 
-// After the calls for help: on a busy machine it takes so long that the second bed's hypoxia has the alarm line.
-test("every part is for everybody: by keyboard, for screen readers, light and dark, in both languages, on a phone", async () => {
+// Keep this test after the call-for-help tests. On a busy machine it runs so long that P002's hypoxia alarm takes over
+// the banner.
+test("every page is accessible in both themes and languages, and on a phone", async () => {
   for (const [colorScheme, locale, width] of [["dark", "en-US", 1280], ["light", "de-DE", 360]]) {
     const page = await owner({ colorScheme, locale, viewport: { width, height: 740 }, reducedMotion: "reduce" });
     for (const part of PARTS) {
       await go(page, part);
       await page.locator("main h1").first().waitFor({ state: "attached" });
-      // What is asked for has come.
+      // Wait for the page's data to load.
       if (part.startsWith("/bed")) await page.locator(".card tbody").nth(2).waitFor();
       else await page.waitForLoadState("networkidle", { timeout: 700 }).catch(() => undefined);
       const { violations } = await new AxeBuilder({ page }).analyze();
@@ -345,42 +347,42 @@ test("every part is for everybody: by keyboard, for screen readers, light and da
       await page.screenshot({ path: join(pictures, `${colorScheme}-${part.split("/")[1] || "wall"}.png`), fullPage: true });
     }
     await page.keyboard.press("Tab");
-    assert.ok(await page.evaluate(() => document.activeElement?.matches("a, button, input, summary")), "the keyboard leads somewhere");
+    assert.ok(await page.evaluate(() => document.activeElement?.matches("a, button, input, summary")), "Tab must focus a control");
     await page.context().close();
   }
 });
 
-test("who switches an alarm off is asked, and the wall says so from then on", async () => {
+test("switching an alarm off needs confirmation and marks the bed", async () => {
   const page = await owner();
   await go(page, "/bed/P002");
   await page.getByRole("button", { name: "Change limits" }).click();
   const form = page.getByRole("dialog", { name: /^Change limits: Ben/ });
   const oxygen = form.getByRole("group", { name: "SpO₂ %" });
   await oxygen.getByLabel("Low").fill("9");
-  await form.getByRole("button", { name: "OK" }).click();
+  await form.getByRole("button", { name: "OK", exact: true }).click();
   await form.locator(".trouble").getByText(/between 50 and 100$/).waitFor();
   await oxygen.getByLabel("Off").check();
-  await form.getByRole("button", { name: "OK" }).click();
+  await form.getByRole("button", { name: "OK", exact: true }).click();
   await page.getByRole("button", { name: "Yes, set these limits" }).click();
   await form.waitFor({ state: "detached" });
   await go(page, "/");
-  await page.locator("li.bed").nth(1).locator(".spo2").getByText("NO ALARM").waitFor();
-  assert.equal(await page.getByText("NO ALARM").filter({ visible: true }).count(), 1);
+  await page.locator("li.bed").nth(1).locator(".spo2").getByText("ALARM OFF").waitFor();
+  assert.equal(await page.getByText("ALARM OFF").filter({ visible: true }).count(), 1);
   await page.context().close();
 });
 
-test("the gateway's page says how long it runs, who is connected, who was refused and what it takes on the disk", async () => {
+test("the Gateway page shows uptime, connections and disk use", async () => {
   const page = await owner();
   await go(page, "/gateway");
   const fact = (name) => page.locator(`dt:text-is("${name}") + dd`).textContent();
-  assert.match(await fact("runs for"), /^\d+ (s|min)/);
+  assert.match(await fact("Uptime"), /^\d+ (s|min)/);
   assert.equal(await fact("Devices"), "3 / 3");
-  assert.equal(await fact("refused since the start"), "0");
-  assert.match(await fact("takes on the disk"), /^[1-9].*B$/);
+  assert.equal(await fact("Connections refused since start-up"), "0");
+  assert.match(await fact("Disk space used"), /^[1-9].*B$/);
   await page.context().close();
 });
 
-test("firmware is published from the page, and what is no signed image is refused there", async () => {
+test("the firmware form publishes only signed images", async () => {
   const file = (name) => join(ward.home, name);
   writeFileSync(file("app.bin"), "firmware".repeat(100));
   for (const args of [["keygen", "--out", file("maker")], ["sign", file("app.bin"), "--key", file("maker"), "--hardware", "other-board", "--version", "7", "--out", file("v7.img")]]) {
@@ -392,20 +394,20 @@ test("firmware is published from the page, and what is no signed image is refuse
   const form = page.getByRole("dialog");
   const publish = async (name) => {
     await form.getByLabel("File", { exact: true }).setInputFiles(file(name));
-    await form.getByRole("button", { name: "OK" }).click();
+    await form.getByRole("button", { name: "OK", exact: true }).click();
   };
   await publish("app.bin");
   await form.locator(".trouble").getByText(/image/).waitFor();
   await publish("v7.img");
-  await page.getByRole("row", { name: /other-board 7 NO DEVICE .* not checked/ }).waitFor();
+  await page.getByRole("row", { name: /other-board 7 NO DEVICE .* did not verify the signature/ }).waitFor();
   await page.context().close();
 });
 
-test("a patient reads an emergency in large letters on their own page, and calls for help there", async () => {
+test("the patient's page shows an emergency alert and calls for help", async () => {
   const { code } = JSON.parse(ward.ask("pair", "P001", "--json"));
   const program = ward.run("patient", ["--id", "P001", "--gateway", ward.at.patients, "--pair", code, "--web"]);
   const url = (await program.line("http://")).match(/http:\S+/)[0];
-  const page = await look(opened, { viewport: { width: 900, height: 700 } }, troubles);
+  const page = await openPage(opened, { viewport: { width: 900, height: 700 } }, pageErrors);
   await page.goto(url);
   await page.getByText("You are connected to your clinic.").waitFor();
   ward.ask("alert", "Fire on floor 2.", "--to", "P001", "--yes", "--json");
@@ -413,20 +415,20 @@ test("a patient reads an emergency in large letters on their own page, and calls
   await shown.waitFor();
   await page.screenshot({ path: join(pictures, "patient-emergency.png") });
   await page.getByRole("dialog").getByRole("button", { name: "I need help" }).click();
-  await page.getByRole("dialog").getByText(/HELP IS CALLED/).waitFor();
-  await until("it is read", async () => {
+  await page.getByRole("dialog").getByText(/HELP REQUESTED/).waitFor();
+  await until("the alert is confirmed as read", async () => {
     await page.getByRole("dialog").getByRole("button", { name: "I have read this" }).click({ timeout: 1_000 }).catch(() => undefined);
     return !(await shown.isVisible());
   });
-  await page.locator("#call").getByText(/Help is called/).waitFor();
+  await page.locator("#call").getByText(/Help requested/).waitFor();
   const { violations } = await new AxeBuilder({ page }).analyze();
   assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), []);
   await page.screenshot({ path: join(pictures, "patient.png") });
-  await page.getByRole("button", { name: "I need no help any more" }).click();
+  await page.getByRole("button", { name: "I no longer need help" }).click();
   await page.context().close();
 });
 
-test("the requests are what they are described as", { skip: process.env.SCHEMATHESIS ? false : "schemathesis is not installed" }, async () => {
+test("the API conforms to its OpenAPI description", { skip: process.env.SCHEMATHESIS ? false : "schemathesis is not installed" }, async () => {
   const other = await Ward.open([{ name: "A" }]);
   try {
     const { link } = JSON.parse(other.ask("web", "--json"));
@@ -434,7 +436,8 @@ test("the requests are what they are described as", { skip: process.env.SCHEMATH
     await context.request.post(`${other.at.web}/enter`, { data: { link: link.split("#")[1] } });
     const [{ name, value }] = await context.cookies(other.at.web);
     const args = ["run", `${other.at.web}/openapi.json`, "-H", `Cookie: ${name}=${value}`, "--tls-verify=false", "--checks", "not_a_server_error,status_code_conformance",
-      // It would have the gateway call addresses that it makes up. One in a QR code counts only under a signature, which it cannot make.
+      // Exclude this operation because the gateway would connect to addresses that the fuzzer invents. Addresses in QR
+      // codes are safe: they need a signature, which the fuzzer cannot produce.
       "--exclude-path", "/api/provision_enter",
       "--phases", "fuzzing", "--max-examples", "3", "--workers", "2", "--request-timeout", "70", "--no-color"];
     const tried = spawnSync(process.env.SCHEMATHESIS, args, { encoding: "utf8", timeout: 300_000 });
@@ -444,32 +447,32 @@ test("the requests are what they are described as", { skip: process.env.SCHEMATH
   }
 });
 
-test("the list of patients follows who comes and whose computer is on, also after a reload", async () => {
+test("the patient list tracks admissions and app connections", async () => {
   const page = await owner();
   await go(page, "/patients");
   await page.getByRole("row", { name: /Anna Berg/ }).waitFor();
   const { id } = JSON.parse(ward.ask("patient", "add", "Newcomer", "--json"));
   const says = (name) => page.getByRole("row", { name: /Newcomer/ }).getByRole("cell", { name, exact: true }).waitFor();
-  await says("no computer");
+  await says("no patient app");
   const computer = await ward.computer(id);
-  await says("on");
+  await says("online");
   await page.reload();
-  await says("on");
+  await says("online");
   await computer.stop();
-  await says("off");
+  await says("offline");
   await page.context().close();
 });
 
-// The last: it ends the gateway.
-test("without a gateway a page says so within ten seconds and shows no old number as new", async () => {
+// This test must be last, because it kills the gateway.
+test("a lost gateway is reported within 10 s and stale values are hidden", async () => {
   const page = await owner();
   const value = page.locator(".hr .value").first();
   await value.getByText(/^\d+$/).waitFor();
   const began = Date.now();
   await ward.gateway.stop("SIGKILL");
-  await page.getByText(/THE GATEWAY HAS SAID NOTHING/).waitFor();
+  await page.getByText(/GATEWAY NOT RESPONDING/).waitFor();
   assert.ok(Date.now() - began < 10_000);
-  await until("no old number", async () => (await value.textContent()) === "--");
+  await until("the stale value is hidden", async () => (await value.textContent()) === "--");
   await page.screenshot({ path: join(pictures, "silent.png") });
-  assert.deepEqual(troubles.filter((said) => !/status of 40[09]/.test(said)), []);
+  assert.deepEqual(pageErrors.filter((said) => !/status of 40[09]/.test(said)), []);
 });

@@ -1,17 +1,18 @@
-// Settings > Network on a technician's phone, with real programs behind it and a video in the place of its camera.
+// Browser tests of Settings > Network on a technician's phone, against the real programs. A video file replaces the
+// camera.
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
-import { browser, look, pictures, until, Ward } from "./support.js";
+import { browser, openPage, pictures, until, Ward } from "./support.js";
 import { record } from "./video.js";
 
 const PAGE = "/settings/network/provisioning";
-// A typed code is looked for by multicast DNS, which stays on loopback where everybody listens there.
+// Typed codes need multicast DNS to find the device. It stays on loopback because all programs listen only there.
 const ward = new Ward({ VITALWARD_MDNS: "on" });
 const video = join(ward.home, "camera.y4m");
-const [pins, troubles] = [{}, []];
+const [pins, pageErrors] = [{}, []];
 let opened;
 
 before(async () => {
@@ -26,8 +27,8 @@ afterEach(async () => {
     await context.request.post(`${ward.at.web}/api/provision_cancel`, { data: {} });
     await context.close();
   }
-  // Browsers note each refusal.
-  assert.deepEqual(troubles.splice(0).filter((trouble) => !/status of 40[09]/.test(trouble)), []);
+  // The browser logs every refused request as a console error.
+  assert.deepEqual(pageErrors.splice(0).filter((trouble) => !/status of 40[09]/.test(trouble)), []);
 });
 after(async () => {
   await opened?.close();
@@ -35,13 +36,13 @@ after(async () => {
 });
 
 async function phone(role, options = {}, path = PAGE) {
-  const page = await look(opened, { baseURL: ward.at.web, viewport: { width: 360, height: 740 }, hasTouch: true, colorScheme: "dark", ...options }, troubles);
+  const page = await openPage(opened, { baseURL: ward.at.web, viewport: { width: 360, height: 740 }, hasTouch: true, colorScheme: "dark", ...options }, pageErrors);
   if (role) await page.request.post("/enter", { data: { name: role, pin: pins[role] } });
   if (path) await page.goto(path);
   return page;
 }
 
-/** A new wearable, and what its QR code says. */
+/** Starts a new wearable and returns it with the contents of its QR code. */
 async function wearable(name, env = {}) {
   const program = ward.run("wearable", ["--name", name, "--create", "--provision", "--headless"], env);
   return { program, shown: JSON.parse(JSON.parse(await program.line("pairingToken")).qrCodeData) };
@@ -52,17 +53,17 @@ const press = (within, name) => within.getByRole("button", { name, exact: true }
 const state = (page, name) => page.locator(".job").getByRole("heading", { name, exact: true }).waitFor();
 const isFilming = (camera) => camera.evaluate((element) => Boolean(element.srcObject?.active));
 
-async function isForEverybody(page, name) {
+async function checkAccessibility(page, name) {
   const { violations } = await new AxeBuilder({ page }).analyze();
   assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], name);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
   await page.screenshot({ path: join(pictures, `provision-${name}.png`), fullPage: true });
 }
 
-test("a technician holds a phone before a wearable, and its vitals stand on the wall", async (t) => {
+test("scanning a wearable's QR code provisions it and shows its vitals", async (t) => {
   const page = await phone("technician", { permissions: ["camera"] }, "/");
   await page.getByRole("link", { name: "Settings" }).click();
-  await page.getByLabel("Whose device").selectOption("P002");
+  await page.getByLabel("Assign to").selectOption("P002");
   await wearable("W1");
   record(video, drawn("W1"));
   const began = Date.now();
@@ -71,59 +72,59 @@ test("a technician holds a phone before a wearable, and its vitals stand on the 
   t.diagnostic(`provisioned ${Date.now() - began} ms after the tap`);
   await page.getByText("W1 → Patient B, room 2").waitFor();
   assert.equal(await isFilming(page.locator("video")), false);
-  assert.equal(await page.getByLabel("Whose device").inputValue(), "", "the next one is not theirs by oversight");
+  assert.equal(await page.getByLabel("Assign to").inputValue(), "", "the patient selection must be cleared for the next device");
   await page.getByRole("link", { name: "Ward", exact: true }).click();
   await page.locator("li.bed", { hasText: "Patient B" }).locator(".hr .value", { hasText: /^\d+$/ }).waitFor();
   t.diagnostic(`a heart rate after ${Date.now() - began} ms`);
 });
 
-test("a device without a certificate is offered one, and the camera is on only while it is needed", async () => {
+test("re-provisioning issues a certificate and uses the camera only to scan", async () => {
   const page = await phone("technician", { permissions: ["camera"] });
   const row = page.getByRole("row", { name: /W001/ });
-  await row.getByText(/Re-provisioning gives it one/).waitFor();
-  await isForEverybody(page, "done");
+  await row.getByText(/Re-provisioning issues one/).waitFor();
+  await checkAccessibility(page, "done");
   await page.route("**/camera", (route) => route.fulfill({ json: { texts: [] } }));
-  // For another patient, who was chosen before.
-  await page.getByLabel("Whose device").selectOption("P002");
+  // Select another patient first, so that re-provisioning would reassign the device.
+  await page.getByLabel("Assign to").selectOption("P002");
   await press(row, "Re-provision: W001");
-  await press(page.getByRole("dialog"), "Go on");
-  await page.getByText(/makes it Patient B's\. Patient A is left WITHOUT A DEVICE.* Patient B wears another one already/).waitFor();
+  await press(page.getByRole("dialog"), "Continue");
+  await page.getByText(/assigns it to Patient B\. Patient A is left WITHOUT A DEVICE.* Patient B already wears another device/).waitFor();
   await press(page.getByRole("dialog"), "Cancel");
   await press(row, "Re-provision: W001");
-  await page.getByRole("dialog").getByLabel("Whose device").selectOption({ label: "Patient A, room 1, as now" });
-  await press(page.getByRole("dialog"), "Go on");
+  await page.getByRole("dialog").getByLabel("Assign to").selectOption({ label: "Patient A, room 1 (current patient)" });
+  await press(page.getByRole("dialog"), "Continue");
   await page.getByText(/This gives Patient A's wearable W001 new keys/).waitFor();
   await press(page.getByRole("dialog"), "Re-provision");
   await state(page, "Re-provisioning");
   const camera = await page.locator("video").elementHandle();
-  await until("it films", () => isFilming(camera));
-  await isForEverybody(page, "camera");
+  await until("the camera is on", () => isFilming(camera));
+  await checkAccessibility(page, "camera");
   await page.route("**/camera", (route) => route.fulfill({ json: { texts: ['{"pairingToken":"a"}', '{"pairingToken":"b"}'] } }));
-  await page.getByText(/Several devices are in the picture/).waitFor();
+  await page.getByText(/Several devices are in view/).waitFor();
   await page.getByRole("link", { name: "Status" }).click();
   assert.equal(await isFilming(camera), false);
   await page.unrouteAll();
   await page.goBack();
-  await until("it shows a code", () => drawn("W001").includes("█"));
+  await until("the wearable shows a QR code", () => drawn("W001").includes("█"));
   record(video, drawn("W001"));
   await press(page, "Scan with the camera");
   await row.getByText(/valid until/).waitFor();
 });
 
-test("without the camera a code is typed, and errors are told in German", async () => {
+test("a typed code works without a camera, with errors in German", async () => {
   const [page, { program, shown }] = [await phone("technician", { locale: "de-DE", colorScheme: "light" }), await wearable("W2", ward.env)];
-  await page.getByText("Netzwerk für das Gerät").click();
-  await page.getByLabel("Name des Netzwerks").fill("Station 3");
+  await page.getByText("WLAN für das Gerät").click();
+  await page.getByLabel("Netzwerkname (SSID)").fill("Station 3");
   await page.getByLabel("Passwort").fill("long enough");
   const started = page.waitForRequest("**/provision_start");
   await page.getByRole("button", { name: /Einrichtung starten|Nächstes Gerät/ }).press("Enter");
   assert.deepEqual((await started).postDataJSON(), { assignment: { patient: null, network: ["Station 3", "long enough"] } });
-  await page.getByText(/Die Kamera ist nicht erlaubt/).waitFor();
+  await page.getByText(/Der Kamerazugriff ist blockiert/).waitFor();
   for (const key of ["Tab", "Tab"]) await page.keyboard.press(key);
   await page.keyboard.type(`${shown.pairingCode.slice(0, 4)}AAA-AAA\n`);
   await page.getByText(/^Ungültiger Kopplungscode/).waitFor();
-  await isForEverybody(page, "error");
-  assert.match(await page.getByLabel("Oder den Code eingeben").inputValue(), /AAA-AAA$/, "what was typed stays");
+  await checkAccessibility(page, "error");
+  assert.match(await page.getByLabel("Oder den Code eingeben").inputValue(), /AAA-AAA$/, "the typed code must remain after an error");
   await page.getByLabel("Oder den Code eingeben").fill(shown.pairingCode.toLowerCase());
   await press(page, "Koppeln");
   await state(page, "Eingerichtet");
@@ -131,34 +132,34 @@ test("without the camera a code is typed, and errors are told in German", async 
   await program.stop();
 });
 
-test("intervals that a device was not told yet stand beside those that it has", async () => {
+test("pending intervals are shown beside the device's current ones", async () => {
   const page = await phone("technician", {}, "/devices");
-  // It was switched off after it was provisioned.
+  // The previous test provisioned W2 and then stopped it.
   const row = page.getByRole("row", { name: /W2/ });
   await press(row, "Intervals");
-  await page.getByLabel("Seconds between two measurements").fill("300");
+  await page.getByLabel("Measurement interval (seconds)").fill("300");
   await press(page.getByRole("dialog"), "OK");
   await row.getByText("set to 300 s / 300 s").waitFor();
-  await isForEverybody(page, "intervals");
+  await checkAccessibility(page, "intervals");
 });
 
-test("images that others publish come and go on an open page, and a higher version does not count as having one", async () => {
+test("the firmware list refreshes and counts higher versions separately", async () => {
   const page = await phone("technician", {}, "/devices");
   await page.getByRole("row", { name: /W1/ }).waitFor();
   const image = { image: 1, hardware: "vitalward-sim", version: -1, verified: true, published: new Date().toISOString() };
   await page.route("**/api/firmware", (route) => route.fulfill({ json: [image] }));
-  const counts = page.getByText(/^0 of (\d) have it, \1 run a HIGHER version/);
+  const counts = page.getByText(/^installed on 0 of (\d), \1 run a HIGHER version/);
   await counts.waitFor();
   await page.unrouteAll();
   await counts.waitFor({ state: "detached" });
 });
 
-test("a device that was not heard since the gateway's start is named where an image is counted", async () => {
+test("the firmware list names devices whose version is unknown", async () => {
   const page = await phone("technician", {}, "/devices");
   await page.getByRole("row", { name: /W1/ }).waitFor();
   const image = { image: 1, hardware: "vitalward-sim", version: 9, verified: true, published: new Date().toISOString() };
   await page.route("**/api/firmware", (route) => route.fulfill({ json: [image] }));
-  // As after a restart: one that is paired, and has told nothing.
+  // Add a paired device that has not reported its status, as after a gateway restart.
   await page.addInitScript(() => {
     const parse = JSON.parse;
     JSON.parse = (text) => {
@@ -168,11 +169,11 @@ test("a device that was not heard since the gateway's start is named where an im
     };
   });
   await page.reload();
-  await page.getByText(/have it, NOT KNOWN of these, .*: AWAY/).waitFor();
+  await page.getByText(/installed on \d+ of \d+, VERSION UNKNOWN, .*: AWAY/).waitFor();
   await page.context().close();
 });
 
-test("a device that does not answer is tried again or given up; in development all is simulated", async () => {
+test("failed provisioning can be retried, cancelled or simulated", async () => {
   const [page, { program, shown }] = [await phone("technician"), await wearable("W3")];
   await program.stop();
   assert.equal((await (await page.request.post("/api/provisioning/pair", { data: shown })).json()).code, "network_error");
@@ -186,9 +187,9 @@ test("a device that does not answer is tried again or given up; in development a
   await page.getByText(/^SIMULATED: configuration pushed/).waitFor();
 });
 
-test("buttons that a state or a role does not allow are not in the page", async () => {
+test("provisioning buttons depend on the state and the role", async () => {
   const [scan, cancel, start] = [["Scan with the camera", "Pair"], "Cancel provisioning", "Enter provisioning mode"];
-  // Three of the states last only milliseconds: here the page is told them.
+  // Mock the provisioning states, because three of them last only milliseconds.
   const matrix = [
     ["NotProvisioned", "Not Provisioned", ["start"], [start]],
     ["ReadyToPair", "Ready to Pair", ["scan", "enter", "cancel"], [...scan, cancel]],
@@ -222,7 +223,7 @@ test("buttons that a state or a role does not allow are not in the page", async 
   }
 });
 
-test("the status is only read, warns of a certificate's end, and says when it is not up to date", async () => {
+test("the read-only status page flags expiring certificates and stale data", async () => {
   const page = await phone("nurse", {}, "/settings/network/status");
   const row = page.getByRole("row", { name: /Patient B/ });
   await row.waitFor();
@@ -231,15 +232,15 @@ test("the status is only read, warns of a certificate's end, and says when it is
   const all = await (await page.request.post("/api/devices", { data: {} })).json();
   await page.route("**/api/devices", (route) => route.fulfill({ json: all.map((device) => ({ ...device, certificate_status: "expiring" })) }));
   await row.locator(".caution", { hasText: "EXPIRES" }).waitFor();
-  await isForEverybody(page, "status");
+  await checkAccessibility(page, "status");
   await page.route("**/api/devices", () => undefined);
   await page.getByText(/NOT UP TO DATE/).waitFor();
-  await row.getByText("Not known").waitFor();
+  await row.getByText("Unknown").waitFor();
   await page.unrouteAll();
   await row.getByText("Connected", { exact: true }).waitFor();
 });
 
-test("a technician's program pairs by three fields, once, and each refusal has the same form", async () => {
+test("the pairing API accepts a code once and returns uniform errors", async () => {
   const [technician, nurse, stranger] = await Promise.all(["technician", "nurse", null].map((role) => phone(role, {}, null)));
   const { deviceId, pairingCode, pairingToken } = (await wearable("W4")).shown;
   const fields = { deviceId, pairingCode, pairingToken };
@@ -265,7 +266,7 @@ test("a technician's program pairs by three fields, once, and each refusal has t
   await isRefused(guesser, fields, 429, "locked");
 });
 
-test("pictures are read only for a technician who waits for a code, and only squares of a bounded size", async () => {
+test("/camera accepts only bounded square images during provisioning", async () => {
   const [technician, nurse, stranger] = await Promise.all(["technician", "nurse", null].map((role) => phone(role, {}, null)));
   const send = async (page, bytes = 64 * 64) => (await page.request.post("/camera", { data: Buffer.alloc(bytes) })).status();
   assert.equal(await send(technician), 409);
@@ -274,7 +275,7 @@ test("pictures are read only for a technician who waits for a code, and only squ
   for (const bytes of [0, 1, 64 * 65, 1025 * 1025]) assert.equal(await send(technician, bytes), 400, `${bytes}`);
 });
 
-test("a certificate is renewed at once; a reset and a factory reset only after the gateway's own question", async () => {
+test("resets need confirmation, but certificate renewal does not", async () => {
   const page = await phone("technician");
   await press(page, "Renew certificate: W1");
   await page.getByText("W1 has a new certificate.").waitFor();
@@ -288,15 +289,15 @@ test("a certificate is renewed at once; a reset and a factory reset only after t
   }
 });
 
-test("a device is revoked as lost, and Devices says who is left without one", async () => {
+test("Devices revokes a lost device and lists patients without one", async () => {
   const page = await phone("technician", {}, "/devices");
   const row = page.getByRole("row", { name: /W2/ });
   await press(row, "Revoke");
-  await page.getByLabel("It is lost or stolen").check();
-  await isForEverybody(page, "lost");
+  await page.getByLabel("The device is lost or stolen").check();
+  await checkAccessibility(page, "lost");
   await press(page.getByRole("dialog"), "Revoke");
   await row.waitFor({ state: "detached" });
-  assert.match(ward.ask("journal"), /device W2 is revoked as lost, by technician/);
+  assert.match(ward.ask("journal"), /device W2 was revoked as lost by technician/);
   for (const { id } of JSON.parse(ward.ask("wearables", "--json"))) ward.ask("revoke", "--wearable", id);
   await page.getByText(/^Without a device: .*Patient A/).waitFor();
 });

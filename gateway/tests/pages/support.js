@@ -1,4 +1,4 @@
-// A ward with real programs, and browsers that look at it.
+// Browser test fixtures: a ward running the real programs, and Chromium.
 import { spawn, execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,22 +7,22 @@ import { createInterface } from "node:readline";
 import { chromium } from "playwright-core";
 
 const programs = process.env.VITALWARD_PROGRAMS ?? join(import.meta.dirname ?? ".", "../../../target/debug");
-/** Where pictures go that somebody looks at. */
+/** The directory for screenshots, which are saved for manual review. */
 export const pictures = process.env.VITALWARD_PICTURES ?? join(programs, "../pages");
 mkdirSync(pictures, { recursive: true });
 
-/** Waits until something is so; says what never was. */
-export async function until(what, is, patience = 20_000) {
-  const end = Date.now() + patience;
+/** Polls `is` and returns its first truthy result. Throws an error naming `what` after `timeout` ms. */
+export async function until(what, is, timeout = 20_000) {
+  const end = Date.now() + timeout;
   for (;;) {
     const found = await is();
     if (found) return found;
-    if (Date.now() > end) throw new Error(`${what}: not in ${patience / 1000} s`);
+    if (Date.now() > end) throw new Error(`timed out after ${timeout / 1000} s waiting until ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
 
-/** A program that runs, and the JSON lines that it prints. */
+/** Starts a program and collects its output lines. */
 export function start(name, args, home, more = {}) {
   const env = { ...process.env, VITALWARD_HOME: home, VITALWARD_MDNS: "off", VITALWARD_PROVISION_LISTEN: "127.0.0.1:0", ...more };
   const child = spawn(join(programs, name), args, { env, stdio: ["pipe", "pipe", "inherit"] });
@@ -31,20 +31,20 @@ export function start(name, args, home, more = {}) {
   const ended = new Promise((resolve) => child.on("exit", resolve));
   return {
     child, lines, ended,
-    /** The first line that has this. */
-    line: (part) => until(`${name} says ${part}`, () => lines.find((line) => line.includes(part))),
+    /** Waits for the first output line that contains `part`. */
+    line: (part) => until(`${name} prints ${part}`, () => lines.find((line) => line.includes(part))),
     stop: async (signal = "SIGTERM") => { child.kill(signal); await ended; },
   };
 }
 
-/** A gateway with staff, patients and what they wear. */
+/** A running gateway with its patients and their wearables. */
 export class Ward {
   home = mkdtempSync(join(tmpdir(), "vitalward-pages-"));
   programs = [];
-  /** The patients' port. */
+  /** The address on which the gateway listens for patient clients. */
   listen = "127.0.0.1:0";
 
-  /** `env` is for the gateway. */
+  /** `env` holds extra environment variables for the gateway. */
   constructor(env = {}) {
     this.env = env;
   }
@@ -79,18 +79,18 @@ export class Ward {
     return program;
   }
 
-  /** Asks the gateway as its owner does in a terminal. */
+  /** Runs a gateway command as the owner and returns its output. */
   ask(...args) {
     const env = { ...process.env, VITALWARD_HOME: this.home };
     return execFileSync(join(programs, "gateway"), [...args, "--data-dir", this.data], { env, input: "", encoding: "utf8" });
   }
 
-  /** Asks a wearable that runs. */
+  /** Sends a `wearable ctl` command to a running wearable. */
   wearable(name, ...words) {
     return execFileSync(join(programs, "wearable"), ["ctl", "--name", name, ...words], { env: { ...process.env, VITALWARD_HOME: this.home }, encoding: "utf8" });
   }
 
-  /** A patient's own computer, without a screen. */
+  /** Starts and pairs a headless patient client. */
   async computer(id) {
     const { code } = JSON.parse(this.ask("pair", id, "--json"));
     const program = this.run("patient", ["--id", id, "--gateway", this.at.patients, "--pair", code, "--headless"]);
@@ -109,14 +109,14 @@ export const browser = (flags = []) => chromium.launch({
   args: [...(process.getuid?.() === 0 ? ["--no-sandbox"] : []), "--disable-background-networking", "--disable-component-update", "--disable-sync", "--autoplay-policy=no-user-gesture-required", ...flags],
 });
 
-/** A page on which no error is passed over. */
-export async function look(opened, options, troubles) {
+/** Opens a page that records its script and console errors in `pageErrors`. */
+export async function openPage(opened, options, pageErrors) {
   const context = await opened.newContext({ ignoreHTTPSErrors: true, ...options });
   const page = await context.newPage();
-  page.on("pageerror", (error) => troubles.push(error.message));
+  page.on("pageerror", (error) => pageErrors.push(error.message));
   page.on("console", (message) => {
-    // A browser that is not signed in yet is told so.
-    if (message.type() === "error" && !/401|ERR_CONNECTION|ERR_NETWORK|ERR_INCOMPLETE|ERR_EMPTY/.test(message.text())) troubles.push(message.text());
+    // Ignore the expected errors: 401 before sign-in, and connection failures after a gateway stops.
+    if (message.type() === "error" && !/401|ERR_CONNECTION|ERR_NETWORK|ERR_INCOMPLETE|ERR_EMPTY/.test(message.text())) pageErrors.push(message.text());
   });
   return page;
 }

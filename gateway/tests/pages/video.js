@@ -1,10 +1,13 @@
-// What a camera sees of a QR code in a dark terminal: held by hand, a little askew, grey on grey and with noise.
+// Simulates hand-held camera footage of a QR code in a dark terminal: slightly skewed, low in contrast and noisy.
 import { Buffer } from "node:buffer";
 import { renameSync, writeFileSync } from "node:fs";
 
 const SIDE = 960;
 
-/** Grey pixels of a square picture of the half blocks in `drawn`. `part`: how much of it the code fills; `tilt`: how much nearer one edge is. */
+/**
+ * Renders the half-block QR code in `drawn` as a square greyscale image. `part` is the fraction of the width that the
+ * code fills; `tilt` is the perspective distortion.
+ */
 export function photo(drawn, { side = SIDE, part = 0.8, turn = 0.05, tilt = 0.04 } = {}) {
   const rows = drawn.split("\n").filter((row) => /^[ █▀▄]{21,}$/.test(row));
   const modules = rows.flatMap((row) => ["█▀", "█▄"].map((dark) => [...row].map((block) => (dark.includes(block) ? 50 : 205))));
@@ -26,7 +29,7 @@ export function photo(drawn, { side = SIDE, part = 0.8, turn = 0.05, tilt = 0.04
   });
 }
 
-/** Writes the file that Chromium plays in the place of a camera, from the next time that it is switched on. */
+/** Writes the video that Chromium's fake camera plays the next time it starts. */
 export function record(file, drawn) {
   const frames = [0.03, 0.05, 0.07].flatMap((turn) => [Buffer.from("FRAME\n"), photo(drawn, { turn }), Buffer.alloc(SIDE * SIDE / 2, 128)]);
   writeFileSync(`${file}.new`, Buffer.concat([Buffer.from(`YUV4MPEG2 W${SIDE} H${SIDE} F5:1 Ip A1:1 C420jpeg\n`), ...frames]));

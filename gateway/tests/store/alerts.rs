@@ -1,4 +1,4 @@
-//! Alerts come back as they were signed; receipts only bring them further.
+//! Tests that stored alerts match what was signed, and that receipts only advance their delivery stage.
 
 use std::slice;
 
@@ -53,7 +53,7 @@ async fn progress(store: &Store, alert: &Alert) -> Vec<RecipientProgress> {
 }
 
 #[tokio::test]
-async fn alerts_come_back_as_they_were_signed() {
+async fn signed_alerts_survive_a_restart() {
     let folder = Folder::new();
     let store = ward(&folder).await;
     assert!(store.read(|view| view.alerts(10)).await.unwrap().is_empty());
@@ -73,7 +73,7 @@ async fn alerts_come_back_as_they_were_signed() {
 }
 
 #[tokio::test]
-async fn an_alert_that_was_changed_in_the_database_is_not_delivered() {
+async fn tampered_alert_is_not_delivered() {
     let folder = Folder::new();
     let store = ward(&folder).await;
     raise(&store, &alert(1, None, "take 2 pills"), &["P001"]).await;
@@ -87,7 +87,7 @@ async fn an_alert_that_was_changed_in_the_database_is_not_delivered() {
 }
 
 #[tokio::test]
-async fn receipts_only_bring_an_alert_further() {
+async fn receipts_only_advance_the_delivery_stage() {
     use ReceiptOutcome::{New, Repeated};
     let folder = Folder::new();
     let store = ward(&folder).await;
@@ -97,7 +97,7 @@ async fn receipts_only_bring_an_alert_further() {
     assert_eq!(record(&store, &alert, Stage::Decrypted, "P001", after(2)).await, Ok(Repeated));
     assert_eq!(record(&store, &alert, Stage::Acknowledged, "P001", after(3)).await, Ok(New));
     assert_eq!(record(&store, &alert, Stage::Acknowledged, "P001", after(4)).await, Ok(Repeated));
-    // Out of order: who has read it has decrypted it.
+    // Receipts arrive out of order: an acknowledgement implies decryption.
     assert_eq!(record(&store, &alert, Stage::Acknowledged, "P002", after(5)).await, Ok(New));
     assert_eq!(record(&store, &alert, Stage::Decrypted, "P002", after(6)).await, Ok(Repeated));
     let seen: Vec<_> = progress(&store, &alert)
@@ -116,7 +116,7 @@ async fn receipts_only_bring_an_alert_further() {
 }
 
 #[tokio::test]
-async fn a_receipt_for_something_else_is_refused() {
+async fn mismatched_receipt_is_refused() {
     let folder = Folder::new();
     let store = ward(&folder).await;
     let sent = alert(1, None, "stay inside");
@@ -135,7 +135,7 @@ async fn a_receipt_for_something_else_is_refused() {
 }
 
 #[tokio::test]
-async fn undelivered_is_what_a_patient_should_still_get() {
+async fn undelivered_excludes_received_cancelled_and_expired_alerts() {
     let folder = Folder::new();
     let store = ward(&folder).await;
     let (first, second) = (alert(1, None, "one"), alert(2, None, "two"));

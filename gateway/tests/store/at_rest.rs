@@ -1,4 +1,4 @@
-//! What lies on the disk, and what a restart finds.
+//! Tests encryption at rest and persistence across restarts.
 
 use crypto::Secret;
 use gateway::store::{StoreError, tokens::TokenRecord};
@@ -11,7 +11,7 @@ use protocol::{
 use crate::support::*;
 
 #[tokio::test]
-async fn the_files_show_nothing_to_whoever_has_no_key() {
+async fn database_files_contain_no_plaintext() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let alert = alert(1, None, "evacuate the east wing");
@@ -42,7 +42,7 @@ async fn the_files_show_nothing_to_whoever_has_no_key() {
 }
 
 #[tokio::test]
-async fn a_wrong_key_and_another_doctor_are_told() {
+async fn wrong_key_or_doctor_is_reported() {
     let folder = Folder::new();
     let store = folder.open();
     store.write(|ledger| ledger.save_identity(&identity())).await.unwrap();
@@ -53,7 +53,7 @@ async fn a_wrong_key_and_another_doctor_are_told() {
 }
 
 #[tokio::test]
-async fn a_database_of_a_newer_version_is_left_alone() {
+async fn newer_database_version_is_refused() {
     let folder = Folder::new();
     folder.open().close().await;
     folder.by_hand().pragma_update(None, "user_version", 1_000).unwrap();
@@ -61,7 +61,7 @@ async fn a_database_of_a_newer_version_is_left_alone() {
 }
 
 #[tokio::test]
-async fn the_identity_comes_back_and_is_never_replaced() {
+async fn identity_persists_and_cannot_be_replaced() {
     let folder = Folder::new();
     let store = folder.open();
     assert!(store.read(|view| view.identity()).await.unwrap().is_none());
@@ -78,7 +78,7 @@ async fn the_identity_comes_back_and_is_never_replaced() {
 }
 
 #[test]
-fn no_secret_shows_in_debug() {
+fn debug_output_contains_no_secrets() {
     let identity = identity();
     let token = TokenRecord {
         client: ClientId::Wearable(device(1)),
@@ -103,7 +103,7 @@ fn no_secret_shows_in_debug() {
 }
 
 #[tokio::test]
-async fn what_was_answered_is_there_after_a_crash() {
+async fn acknowledged_writes_survive_a_crash() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     for n in 1..=20 {
@@ -112,7 +112,7 @@ async fn what_was_answered_is_there_after_a_crash() {
             .await
             .unwrap();
     }
-    // The store stays open, so the log was never moved into the database.
+    // The store is still open, so the write-ahead log has not been checkpointed.
     let crashed = folder.copy();
     let found = crashed.open().read(|view| view.last_vitals(&patient("P001"), 100)).await.unwrap();
     let numbers: Vec<u64> = found.iter().map(|stored| stored.sample.seq.0).collect();
@@ -121,7 +121,7 @@ async fn what_was_answered_is_there_after_a_crash() {
 }
 
 #[tokio::test]
-async fn close_does_what_waits_and_ends_every_handle() {
+async fn close_flushes_queued_writes_and_invalidates_all_handles() {
     let folder = Folder::new();
     let store = folder.open();
     enrol(&store, &client(ClientId::Wearable(device(1)), 1), &patient("P001")).await;
@@ -137,7 +137,7 @@ async fn close_does_what_waits_and_ends_every_handle() {
         })
         .map(tokio::spawn)
         .collect();
-    // A turn for each: then all are in the queue.
+    // Yield once per task so that every write is queued.
     for _ in &waiting {
         tokio::task::yield_now().await;
     }
@@ -150,13 +150,13 @@ async fn close_does_what_waits_and_ends_every_handle() {
     assert_eq!(other.read(|_| Ok(())).await, Err(StoreError::Closed));
     other.close().await;
     let names: Vec<String> = folder.files().into_iter().map(|(name, _)| name).collect();
-    assert_eq!(names, ["gateway.db"], "the log is gone");
+    assert_eq!(names, ["gateway.db"], "closing must remove the write-ahead log");
     let found = folder.open().read(|view| view.last_vitals(&patient("P001"), 1_000)).await.unwrap();
     assert_eq!(found.len(), 100);
 }
 
 #[tokio::test]
-async fn the_last_handle_closes_the_database_before_it_is_gone() {
+async fn dropping_the_last_handle_closes_the_database() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let last = store.clone();

@@ -1,4 +1,5 @@
-//! Whatever is done to the journal on the disk is named, row by row; a past gets its tree; a segment leaves and stays provable.
+//! Tests journal auditing: tamper detection per row, building the Merkle tree for existing rows, and verifying archived
+//! segments.
 
 use std::{fs, path::PathBuf};
 
@@ -78,7 +79,7 @@ const fn moved(n: u64, to: u64) -> Named {
     (What::Moved, n, n, Some(to))
 }
 
-/// As `gateway audit export --remove` does it.
+/// Archives the journal up to row `last`, as `gateway audit export --remove` does.
 pub(crate) fn archive(ledger: &Ledger<'_>, last: u64) -> Result<(), StoreError> {
     ledger.close_segment(last)?;
     ledger.note(
@@ -90,7 +91,7 @@ pub(crate) fn archive(ledger: &Ledger<'_>, last: u64) -> Result<(), StoreError> 
 }
 
 #[tokio::test]
-async fn every_row_that_is_changed_removed_or_moved_is_named_and_no_other() {
+async fn verification_reports_exactly_the_tampered_rows() {
     use What::{Changed, Removed, Tree};
     let swap = "UPDATE journal SET n = 99 WHERE n = 3; UPDATE journal SET n = 3 WHERE n = 7; UPDATE journal SET n = 7 WHERE n = 99";
     for (sql, wanted) in [
@@ -123,19 +124,19 @@ async fn every_row_that_is_changed_removed_or_moved_is_named_and_no_other() {
         let mut journal = Journal::of(10).await;
         journal.tamper(sql);
         assert_eq!(journal.named(&[]).await, wanted, "{sql}");
-        // The gateway goes on, and that hides nothing.
+        // Appending more rows must not hide the tampering.
         journal.add(3).await;
         assert_eq!(journal.named(&[]).await, wanted, "{sql}, and more rows");
     }
 }
 
 #[tokio::test]
-async fn what_was_kept_elsewhere_names_rows_under_a_tree_that_was_made_anew_and_rows_cut_off() {
+async fn earlier_exports_reveal_truncation_and_a_rebuilt_tree() {
     let mut journal = Journal::of(10).await;
     let (rows, head) = (journal.export("rows", None, false).await, journal.export("head", None, true).await);
     assert_eq!(journal.named(&[rows.clone(), head.clone()]).await, []);
     journal.tamper("DELETE FROM journal WHERE n > 7; DELETE FROM tree WHERE n > 7");
-    assert_eq!(journal.named(&[]).await, [], "nothing on the disk knows of them");
+    assert_eq!(journal.named(&[]).await, [], "truncation is undetectable without an earlier export");
     for kept in [&rows, &head] {
         assert_eq!(journal.named(std::slice::from_ref(kept)).await, [(What::CutOff, 8, 10, None)]);
     }
@@ -146,7 +147,7 @@ async fn what_was_kept_elsewhere_names_rows_under_a_tree_that_was_made_anew_and_
 }
 
 #[tokio::test]
-async fn a_restore_explains_the_end_that_it_lost_and_nothing_before() {
+async fn restore_explains_lost_rows_but_not_earlier_tampering() {
     let mut journal = Journal::of(10).await;
     let kept = [journal.export("rows", None, false).await];
     journal.tamper("DELETE FROM journal WHERE n > 7; DELETE FROM tree WHERE n > 7");
@@ -163,13 +164,13 @@ async fn a_restore_explains_the_end_that_it_lost_and_nothing_before() {
 }
 
 #[tokio::test]
-async fn a_file_is_proved_alone_and_what_was_done_to_it_is_said() {
+async fn export_file_is_verified_without_the_database() {
     let mut journal = Journal::of(2_100).await;
     let path = journal.export("rows", None, false).await;
     let verdict = check::verify_file(&path).unwrap();
     assert_eq!((verdict.rows, named(&verdict)), (2_100, vec![]));
     assert!(
-        journal.source.export(&path, None, true).await.unwrap_err().to_string().contains("there already")
+        journal.source.export(&path, None, true).await.unwrap_err().to_string().contains("already exists")
     );
     let text = fs::read_to_string(&path).unwrap();
     let without =
@@ -179,10 +180,10 @@ async fn a_file_is_proved_alone_and_what_was_done_to_it_is_said() {
         (without("<7>"), Ok(vec![one(What::Removed, 7)])),
         (without("<2100>"), Ok(vec![one(What::CutOff, 2_100)])),
         (without("signature"), Err("cut off")),
-        (text.replace("\"size\":2100", "\"size\":2099"), Err("not signed")),
+        (text.replace("\"size\":2100", "\"size\":2099"), Err("does not match its key")),
         (text.replace("{\"n\":9,", "{\"n\":3,"), Err("after row 8")),
         (text.repeat(2), Err("after row 2100")),
-        (String::new(), Err("no file of")),
+        (String::new(), Err("not written by")),
     ] {
         fs::write(&path, text).unwrap();
         match (check::verify_file(&path), wanted) {
@@ -194,18 +195,18 @@ async fn a_file_is_proved_alone_and_what_was_done_to_it_is_said() {
 }
 
 #[tokio::test]
-async fn a_past_gets_the_same_tree_later_while_rows_go_on_coming() {
+async fn tree_backfill_gives_the_same_root_while_rows_are_added() {
     let Journal { folder, store, source } = Journal::of(1_200).await;
     let root = store.read(|view| Ok(view.frontier(1_200)?.root())).await.unwrap();
     drop(source);
     store.close().await;
-    // As the migration leaves it.
+    // Empty the Merkle tree, as it is just after the migration.
     folder.by_hand().execute_batch("DROP TRIGGER tree_stays; DELETE FROM tree").unwrap();
     let mut journal = Journal::at(folder);
     let read =
         Happening::Read { patient: Some(patient("P001")), what: Shown::Vitals, by: By::program("Ann") };
     journal.store.write(move |ledger| ledger.note(&read, NOW)).await.unwrap();
-    assert_eq!(journal.store.read(|view| view.tree_size()).await, Ok(0), "nobody waited for it");
+    assert_eq!(journal.store.read(|view| view.tree_size()).await, Ok(0), "a write must not wait for the tree to be built");
     while journal.store.write(|ledger| ledger.grow_tree()).await.unwrap() {
         journal.add(1).await;
     }
@@ -220,7 +221,7 @@ async fn a_past_gets_the_same_tree_later_while_rows_go_on_coming() {
 }
 
 #[tokio::test]
-async fn a_segment_leaves_the_disk_and_old_heads_and_its_file_are_still_proved() {
+async fn archived_segment_and_old_heads_remain_verifiable() {
     let mut journal = Journal::of(10).await;
     let path = journal.export("first", Some(7), false).await;
     journal.store.write(|ledger| archive(ledger, 6)).await.unwrap();
@@ -239,7 +240,7 @@ async fn a_segment_leaves_the_disk_and_old_heads_and_its_file_are_still_proved()
 }
 
 #[tokio::test]
-async fn a_search_finds_by_patient_person_and_time_and_past_an_unreadable_row() {
+async fn search_filters_rows_and_tolerates_an_unreadable_one() {
     let journal = Journal::of(2).await;
     for (minute, whose, who) in [(10, "P001", "Ann"), (20, "P002", "Ann"), (30, "P001", "Bob")] {
         let read =

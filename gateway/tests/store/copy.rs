@@ -1,4 +1,4 @@
-//! The backup's database: equal to the gateway's after each copy, whatever happened in between, and little is written.
+//! Tests that the backup database equals the gateway's after each copy, and that copies are incremental.
 
 use std::{
     collections::BTreeMap,
@@ -16,14 +16,14 @@ use rusqlite::{Connection, types::Value};
 
 use crate::{alerts::receipt, support::*};
 
-/// What a copy does not hold, or holds of its own.
+/// Tables excluded from the comparison, because the backup omits them or has its own contents.
 const APART: [&str; 6] = ["tokens", "samples", "batches", "backup", "copied_files", "erased"];
 
 fn copy_key() -> Secret<purpose::DatabaseKey> {
     Secret::new([9; 32])
 }
 
-/// A gateway's database and its copy.
+/// A gateway's database and its backup.
 pub(crate) struct Both {
     pub(crate) folder: Folder,
     pub(crate) store: Store,
@@ -63,7 +63,7 @@ impl Both {
         for (file, _) in copy.missing_files().unwrap() {
             copy.has_file(file, &[7; 32]).unwrap();
         }
-        copy.bring(whole, NOW).unwrap().expect("all files are there")
+        copy.bring(whole, NOW).unwrap().expect("no sample file is missing")
     }
 
     pub(crate) async fn change(
@@ -73,7 +73,7 @@ impl Both {
         self.store.write(job).await.unwrap();
     }
 
-    /// Copies, and compares every row.
+    /// Updates the backup and asserts that every row matches the gateway's.
     #[track_caller]
     pub(crate) fn assert_equal_after(&self, what: &str) {
         self.bring(false);
@@ -90,7 +90,7 @@ pub(crate) fn opened(path: &PathBuf, key: u8) -> Connection {
     db
 }
 
-/// All rows of all tables.
+/// Returns the rows of every compared table, by table name.
 fn rows(db: &Connection) -> BTreeMap<String, Vec<Vec<Value>>> {
     let mut names = db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").unwrap();
     let names = names.query_map([], |row| row.get::<_, String>(0)).unwrap().map(Result::unwrap);
@@ -104,7 +104,7 @@ fn rows(db: &Connection) -> BTreeMap<String, Vec<Vec<Value>>> {
     names.filter(|name| !APART.contains(&name.as_str())).map(of).collect()
 }
 
-/// A file of samples with one block, which ends with this cursor.
+/// Inserts the rows for a sample file with one block, whose last cursor is `file`.
 fn add_file(folder: &Folder, file: u32, run: u32) {
     folder
         .by_hand()
@@ -118,7 +118,7 @@ fn add_file(folder: &Folder, file: u32, run: u32) {
 }
 
 #[tokio::test]
-async fn after_each_copy_every_row_is_the_gateways_whatever_happened_since() {
+async fn backup_matches_the_gateway_after_every_kind_of_change() {
     let both = Both::new().await;
     both.assert_equal_after("the start");
     let p2 = ClientId::Patient(patient("P002"));
@@ -129,11 +129,11 @@ async fn after_each_copy_every_row_is_the_gateways_whatever_happened_since() {
     let revoked = p2.clone();
     both.change(move |ledger| ledger.revoke(&revoked, after(1))).await;
     both.assert_equal_after("a revocation");
-    // Paired and revoked again between two copies: the row that the copy has as the current one is not any more.
+    // Pair and revoke again between two copies, so that the backup's current pairing row is superseded.
     enrol_again(&both, &p2, 7).await;
     let revoked = p2.clone();
     both.change(move |ledger| ledger.revoke(&revoked, after(2))).await;
-    both.assert_equal_after("a pairing that was taken back");
+    both.assert_equal_after("a revoked pairing");
     enrol_again(&both, &p2, 8).await;
 
     let open = offer("JKM-NPQ-RST", ClientKind::Wearable, &patient("P001"));
@@ -156,7 +156,7 @@ async fn after_each_copy_every_row_is_the_gateways_whatever_happened_since() {
     for file in 1..=70 {
         add_file(&both.folder, file, file);
     }
-    both.assert_equal_after("files of samples");
+    both.assert_equal_after("new sample files");
     both.folder
         .by_hand()
         .execute_batch(
@@ -166,18 +166,18 @@ async fn after_each_copy_every_row_is_the_gateways_whatever_happened_since() {
         .unwrap();
     add_file(&both.folder, 71, 3);
     add_file(&both.folder, 72, 72);
-    both.assert_equal_after("a file that was thinned, and samples that are in files now");
+    both.assert_equal_after("thinning a file and moving samples into files");
     assert_eq!(both.copy().needless_files().unwrap(), [3]);
     both.folder.by_hand().execute_batch("DELETE FROM sample_keys; DELETE FROM recent;").unwrap();
-    both.assert_equal_after("a patient who was forgotten");
-    // Read one thousand after the other, the numbers up to the next sample would take for ever.
+    both.assert_equal_after("deleting a patient's sample key");
+    // The copy must jump over this gap in the cursors; stepping through it 1,000 at a time would take too long.
     both.folder
         .by_hand()
         .execute_batch(
             "INSERT INTO recent VALUES (5000, x'00'), (1797836219937, x'00'), (1797836219938, x'00');",
         )
         .unwrap();
-    both.assert_equal_after("a new life, whose samples have numbers far above those before");
+    both.assert_equal_after("a new incarnation with much higher sample cursors");
 }
 
 async fn enrol_again(both: &Both, id: &ClientId, seed: u64) {
@@ -193,7 +193,7 @@ async fn enrol_again(both: &Both, id: &ClientId, seed: u64) {
 }
 
 #[tokio::test]
-async fn a_copy_opens_as_a_gateways_database_with_its_own_key_alone() {
+async fn backup_opens_as_a_store_only_with_its_own_key() {
     let both = Both::new().await;
     let former = format!(
         "INSERT INTO batches VALUES (1, 'D001', 'd', zeroblob(32), zeroblob(32), 1, 1, NULL);
@@ -205,7 +205,7 @@ async fn a_copy_opens_as_a_gateways_database_with_its_own_key_alone() {
     assert_eq!(
         brought.lacks_until,
         Some(NOW),
-        "samples in the table of earlier versions are not in it, and it says so"
+        "the backup must report that it lacks samples in the old table format"
     );
     let open = |key| Store::open(&both.other.database(), &key, &"D001".parse().unwrap());
     assert_eq!(open(Secret::new([7; 32])).unwrap_err(), StoreError::WrongKey);
@@ -218,12 +218,12 @@ async fn a_copy_opens_as_a_gateways_database_with_its_own_key_alone() {
     assert_eq!((clients.len(), has_identity, copied, life), (1, true, Some(NOW), 0));
     assert_eq!(clients, both.store.read(|view| view.clients()).await.unwrap());
     restored.close().await;
-    // A gateway that opened it leaves it usable as a copy.
-    both.assert_equal_after("it was opened");
+    // The database must still work as a backup after a gateway has opened it.
+    both.assert_equal_after("opening the backup as a store");
 }
 
 #[tokio::test]
-async fn a_segment_leaves_the_copy_too_whether_that_had_all_of_it_some_or_nothing() {
+async fn archived_segment_is_removed_from_the_backup() {
     let both = Both::new().await;
     let rows = |ledger: &Ledger<'_>| (0..9).try_for_each(|_| ledger.note(&crate::journal::told("a"), NOW));
     for last in [3, 6, 35] {
@@ -233,12 +233,12 @@ async fn a_segment_leaves_the_copy_too_whether_that_had_all_of_it_some_or_nothin
         }
         both.change(move |ledger| crate::audit::archive(ledger, last)).await;
         assert!(both.copy().is_of_the_past().unwrap());
-        both.assert_equal_after("a segment left");
+        both.assert_equal_after("archiving a segment");
     }
 }
 
 #[tokio::test]
-async fn only_what_is_new_is_written() {
+async fn backup_writes_only_new_rows() {
     let both = Both::new().await;
     for number in 1..=200 {
         let sent = alert(number, None, "test");
@@ -248,16 +248,16 @@ async fn only_what_is_new_is_written() {
         add_file(&both.folder, file, file);
     }
     assert!(both.bring(false).rows > 700);
-    // The row that says how the backup stands is taken over twice.
+    // Even an idle copy writes rows, because the backup status row is copied twice.
     let always = both.bring(false).rows;
     assert_eq!(always, 4);
     add_file(&both.folder, 101, 101);
     assert_eq!(both.bring(false).rows, always + 4);
-    assert_eq!(both.bring(true).rows, always, "the whole comparison finds nothing more");
+    assert_eq!(both.bring(true).rows, always, "a full comparison must find no further differences");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_copy_that_is_made_while_writes_go_on_is_whole() {
+async fn backup_is_consistent_during_concurrent_writes() {
     let both = Both::new().await;
     let store = both.store.clone();
     let writing = tokio::spawn(async move {
@@ -281,14 +281,14 @@ async fn each_copy_that_is_made_while_writes_go_on_is_whole() {
             Ok::<[u32; 3], _>([row.get(0)?, row.get(1)?, row.get(2)?])
         });
         let [rows, alerts, recipients] = counted.unwrap();
-        assert!(rows == alerts && rows == recipients, "{rows} {alerts} {recipients}: of one moment");
+        assert!(rows == alerts && rows == recipients, "inconsistent snapshot: {rows} rows, {alerts} alerts, {recipients} recipients");
     }
     writing.await.unwrap();
-    both.assert_equal_after("all was written");
+    both.assert_equal_after("all writes");
 }
 
 #[tokio::test]
-async fn a_copy_of_later_data_is_not_written_over() {
+async fn backup_newer_than_the_gateway_is_detected() {
     let both = Both::new().await;
     both.bring(false);
     let earlier = both.folder.copy();
@@ -302,7 +302,7 @@ async fn a_copy_of_later_data_is_not_written_over() {
 }
 
 #[tokio::test]
-async fn a_copy_that_is_given_up_or_lacks_a_file_is_as_it_was() {
+async fn aborted_or_incomplete_copy_leaves_the_backup_unchanged() {
     let both = Both::new().await;
     both.bring(false);
     let before = rows(&opened(&both.other.database(), 9));
@@ -321,7 +321,7 @@ async fn a_copy_that_is_given_up_or_lacks_a_file_is_as_it_was() {
 }
 
 #[tokio::test]
-async fn a_disk_that_is_pulled_out_in_the_middle_of_a_copy_holds_the_one_before() {
+async fn unplugging_during_a_copy_preserves_the_previous_backup() {
     let both = Both::new().await;
     for file in 1..=50 {
         add_file(&both.folder, file, file);
@@ -330,7 +330,7 @@ async fn a_disk_that_is_pulled_out_in_the_middle_of_a_copy_holds_the_one_before(
     let before = rows(&opened(&both.other.database(), 9));
     let copy = both.copy();
     drop(copy);
-    // As a copy does it, with so little memory that half of it is on the disk before its end.
+    // Imitate a copy in progress, with a cache so small that uncommitted pages spill to disk.
     let halfway = opened(&both.other.database(), 9);
     halfway
         .execute_batch(
@@ -350,11 +350,11 @@ async fn a_disk_that_is_pulled_out_in_the_middle_of_a_copy_holds_the_one_before(
 }
 
 #[tokio::test]
-async fn a_copy_that_was_behind_when_both_came_up_to_date_has_all_patients() {
+async fn backup_that_lagged_at_migration_receives_all_patients() {
     let both = Both::new().await;
     both.bring(false);
     enrol(&both.store, &client(ClientId::Patient(patient("P007")), 5), &patient("P007")).await;
-    // As the migration leaves them, each made out of its own pairings.
+    // Imitate the migration, which derives each database's patient rows from its own pairings, at version 0.
     both.folder.by_hand().execute_batch("UPDATE patients SET version = 0").unwrap();
     opened(&both.other.database(), 9).execute_batch("UPDATE patients SET version = 0").unwrap();
     both.bring(false);

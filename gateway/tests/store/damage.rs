@@ -1,4 +1,4 @@
-//! What the store does about damage: after an end that did not close it, and when it meets some by itself.
+//! Tests how the store handles corruption found after an unclean shutdown or during normal use.
 
 use std::{
     fs::{self, OpenOptions},
@@ -17,7 +17,7 @@ async fn append(store: &Store, number: u8, from: u64) -> Result<(), StoreError> 
     store.write(move |ledger| ledger.append_vitals(device(number), &sent, None, NOW).map(drop)).await
 }
 
-/// A closed store with some thousand samples of three devices.
+/// Creates a closed store with about 3,000 samples from three devices.
 async fn stored() -> Folder {
     let folder = Folder::new();
     let store = folder.open();
@@ -30,26 +30,26 @@ async fn stored() -> Folder {
         }
     }
     store.close().await;
-    // So many devices that each of the three is in a page of its own.
+    // Add filler devices so that the three real ones are on separate database pages.
     let others = "WITH RECURSIVE n (n) AS (VALUES (0) UNION ALL SELECT n + 1 FROM n WHERE n < 99)
                   INSERT INTO senders SELECT substr(device, 1, 24) || printf('%012d', n), zeroblob(200), 0 FROM senders, n";
     folder.by_hand().execute(others, []).unwrap();
     folder
 }
 
-/// As a crash leaves it: with a log.
+/// Leaves a write-ahead log behind, as a crash would.
 fn leave_log(folder: &Folder) {
     fs::write(folder.database().with_extension("db-wal"), [0; 32]).unwrap();
 }
 
-/// What a check found that is under way or done.
+/// Waits for the integrity check and returns its result.
 async fn found(store: &Store) -> Integrity {
     let mut integrity = store.integrity();
     let found = integrity.wait_for(|now| !matches!(now, Integrity::Checking(_))).await.unwrap();
     found.clone()
 }
 
-/// Damages the page in which is written how far the third device has come, and no other's; gives what makes it good again.
+/// Corrupts the page that holds device 3's state but not that of devices 1 and 2. Returns a function that repairs it.
 fn damage(folder: &Folder) -> impl FnOnce() + use<> {
     let file = OpenOptions::new().read(true).write(true).open(folder.database()).unwrap();
     let is_found = |number| {
@@ -65,11 +65,11 @@ fn damage(folder: &Folder) -> impl FnOnce() + use<> {
         }
         file.write_all_at(&sound, place).unwrap();
     }
-    panic!("no page is that device's own");
+    panic!("device 3 has no database page of its own");
 }
 
 #[tokio::test]
-async fn a_database_that_nobody_closed_is_checked_once_and_serves_meanwhile() {
+async fn unclean_shutdown_triggers_one_background_integrity_check() {
     let folder = stored().await;
     leave_log(&folder);
     let store = folder.open();
@@ -77,11 +77,11 @@ async fn a_database_that_nobody_closed_is_checked_once_and_serves_meanwhile() {
     assert_eq!(found(&store).await, Integrity::Good);
     store.close().await;
     let names: Vec<String> = folder.files().into_iter().map(|(name, _)| name).collect();
-    assert_eq!(names, ["gateway.db"], "nothing asks for another check");
+    assert_eq!(names, ["gateway.db"], "no file may remain that would trigger another check");
 }
 
 #[tokio::test]
-async fn a_copy_of_a_folder_in_use_is_found_damaged_at_each_start() {
+async fn torn_database_copy_is_reported_as_damaged_at_every_start() {
     let folder = stored().await;
     let earlier = folder.copy();
     let store = folder.open();
@@ -91,7 +91,7 @@ async fn a_copy_of_a_folder_in_use_is_found_damaged_at_each_start() {
         }
     }
     store.close().await;
-    // A part of it was read before the rest was written.
+    // Mix old and new pages, as in a copy taken while the database was being written.
     let [mut now, before] = [&folder, &earlier].map(|folder| fs::read(folder.database()).unwrap());
     let half = before.len() / 8_192 * 4_096;
     now[half..before.len()].copy_from_slice(&before[half..]);
@@ -105,7 +105,7 @@ async fn a_copy_of_a_folder_in_use_is_found_damaged_at_each_start() {
 }
 
 #[tokio::test]
-async fn what_is_damaged_stays_told_while_others_are_stored_and_until_it_works_again() {
+async fn health_stays_failing_until_the_damaged_write_succeeds() {
     let folder = stored().await;
     let mend = damage(&folder);
     let store = folder.open();
@@ -125,12 +125,12 @@ async fn what_is_damaged_stays_told_while_others_are_stored_and_until_it_works_a
     assert_eq!(
         found(&folder.open()).await,
         Integrity::Damaged("senders".into()),
-        "it is looked for at the next start"
+        "corruption must trigger an integrity check at the next start"
     );
 }
 
 #[tokio::test]
-async fn a_damaged_database_of_an_earlier_version_is_brought_along_and_goes_on() {
+async fn damaged_old_database_migrates_and_accepts_writes() {
     let folder = Folder::new();
     with_wearable(&folder).await.close().await;
     migration::in_first_form(

@@ -1,8 +1,13 @@
-/* Stands between the store and the kernel (LD_PRELOAD): notes in the log that the test reads what is synced, and is a
- * full or failing disk while the test says so, one on which the user's quota is used up, or one that stalls once for 12 s.
- * DISK_LOG names the log; the files DISK_LOG.full, .failing, .quota and .stalling are the switches. For the crash campaign:
- * while there is .slow a sync takes 1.1 s, while there is .stalled none returns, and while there is .crammed no file grows.
- * With DISK_KILL_AT=N the program is killed when it comes to its N-th sync. */
+/* An LD_PRELOAD shim that logs every synced path to the file $DISK_LOG and injects disk faults.
+ * A fault is active while the file $DISK_LOG.NAME exists:
+ *   full      positioned writes fail with ENOSPC
+ *   quota     positioned and large writes fail with EDQUOT
+ *   crammed   write() cannot grow a file
+ *   failing   syncs fail with EIO
+ *   slow      each sync takes 1.1 s
+ *   stalling  the next sync takes 12 s
+ *   stalled   syncs block
+ * DISK_KILL_AT=N kills the process at its Nth sync. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -49,7 +54,7 @@ static int sync_with(const char *name, int fd) {
 int fsync(int fd) { return sync_with("fsync", fd); }
 int fdatasync(int fd) { return sync_with("fdatasync", fd); }
 
-/* The store's files are what this process writes at a place; logs and pipes are written without one. */
+/* Only the store uses pwrite(), so these faults do not affect logs and pipes. */
 static ssize_t pwrite_with(const char *name, int fd, const void *data, size_t size, off64_t place) {
     if (switched_on("full")) {
         errno = ENOSPC;
@@ -71,7 +76,7 @@ ssize_t pwrite64(int fd, const void *data, size_t size, off64_t place) {
     return pwrite_with("pwrite64", fd, data, size, place);
 }
 
-/* How the store tries whether there is room; what pipes and the terminal get is shorter. */
+/* The store probes for free space with a write() of 32 KiB or more; writes to pipes and the terminal are shorter. */
 ssize_t write(int fd, const void *data, size_t size) {
     if (size >= 32768 && switched_on("quota")) {
         errno = EDQUOT;

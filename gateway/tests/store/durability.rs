@@ -1,6 +1,6 @@
-//! Persist, then answer: seen from the system calls. `kill -9` cannot show this, because the kernel keeps what a dead
-//! process wrote; a power cut would not. So these tests run themselves again with `disk.c` between the store and
-//! the kernel, which counts the syncs and can be a full or a failing disk.
+//! Tests at the system-call level that writes are synced before they are acknowledged. `kill -9` cannot show this: the
+//! kernel retains unsynced data that a power cut would lose. Each test therefore re-executes itself with `disk.c`
+//! preloaded, which logs syncs and can simulate a full or failing disk.
 
 use std::{
     env, fs,
@@ -12,7 +12,7 @@ use gateway::store::{Store, StoreError, StoreHealth};
 
 use crate::support::*;
 
-/// The disk, as `disk.c` sees and changes it.
+/// Controls the `disk.c` fault-injection shim and reads its log.
 struct Disk {
     log: PathBuf,
 }
@@ -22,7 +22,7 @@ impl Disk {
         self.synced().len()
     }
 
-    /// What was synced, in order.
+    /// Returns the synced paths, in order.
     fn synced(&self) -> Vec<PathBuf> {
         fs::read_to_string(&self.log).unwrap().lines().map(PathBuf::from).collect()
     }
@@ -31,7 +31,7 @@ impl Disk {
         PathBuf::from(format!("{}.{name}", self.log.display()))
     }
 
-    /// Makes the disk `full` or `failing`, or uses up the `quota`.
+    /// Enables a disk fault: `full`, `failing` or `quota`.
     fn becomes(&self, name: &str) {
         fs::File::create(self.switch(name)).unwrap();
     }
@@ -41,7 +41,7 @@ impl Disk {
     }
 }
 
-/// Runs the test of this name again, with `disk.c` loaded; the second time, gives the disk.
+/// Re-executes the named test with `disk.c` preloaded. Returns the disk in the child process and `None` in the parent.
 fn watched(test: &str) -> Option<Disk> {
     if let Some(log) = env::var_os("DISK_LOG") {
         return Some(Disk { log: log.into() });
@@ -51,7 +51,7 @@ fn watched(test: &str) -> Option<Disk> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/store/disk.c");
     let compiled =
         Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl").status();
-    assert!(compiled.unwrap().success(), "the C compiler, which SQLite needs too, builds disk.c");
+    assert!(compiled.unwrap().success(), "cannot compile disk.c with cc");
     fs::File::create(&log).unwrap();
     let run = Command::new(env::current_exe().unwrap())
         .args(["--exact", &format!("durability::{test}"), "--nocapture"])
@@ -77,14 +77,14 @@ async fn stored_numbers(store: &Store) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn every_answer_comes_after_a_sync_and_one_sync_serves_many() {
-    let Some(disk) = watched("every_answer_comes_after_a_sync_and_one_sync_serves_many") else { return };
+async fn writes_are_acknowledged_after_a_shared_sync() {
+    let Some(disk) = watched("writes_are_acknowledged_after_a_shared_sync") else { return };
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     for n in 1..=20 {
         let before = disk.syncs();
         append(&store, n).await.unwrap();
-        assert!(disk.syncs() > before, "sample {n} was answered before anything was synced");
+        assert!(disk.syncs() > before, "sample {n} was acknowledged before any sync");
     }
     let before = disk.syncs();
     let together: Vec<_> = (21..=520)
@@ -99,8 +99,8 @@ async fn every_answer_comes_after_a_sync_and_one_sync_serves_many() {
     assert_eq!(stored_numbers(&store).await.len(), 520);
 }
 
-/// While the disk is `fault`: writes are refused with `error`, `health` says so, reads go on. Afterwards writes work
-/// by themselves, and what was answered is all there is.
+/// Asserts that during `fault` writes fail with an error matching `is_it`, the store reports `health` and reads still
+/// work. Afterwards writes must recover, and exactly the acknowledged samples must be stored.
 async fn outlives(disk: &Disk, fault: &str, is_it: fn(&StoreError) -> bool, health: StoreHealth) {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
@@ -118,7 +118,7 @@ async fn outlives(disk: &Disk, fault: &str, is_it: fn(&StoreError) -> bool, heal
     }
     assert_eq!(*seen.borrow(), health);
     store.write(|_| Ok(())).await.ok();
-    assert_eq!(*seen.borrow(), health, "a job that writes nothing proves nothing");
+    assert_eq!(*seen.borrow(), health, "an empty transaction must not reset the store's health");
     assert_eq!(stored_numbers(&store).await, [1]);
     disk.recovers_from(fault);
     append(&store, 11).await.unwrap();
@@ -130,27 +130,27 @@ async fn outlives(disk: &Disk, fault: &str, is_it: fn(&StoreError) -> bool, heal
 }
 
 #[tokio::test]
-async fn a_full_disk_refuses_loses_nothing_and_recovers() {
-    let Some(disk) = watched("a_full_disk_refuses_loses_nothing_and_recovers") else { return };
+async fn full_disk_fails_writes_and_recovers_without_loss() {
+    let Some(disk) = watched("full_disk_fails_writes_and_recovers_without_loss") else { return };
     outlives(&disk, "full", |error| *error == StoreError::Full, StoreHealth::Full).await;
 }
 
 #[tokio::test]
-async fn a_quota_that_runs_out_is_a_full_disk() {
-    let Some(disk) = watched("a_quota_that_runs_out_is_a_full_disk") else { return };
+async fn exceeded_quota_is_reported_as_a_full_disk() {
+    let Some(disk) = watched("exceeded_quota_is_reported_as_a_full_disk") else { return };
     outlives(&disk, "quota", |error| *error == StoreError::Full, StoreHealth::Full).await;
 }
 
 #[tokio::test]
-async fn a_sync_that_fails_is_never_answered_as_stored() {
-    let Some(disk) = watched("a_sync_that_fails_is_never_answered_as_stored") else { return };
+async fn failed_sync_is_never_acknowledged() {
+    let Some(disk) = watched("failed_sync_is_never_acknowledged") else { return };
     outlives(&disk, "failing", |error| matches!(error, StoreError::Unavailable(_)), StoreHealth::Failing)
         .await;
 }
 
 #[tokio::test]
-async fn a_file_of_samples_is_on_the_disk_with_its_folders_before_it_counts() {
-    let Some(disk) = watched("a_file_of_samples_is_on_the_disk_with_its_folders_before_it_counts") else {
+async fn sample_file_and_directories_are_synced_before_commit() {
+    let Some(disk) = watched("sample_file_and_directories_are_synced_before_commit") else {
         return;
     };
     let folder = Folder::new();

@@ -1,4 +1,4 @@
-//! Jobs that share a transaction do not share a fate, unless the disk decides it.
+//! Tests group commit: jobs that share a transaction succeed or fail independently, unless the commit itself fails.
 
 use std::{
     sync::{
@@ -15,7 +15,7 @@ use protocol::id::ClientId;
 use crate::support::*;
 
 #[tokio::test]
-async fn one_failing_job_does_not_hurt_those_beside_it() {
+async fn failing_job_does_not_affect_others_in_its_transaction() {
     let folder = Folder::new();
     let store = folder.open();
     let jobs: Vec<_> = (0..60)
@@ -27,7 +27,7 @@ async fn one_failing_job_does_not_hurt_those_beside_it() {
                     match n % 3 {
                         0 => Ok(n),
                         1 => Err(StoreError::NotPending),
-                        _ => panic!("this job is broken (the test wants it)"),
+                        _ => panic!("deliberate panic in a test job"),
                     }
                 };
                 store.write(job).await
@@ -54,18 +54,18 @@ async fn one_failing_job_does_not_hurt_those_beside_it() {
     assert_eq!(chain.map(|chain| chain.n), Ok(20));
 }
 
-/// A wearable may wait for its acknowledgement an hour here: only company can end that.
+/// A commit deadline that never expires in a test, so only another event can trigger the commit.
 const HOUR: Duration = Duration::from_secs(3_600);
 
 #[tokio::test]
-async fn samples_wait_for_an_alert_and_an_alert_waits_for_nothing() {
+async fn urgent_write_commits_immediately_with_deferred_samples() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let alert_is_raised = Arc::new(AtomicBool::new(false));
     let raised = Arc::clone(&alert_is_raised);
     let sample = store.write_within(HOUR, move |_| Ok(raised.load(Ordering::Relaxed)));
     let alert = async {
-        // The writer has had nothing else to do for some time.
+        // Leave the writer idle for a while, to show that it does not commit the sample early.
         for _ in 0..50 {
             store.read(|view| view.client(&ClientId::Wearable(device(1)))).await.unwrap();
         }
@@ -76,7 +76,7 @@ async fn samples_wait_for_an_alert_and_an_alert_waits_for_nothing() {
 }
 
 #[tokio::test]
-async fn an_alert_overtakes_the_samples_that_wait() {
+async fn urgent_write_runs_before_queued_samples() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let (all_wait, waits) = mpsc::channel();
@@ -98,7 +98,7 @@ async fn an_alert_overtakes_the_samples_that_wait() {
 }
 
 #[tokio::test]
-async fn samples_share_a_commit_as_soon_as_it_is_full() {
+async fn deferred_samples_commit_when_the_batch_is_full() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let sent = Arc::new(AtomicUsize::new(0));
@@ -112,12 +112,12 @@ async fn samples_share_a_commit_as_soon_as_it_is_full() {
         })
         .collect();
     for sample in samples {
-        assert_eq!(sample.await.unwrap(), Ok(256), "none was written before the last had come");
+        assert_eq!(sample.await.unwrap(), Ok(256), "no sample may be written before the batch is full");
     }
 }
 
 #[tokio::test]
-async fn a_store_that_closes_does_what_had_time() {
+async fn close_commits_deferred_writes() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let sample = store.write_within(HOUR, |_| Ok(()));
@@ -125,7 +125,7 @@ async fn a_store_that_closes_does_what_had_time() {
 }
 
 #[tokio::test]
-async fn a_read_sees_every_write_that_was_answered() {
+async fn reads_see_every_acknowledged_write() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     for n in 1..=20 {
@@ -139,18 +139,18 @@ async fn a_read_sees_every_write_that_was_answered() {
 }
 
 #[tokio::test]
-async fn a_panicking_read_costs_nobody_else_the_store() {
+async fn panicking_read_leaves_the_store_usable() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let broken =
-        store.read(|_| -> Result<(), StoreError> { panic!("this job is broken (the test wants it)") });
+        store.read(|_| -> Result<(), StoreError> { panic!("deliberate panic in a test job") });
     assert_eq!(broken.await, Err(StoreError::Panicked));
     let found = store.read(|view| view.client(&ClientId::Wearable(device(1)))).await.unwrap();
     assert!(found.is_some());
 }
 
 #[tokio::test]
-async fn a_list_that_takes_long_keeps_no_login_waiting() {
+async fn slow_listing_does_not_block_logins() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let (login_is_through, waits) = mpsc::channel();

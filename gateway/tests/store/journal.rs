@@ -1,4 +1,4 @@
-//! The journal only grows, shows what was done to it, and loses nothing for who follows it.
+//! Tests that the journal is append-only and tamper-evident, and that its readers miss no rows.
 
 use gateway::{
     happening::Happening,
@@ -7,7 +7,7 @@ use gateway::{
 
 use crate::support::*;
 
-/// A happening that says nothing but this.
+/// Returns a minimal journal event, identified by `source`.
 pub(crate) fn told(source: &str) -> Happening {
     Happening::Refused { source: source.into(), client: None, reason: String::new() }
 }
@@ -37,7 +37,7 @@ async fn rows_are_numbered_and_read_in_both_directions() {
 }
 
 #[tokio::test]
-async fn the_database_itself_refuses_to_change_a_row() {
+async fn triggers_reject_changes_to_journal_rows() {
     let folder = Folder::new();
     let _store = three_rows(&folder).await;
     let db = folder.by_hand();
@@ -53,7 +53,7 @@ async fn the_database_itself_refuses_to_change_a_row() {
 }
 
 #[tokio::test]
-async fn who_takes_the_triggers_away_is_found_out() {
+async fn verification_detects_tampering_after_triggers_are_dropped() {
     for (tampering, row) in [
         ("UPDATE journal SET happening = replace(happening, '\"b\"', '\"x\"') WHERE n = 2", 2),
         ("UPDATE journal SET time = time + 1 WHERE n = 3", 3),
@@ -75,7 +75,7 @@ async fn who_takes_the_triggers_away_is_found_out() {
 }
 
 #[tokio::test]
-async fn a_reader_s_place_is_kept_for_each_stream() {
+async fn reader_cursor_persists_per_stream() {
     let folder = Folder::new();
     let store = three_rows(&folder).await;
     for (reader, stream, cursor) in
@@ -84,7 +84,7 @@ async fn a_reader_s_place_is_kept_for_each_stream() {
         store.write(move |ledger| ledger.advance(reader, stream, cursor)).await.unwrap();
     }
     let ahead = store.write(|ledger| ledger.advance("archive", Stream::Journal, 4)).await;
-    assert_eq!(ahead, Err(StoreError::NoSuchRow { cursor: 4, last: 3 }), "it would miss row 4");
+    assert_eq!(ahead, Err(StoreError::NoSuchRow { cursor: 4, last: 3 }), "the reader would miss row 4");
     store.close().await;
     let store = folder.open();
     let place = async |reader, stream| store.read(move |view| view.reader(reader, stream)).await.unwrap();
@@ -94,8 +94,8 @@ async fn a_reader_s_place_is_kept_for_each_stream() {
 }
 
 #[tokio::test]
-#[expect(deprecated, reason = "the forwarders are under test")]
-async fn the_deprecated_audit_interface_writes_reads_and_verifies_the_journal() {
+#[expect(deprecated, reason = "this test covers the deprecated functions")]
+async fn deprecated_audit_api_forwards_to_the_journal() {
     use gateway::store::audit::{AuditEntry, AuditEvent};
     let folder = Folder::new();
     let store = three_rows(&folder).await;

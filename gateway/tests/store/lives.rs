@@ -1,4 +1,4 @@
-//! A copy that begins a new life goes on with nothing that another copy may have used meanwhile.
+//! Tests that a new incarnation of a gateway reuses no token, code or sequence number that another copy may have used.
 
 use gateway::store::{lives::Lives, tokens::TokenRecord};
 use protocol::{
@@ -10,10 +10,10 @@ use protocol::{
 use crate::support::*;
 
 #[tokio::test]
-async fn a_new_life_is_later_than_all_that_are_known_whatever_the_clock_says() {
+async fn new_incarnation_is_the_latest_regardless_of_the_clock() {
     let folder = Folder::new();
     let store = folder.open();
-    assert!(store.write(|ledger| ledger.begin_life(NOW)).await.is_err(), "there is no gateway yet");
+    assert!(store.write(|ledger| ledger.begin_life(NOW)).await.is_err(), "an incarnation needs a gateway identity");
     store.write(|ledger| ledger.save_identity(&identity())).await.unwrap();
     assert_eq!(store.read(|view| view.lives()).await, Ok(Lives::FIRST));
     for (clock, began) in [(after(1), after(1).0), (NOW, after(1).0 + 1)] {
@@ -28,14 +28,14 @@ async fn a_new_life_is_later_than_all_that_are_known_whatever_the_clock_says() {
     assert_eq!(
         (lives.own.0, lives.replaced_since()),
         (after(1).0 + 1, Some(after(9))),
-        "after a restart too"
+        "incarnations must survive a restart"
     );
     let own = store.write(|ledger| ledger.begin_life(after(2))).await.unwrap();
     assert!(own > after(9) && store.read(|view| view.lives()).await.unwrap().replaced_since().is_none());
 }
 
 #[tokio::test]
-async fn with_a_new_life_tokens_and_codes_end_and_numbers_go_on_above_any_that_were_given() {
+async fn new_incarnation_reuses_no_tokens_codes_or_sequence_numbers() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let (token, open) = ([7; 32], offer("JKM-NPQ-RST", ClientKind::Wearable, &patient("P001")));

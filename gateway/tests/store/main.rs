@@ -1,5 +1,5 @@
-//! The store, from outside: what it promises about the disk (`at_rest`, `group_commit`, `durability`) and what each of
-//! its rooms promises.
+//! Tests the store through its public API: its disk guarantees (`at_rest`, `group_commit`, `durability`) and each of
+//! its modules.
 #![cfg(test)]
 
 mod alerts;

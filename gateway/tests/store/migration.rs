@@ -1,4 +1,4 @@
-//! A database from before the newest migrations, with a ward in it.
+//! Tests migrating a populated database from the first schema version.
 
 use protocol::{
     cadence::Settings,
@@ -22,7 +22,7 @@ const WITHOUT_KEYS: &str = "
     ALTER TABLE bindings DROP COLUMN pins_login;
     ALTER TABLE bindings DROP COLUMN pins_tls;
     ALTER TABLE bindings DROP COLUMN takes_keys;";
-/// The triggers stay as they are but for what they ask.
+/// Undoes the audit migration. The triggers keep their names but become no-ops.
 const WITHOUT_AUDIT: &str = "
     DROP TRIGGER journal_appends; DROP TRIGGER journal_stays; DROP TRIGGER audit_stays;
     CREATE TRIGGER journal_appends BEFORE INSERT ON journal WHEN 0 BEGIN SELECT 1; END;
@@ -91,7 +91,7 @@ pub(crate) const WITHOUT_JOURNAL: &str = "
     WHEN NEW.n IS NOT (SELECT coalesce(max(n), 0) + 1 FROM audit)
     BEGIN SELECT RAISE(ABORT, 'audit rows follow one another'); END;";
 
-/// Undoes the oldest migrations but the first.
+/// Undoes the oldest migrations, down to schema version 1.
 const BACK: &str = "
     PRAGMA foreign_keys = OFF;
     DROP INDEX audit_of_updates;
@@ -122,9 +122,9 @@ const BACK: &str = "
     ALTER TABLE offers DROP COLUMN ssid;
     PRAGMA user_version = 1;";
 
-#[expect(clippy::cast_possible_wrap, reason = "numbers of tests are small")]
-/// Takes a closed database back to the first release, and gives device 1 of `P001` these batches in its form. A new migration is undone
-/// at the top of the list.
+#[expect(clippy::cast_possible_wrap, reason = "test values are small")]
+/// Downgrades a closed database to the first release's schema, and stores `batches` in that format for device 1 of
+/// `P001`. Add the undo SQL of a new migration at the top of the list.
 pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
@@ -178,7 +178,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
 }
 
 #[tokio::test]
-async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
+async fn migration_from_the_first_schema_preserves_all_data() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let other = client(ClientId::Patient(patient("P002")), 5);
@@ -203,12 +203,12 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
     in_first_form(&folder, &[batch([0; 32], 1..=3)]);
     let store = folder.open();
     assert_eq!(all(&store).await, before);
-    // Revoking the computer was how somebody was discharged.
+    // In the first schema, revoking a patient's client meant discharging the patient.
     let people = store.read(|view| view.people_after("", 9)).await.unwrap();
     let people = people.iter().map(|person| (person.patient.as_str(), person.discharged));
     assert_eq!(people.collect::<Vec<_>>(), [("P001", None), ("P002", None), ("P003", Some(NOW))]);
     store.write(|ledger| ledger.set(device(1), Settings::LIVE)).await.unwrap();
-    // The last batch comes again, because its acknowledgement was lost; then the next one.
+    // The device resends its last batch, whose acknowledgement was lost, and then sends the next.
     let last = batch([0; 32], 1..=3);
     let next = batch(last.hash(), 3..=4);
     let again = store.write(move |ledger| ledger.append_vitals(device(1), &last, None, NOW)).await.unwrap();
@@ -233,7 +233,7 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
 }
 
 #[tokio::test]
-async fn an_index_serves_whoever_looks_for_a_clients_bindings_whatever_their_state() {
+async fn binding_lookups_use_an_index_for_every_state() {
     let folder = Folder::new();
     folder.open().close().await;
     let db = folder.by_hand();

@@ -1,4 +1,4 @@
-//! Offers, enrolments and tokens: each is good once.
+//! Tests that pairing offers, enrolments and session tokens can each be used only once.
 
 use std::{slice, sync::Arc};
 
@@ -57,7 +57,7 @@ async fn consume(store: &Store, hash: u8, now: UnixMillis) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn three_guesses_and_no_more_however_many_come_at_once() {
+async fn concurrent_guesses_are_limited_to_three() {
     let folder = Folder::new();
     let store = Arc::new(folder.open());
     create(&store, patient_offer("ABC-DEF-GH2")).await.unwrap();
@@ -72,7 +72,7 @@ async fn three_guesses_and_no_more_however_many_come_at_once() {
     left.sort_unstable();
     assert_eq!(left, [0, 1, 2]);
     assert!(store.read(|view| view.open_offers(NOW)).await.unwrap().is_empty());
-    // The last guess may have been the right one.
+    // Pairing must still complete, because the third guess may have been correct.
     let client = client(p001(), 1);
     pend(&store, &client, "ABC-DEF-GH2").await.unwrap();
     confirm(&store, &client, NOW).await.unwrap();
@@ -90,7 +90,7 @@ async fn an_offer_is_open_until_it_expires_or_is_cancelled() {
     assert_eq!(spent, Offer { tries_left: 2, ..first.clone() });
     assert_eq!(spend(&store, "ABC-DEF-GH2", first.expires).await, None);
     assert_eq!(spend(&store, "QQQ-DEF-GH2", NOW).await, None);
-    // An expired one gives its selector back.
+    // An expired offer frees its selector for reuse.
     let second = Offer { created: after(11), expires: after(21), ..patient_offer("ABC-XYZ-XYZ") };
     create(&store, second.clone()).await.unwrap();
     let selector = second.code.selector;
@@ -99,11 +99,11 @@ async fn an_offer_is_open_until_it_expires_or_is_cancelled() {
     assert_eq!(spend(&store, "ABC-XYZ-XYZ", after(12)).await, None);
     let passwords = "SELECT count(password) FROM offers";
     let kept: i64 = folder.by_hand().query_row(passwords, [], |row| row.get(0)).unwrap();
-    assert_eq!(kept, 0, "the password of a closed offer is forgotten");
+    assert_eq!(kept, 0, "a closed offer's password must be deleted");
 }
 
 #[tokio::test]
-async fn a_client_becomes_active_with_its_first_login_and_the_offer_is_used() {
+async fn first_login_activates_the_client_and_consumes_the_offer() {
     let folder = Folder::new();
     let store = folder.open();
     let (first, second) = (client(p001(), 1), client(p001(), 2));
@@ -119,7 +119,7 @@ async fn a_client_becomes_active_with_its_first_login_and_the_offer_is_used() {
         store.read(|view| Ok((view.client(&p001())?, view.pending_client(&p001())?))).await.unwrap();
     assert_eq!(active, None);
     assert_eq!(pending.unwrap().pinned().unwrap(), first);
-    // Its grant was lost, and it comes again with new keys: the later ones count.
+    // The client's grant was lost, so it pairs again with new keys, which replace the first ones.
     let (again, selector) = (second.clone(), patient_offer("ABC-DEF-GH2").code.selector);
     store.write(move |ledger| ledger.enrol_pending(&again, None, selector, after(1))).await.unwrap();
     assert_eq!(confirm(&store, &first, NOW).await, Err(StoreError::NotPending));
@@ -134,7 +134,7 @@ async fn a_client_becomes_active_with_its_first_login_and_the_offer_is_used() {
 }
 
 #[tokio::test]
-async fn of_two_devices_with_one_code_the_second_is_refused_while_it_is_being_paired() {
+async fn code_in_use_is_refused_for_a_second_device() {
     let folder = Folder::new();
     let store = folder.open();
     create(&store, offer("ABC-DEF-GH2", ClientKind::Wearable, &patient("P001"))).await.unwrap();
@@ -152,7 +152,7 @@ async fn of_two_devices_with_one_code_the_second_is_refused_while_it_is_being_pa
 }
 
 #[tokio::test]
-async fn an_enrolment_dies_with_its_offer() {
+async fn pending_enrolment_ends_with_its_offer() {
     let folder = Folder::new();
     let store = folder.open();
     let client = client(p001(), 1);
@@ -166,7 +166,7 @@ async fn an_enrolment_dies_with_its_offer() {
 }
 
 #[tokio::test]
-async fn a_paired_patient_is_replaced_only_on_purpose() {
+async fn replacing_a_paired_patient_client_must_be_explicit() {
     let folder = Folder::new();
     let store = folder.open();
     let (old, new) = (client(p001(), 1), client(p001(), 2));
@@ -179,16 +179,16 @@ async fn a_paired_patient_is_replaced_only_on_purpose() {
     create(&store, Offer { replaces: true, ..patient_offer("QQQ-DEF-GH2") }).await.unwrap();
     pend(&store, &new, "QQQ-DEF-GH2").await.unwrap();
     let active = store.read(|view| view.client(&p001())).await.unwrap().unwrap();
-    assert_eq!(active.pinned().unwrap(), old, "the old computer stays until the new one has logged in");
+    assert_eq!(active.pinned().unwrap(), old, "the old client stays active until the new one logs in");
     confirm(&store, &new, after(4)).await.unwrap();
     let all = store.read(|view| view.clients()).await.unwrap();
     assert_eq!(all.iter().map(|client| client.pinned().unwrap()).collect::<Vec<_>>(), [new]);
-    assert_eq!(store.read(|view| view.token(&[1; 32], NOW)).await.unwrap(), None, "its token is gone");
+    assert_eq!(store.read(|view| view.token(&[1; 32], NOW)).await.unwrap(), None, "the old client's token must be deleted");
     assert!(!consume(&store, 1, after(5)).await);
 }
 
 #[tokio::test]
-async fn an_offer_that_was_open_before_another_pairing_does_not_replace_it() {
+async fn older_offer_cannot_replace_a_newer_pairing() {
     let folder = Folder::new();
     let store = folder.open();
     let (first, second) = (client(p001(), 1), client(p001(), 2));
@@ -199,7 +199,7 @@ async fn an_offer_that_was_open_before_another_pairing_does_not_replace_it() {
 }
 
 #[tokio::test]
-async fn a_revoked_client_is_out_with_its_tokens_and_may_pair_again() {
+async fn revoked_client_loses_its_tokens_and_can_pair_again() {
     let folder = Folder::new();
     let store = folder.open();
     let (old, new) = (client(p001(), 1), client(p001(), 2));
@@ -225,7 +225,7 @@ async fn a_revoked_client_is_out_with_its_tokens_and_may_pair_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_token_is_used_once_however_many_race_for_it() {
+async fn token_is_consumed_once_under_concurrency() {
     let folder = Folder::new();
     let store = Arc::new(folder.open());
     let client = client(p001(), 1);
@@ -245,7 +245,7 @@ async fn a_token_is_used_once_however_many_race_for_it() {
 }
 
 #[tokio::test]
-async fn a_token_is_worth_nothing_when_it_expired_or_its_key_is_not_the_active_one() {
+async fn token_is_rejected_if_expired_or_for_an_inactive_key() {
     let folder = Folder::new();
     let store = folder.open();
     let client = client(p001(), 1);
@@ -258,7 +258,7 @@ async fn a_token_is_worth_nothing_when_it_expired_or_its_key_is_not_the_active_o
 }
 
 #[tokio::test]
-async fn a_wearable_keeps_its_name_and_its_wearer() {
+async fn pairing_stores_the_wearable_name_and_patient() {
     let folder = Folder::new();
     let store = folder.open();
     let wearable = client(ClientId::Wearable(device(1)), 1);

@@ -1,6 +1,5 @@
-//! What is done often costs the same however much is stored. Every statement of the store is taken from its source and planned;
-//! none may walk through the past: neither through a whole table, nor through all that is there of a device, a patient or a kind of
-//! event.
+//! Tests that query cost does not grow with history. Every SQL statement in the store's source is planned, and none may
+//! scan a growing table or all rows of one device, patient or event type.
 
 use std::{
     fs,
@@ -11,7 +10,7 @@ use rusqlite::Connection;
 
 use crate::support::*;
 
-/// What grows with every sample, login, pairing or alert.
+/// Tables that grow with every sample, login, pairing or alert.
 const GROWING: [&str; 28] = [
     "alarms",
     "alerts",
@@ -38,16 +37,16 @@ const GROWING: [&str; 28] = [
     "samples",
     "tree",
     "withdrawals",
-    // What the view `observed` calls observations.
+    // Aliases of the `observations` table in the view `observed`.
     "one",
     "since",
     "wrong",
 ];
 
-/// Columns that say whose a row is or of what kind: there is no end to the rows that agree in them alone.
+/// Owner and type columns. A filter on these alone can match an unbounded number of rows.
 const OPEN: [&str; 6] = ["doctor", "device", "patient", "kind", "event", "subject"];
 
-/// Indexes that hold only what is so now, or few rows of each: the wearables that a patient ever wore, a patient's own row.
+/// Indexes with bounded results: they cover only current state, or a few rows per patient.
 const PRESENT: [&str; 13] = [
     "undelivered_messages",
     "unread_messages",
@@ -64,8 +63,8 @@ const PRESENT: [&str; 13] = [
     "patients USING PRIMARY KEY",
 ];
 
-/// Not checked here. The backup reads everything that is new, and its own test checks those plans. An erasure is rare and covers a
-/// patient's whole history.
+/// Source files exempt from the query plan check. The backup reads all new rows and has its own plan test; an erasure
+/// is rare and covers a patient's whole history.
 const SKIPPED: [&str; 3] = ["copy.rs", "copy/tables.rs", "erasure.rs"];
 
 /// Statements that are unbounded by design.
@@ -90,7 +89,7 @@ fn sources(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The SQL in a source file: its string literals that begin as statements do.
+/// Extracts the string literals that start with an SQL keyword from a source file.
 fn statements(source: &str) -> Vec<String> {
     let code =
         source.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n");
@@ -99,19 +98,19 @@ fn statements(source: &str) -> Vec<String> {
     literals.map(str::to_owned).collect()
 }
 
-/// The first step of a statement's plan that walks through the past.
+/// Returns the first step of a query plan that scans an unbounded number of rows.
 fn walk(db: &Connection, sql: &str) -> Option<String> {
     let mut plan = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
     let steps =
         plan.raw_query().mapped(|row| row.get::<_, String>(3)).collect::<Result<Vec<_>, _>>().unwrap();
-    // In the order of an index, it ends after so many rows.
+    // `LIMIT` bounds a scan only if the rows come in index order, without sorting.
     let ends = sql.contains(" LIMIT ") && !steps.iter().any(|step| step.contains("TEMP B-TREE"));
     steps.into_iter().find(|step| {
         let mut words = step.split(' ');
         let (how, table) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-        // Aliases in the store are the tables' initials.
+        // The store's SQL uses a table's initial as its alias.
         let grows = GROWING.iter().any(|growing| table == *growing || table == &growing[..1]);
-        // Without terms it looks at one end of an index.
+        // A search without terms reads only one end of an index, so it is bounded.
         let Some((_, terms)) = step.split_once('(').or_else(|| (how == "SCAN").then_some(("", ""))) else {
             return false;
         };
@@ -123,7 +122,7 @@ fn walk(db: &Connection, sql: &str) -> Option<String> {
 }
 
 #[tokio::test]
-async fn no_statement_of_the_store_walks_through_the_past() {
+async fn queries_do_not_scan_growing_tables() {
     let folder = Folder::new();
     folder.open().close().await;
     let db = folder.by_hand();
@@ -146,7 +145,7 @@ async fn no_statement_of_the_store_walks_through_the_past() {
 }
 
 #[tokio::test]
-async fn a_walk_through_all_batches_of_a_device_is_seen() {
+async fn plan_check_detects_unbounded_scans() {
     let folder = Folder::new();
     folder.open().close().await;
     let db = folder.by_hand();

@@ -1,4 +1,4 @@
-//! One patient's record: each sample once for an export, and nothing after an erasure, here and in the backup.
+//! Tests a patient's record: an export has each sample once, and an erasure leaves nothing in the store or the backup.
 
 use gateway::{
     person::{Details, Person},
@@ -21,7 +21,7 @@ use crate::{
 
 const EVER: Span = UnixMillis(0)..UnixMillis(u64::MAX);
 
-/// A device sends samples that were each taken at the minute of their number.
+/// Stores samples from a device, with sample N taken at minute N. Returns how many were stored.
 async fn send(store: &Store, number: u8, minutes: impl IntoIterator<Item = u64>) -> usize {
     let timed =
         |seq| Sample { taken: SampleTime { wall: Some(after(seq)), ..sample(seq).taken }, ..sample(seq) };
@@ -46,7 +46,7 @@ async fn erase(store: &Store, id: &str) {
     store.write_alone(move |ledger| ledger.erase(&id, NOW)).await.unwrap();
 }
 
-/// The numbers of P001's samples, read 20 at a time; `meanwhile` happens after the first of them.
+/// Returns the sequence numbers of P001's samples, read in pages of 20. Runs `meanwhile` after the first page.
 async fn walked(store: &Store, span: Span, meanwhile: impl Future<Output = ()>) -> Vec<u64> {
     let mut walk = store.list(|view| view.walk(&patient("P001"), span)).await.unwrap();
     let (mut found, mut meanwhile) = (Vec::new(), Some(meanwhile));
@@ -64,7 +64,7 @@ async fn walked(store: &Store, span: Span, meanwhile: impl Future<Output = ()>) 
 }
 
 #[tokio::test]
-async fn a_walk_gives_each_sample_of_its_time_once_though_more_come_and_go_into_files() {
+async fn export_reads_each_sample_once_despite_concurrent_writes() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     enrol(&store, &client(ClientId::Wearable(device(2)), 2), &patient("P002")).await;
@@ -86,7 +86,7 @@ async fn a_walk_gives_each_sample_of_its_time_once_though_more_come_and_go_into_
 }
 
 #[tokio::test]
-async fn erased_samples_are_gone_for_every_reader_and_those_of_others_are_not() {
+async fn erasure_removes_only_that_patients_samples() {
     let both = Both::new().await;
     let Both { folder, store, .. } = &both;
     enrol(store, &client(ClientId::Wearable(device(2)), 2), &patient("P002")).await;
@@ -106,7 +106,7 @@ async fn erased_samples_are_gone_for_every_reader_and_those_of_others_are_not() 
     assert_eq!(store.read(|view| view.samples()).await, Ok(60));
     both.assert_equal_after("an erasure");
 
-    // The power goes before anything is wiped.
+    // Simulate a power cut before the erased data is wiped.
     let crashed = folder.copy();
     let again = crashed.open();
     let checked =
@@ -126,7 +126,7 @@ async fn erased_samples_are_gone_for_every_reader_and_those_of_others_are_not() 
 }
 
 #[tokio::test]
-async fn a_wearable_that_goes_to_somebody_else_brings_nothing_back_and_the_id_is_nobodys() {
+async fn erased_patient_cannot_return_through_a_wearable_or_id_reuse() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     send(&store, 1, 1..=3).await;
@@ -139,7 +139,7 @@ async fn a_wearable_that_goes_to_somebody_else_brings_nothing_back_and_the_id_is
         ledger.confirm_enrolment(&wearable.id, wearable.login.key_id(), after(8))
     });
     paired.await.unwrap();
-    // Two that were stored before, four that it had not sent, and two of its new wearer.
+    // Send two duplicates, four unsent samples of the erased patient, and two of the new patient.
     assert_eq!(send(&store, 1, 2..=9).await, 2);
     let all = store.read(|view| view.outbox_after(0, 99)).await.unwrap();
     let all: Vec<_> = all.iter().map(|stored| (stored.patient.as_str(), stored.sample.seq.0)).collect();
@@ -153,7 +153,7 @@ async fn a_wearable_that_goes_to_somebody_else_brings_nothing_back_and_the_id_is
 }
 
 #[tokio::test]
-async fn the_backup_stays_equal_though_numbers_of_erased_rows_are_given_again() {
+async fn backup_stays_equal_when_erased_row_ids_are_reused() {
     let both = Both::new().await;
     let (to_all, last) = (alert(1, None, "to all"), patient("P003"));
     let (id, person) = (to_all.id(), Person::new(last.clone(), NOW));
@@ -173,11 +173,11 @@ async fn the_backup_stays_equal_though_numbers_of_erased_rows_are_given_again() 
     assert_eq!(
         receipts.iter().map(|(_, signed)| signed.len()).collect::<Vec<_>>(),
         [1, 1],
-        "one to all keeps its receipts"
+        "a ward-wide alert must retain its receipts"
     );
 }
 
-/// Every page, also those that are free.
+/// Returns the decrypted contents of every database page, including free pages.
 fn pages(db: &Connection) -> String {
     assert_eq!(db.query_row("PRAGMA integrity_check", [], |row| row.get(0)), Ok("ok".to_owned()));
     let mut pages = db.prepare("SELECT data FROM sqlite_dbpage").unwrap();
@@ -186,10 +186,10 @@ fn pages(db: &Connection) -> String {
 }
 
 #[tokio::test]
-async fn rows_that_moved_between_pages_leave_no_copy_when_they_are_erased() {
+async fn erasure_wipes_stale_copies_of_rows_that_moved_between_pages() {
     const PEOPLE: usize = 240;
     let both = Both::new().await;
-    // Rows that come out of order and grow make pages split and share their rows.
+    // Insert rows out of order and grow them, so that SQLite splits pages and moves rows.
     for round in 1..=3 {
         both.change(move |ledger| {
             (0..PEOPLE).map(|n| n * 77 % PEOPLE).try_for_each(|n| {
@@ -207,7 +207,7 @@ async fn rows_that_moved_between_pages_leave_no_copy_when_they_are_erased() {
     both.change(move |ledger| goes.try_for_each(|patient| ledger.erase(&patient, NOW))).await;
     assert!(
         pages(&both.folder.by_hand()).contains("Goes"),
-        "deleting alone does it now, or these rows did not move"
+        "expected stale copies before the wipe: either deletion now removes them, or no rows moved"
     );
     assert_eq!(both.store.wipe().await, Ok(true));
     both.assert_equal_after("erasures");

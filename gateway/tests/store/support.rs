@@ -1,4 +1,4 @@
-//! A store in a temporary folder, and values to put into it.
+//! Store test fixtures: a temporary data directory and sample values.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ use zeroize::Zeroizing;
 pub(crate) const NOW: UnixMillis = UnixMillis(1_790_000_000_000);
 pub(crate) const MINUTE: u64 = 60_000;
 
-/// `minutes` after [`NOW`].
+/// Returns the time `minutes` after [`NOW`].
 pub(crate) fn after(minutes: u64) -> UnixMillis {
     UnixMillis(NOW.0 + minutes * MINUTE)
 }
@@ -43,7 +43,7 @@ impl Folder {
         Store::open(&self.database(), &key_of(key), &doctor.parse().unwrap())
     }
 
-    /// The database as somebody who has the key and another program sees it.
+    /// Opens the database directly with its key, bypassing the store.
     pub(crate) fn by_hand(&self) -> rusqlite::Connection {
         let db = rusqlite::Connection::open(self.database()).unwrap();
         db.execute_batch(&format!("PRAGMA key = \"x'{}'\"", hex::encode(key_of(7).expose()))).unwrap();
@@ -54,7 +54,7 @@ impl Folder {
         self.0.path()
     }
 
-    /// Every file of the folder and those in it: its name and content.
+    /// Returns the name and contents of every file in the data directory and in `samples/`.
     pub(crate) fn files(&self) -> Vec<(String, Vec<u8>)> {
         let mut files = Vec::new();
         for folder in ["", "samples/"] {
@@ -70,7 +70,7 @@ impl Folder {
         files
     }
 
-    /// The folder as a crash would leave it now.
+    /// Copies the data directory as a crash at this moment would leave it.
     pub(crate) fn copy(&self) -> Self {
         let copy = Self::new();
         std::fs::create_dir(copy.0.path().join("samples")).unwrap();
@@ -110,7 +110,7 @@ pub(crate) fn identity() -> StoredIdentity {
     }
 }
 
-/// A client with keys of its own, drawn from `seed`.
+/// Returns a client with keys generated from `seed`.
 pub(crate) fn client(id: ClientId, seed: u64) -> PinnedClient {
     let mut rng = ChaCha20Rng::seed_from_u64(seed);
     let login = LoginKey::generate(id.kind(), &mut rng).unwrap().verifying_key();
@@ -119,7 +119,7 @@ pub(crate) fn client(id: ClientId, seed: u64) -> PinnedClient {
     PinnedClient { id, login, receipts }
 }
 
-/// An offer that was made [`NOW`] and lasts ten minutes.
+/// Returns a pairing offer created at [`NOW`] and valid for ten minutes.
 pub(crate) fn offer(code: &str, kind: ClientKind, patient: &PatientId) -> Offer {
     Offer {
         code: code.parse().unwrap(),
@@ -133,7 +133,7 @@ pub(crate) fn offer(code: &str, kind: ClientKind, patient: &PatientId) -> Offer 
     }
 }
 
-/// Pairs a client whole: offer, enrolment, first login.
+/// Runs all steps of pairing a client: offer, enrolment and first login.
 pub(crate) async fn enrol(store: &Store, client: &PinnedClient, wearer: &PatientId) {
     let (client, offer) = (client.clone(), offer("ABC-DEF-GH2", client.id.kind(), wearer));
     let job = move |ledger: &gateway::store::Ledger<'_>| {
@@ -168,7 +168,7 @@ pub(crate) fn batch(previous: [u8; 32], numbers: impl IntoIterator<Item = u64>) 
     VitalsBatch { previous, samples: numbers.into_iter().map(sample).collect() }
 }
 
-/// An alert of this gateway with a number of its own, which expires after an hour.
+/// Returns an alert signed by the test gateway that expires after an hour.
 pub(crate) fn alert(sequence: u8, cancels: Option<AlertId>, text: &str) -> Alert {
     let draft = Draft {
         id: AlertId::new(NOW, [sequence; 10]),

@@ -1,4 +1,4 @@
-//! Samples go into files, and nobody notices but the disk.
+//! Tests sample maintenance: moving samples from the database into files, which readers must not notice, and retention.
 
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -33,7 +33,7 @@ async fn append_all(store: &Store, sent: &[VitalsBatch]) {
     store.write(append).await.unwrap();
 }
 
-/// Batches of a sample a second, each following the one before, taken from [`NOW`] on.
+/// Returns hash-chained batches of `at_once` samples, taken once per second from [`NOW`].
 fn chain(numbers: std::ops::Range<u64>, at_once: u64) -> Vec<VitalsBatch> {
     let mut previous = [0; 32];
     let batch = |first: u64| {
@@ -53,7 +53,7 @@ async fn keep_up(store: &Store, now: UnixMillis, all: bool) {
 
 type Found = (Vec<StoredSample>, Vec<StoredSample>, Vec<StoredSample>, u64);
 
-/// All that readers can ask for.
+/// Returns the results of every kind of sample query.
 async fn read(store: &Store) -> Found {
     let read = store.list(|view| {
         let mut stream = Vec::new();
@@ -81,14 +81,14 @@ async fn read(store: &Store) -> Found {
 }
 
 #[tokio::test]
-async fn samples_read_the_same_before_and_after_they_went_into_files() {
+async fn moving_samples_into_files_does_not_change_reads() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     append_all(&store, &chain(1..1_001, 3)).await;
     let before = read(&store).await;
     assert_eq!((before.0.len(), before.1.len(), before.2.len(), before.3), (1_000, 1_000, 120, 1_000));
     assert!(before.0.iter().eq(before.1.iter().rev()));
-    // 17 minutes: nothing is due yet. An hour later what came then is, but for the last ten minutes.
+    // After 17 minutes no samples are due to move into files. After an hour, those older than ten minutes are.
     keep_up(&store, after(17), false).await;
     assert!(!folder.path().join("samples").exists());
     keep_up(&store, after(61), false).await;
@@ -102,7 +102,7 @@ async fn samples_read_the_same_before_and_after_they_went_into_files() {
 }
 
 #[tokio::test]
-async fn what_a_device_sends_again_is_known_also_when_it_lies_in_a_file() {
+async fn duplicates_of_samples_in_files_are_detected() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let sent = chain(1..1_001, 10);
@@ -124,11 +124,11 @@ async fn what_a_device_sends_again_is_known_also_when_it_lies_in_a_file() {
 }
 
 #[tokio::test]
-async fn a_batch_comes_back_as_it_came() {
+async fn batches_are_read_back_exactly_as_received() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let mut sent = chain(1..201, 7);
-    // One that was packed anew with what had come, and one after a break of the chain.
+    // Add a batch that overlaps samples already received, and one that breaks the hash chain.
     sent.push(batch([7; 32], 190..=210));
     sent.push(batch([0; 32], 211..=220));
     append_all(&store, &sent).await;
@@ -139,7 +139,7 @@ async fn a_batch_comes_back_as_it_came() {
 }
 
 #[tokio::test]
-async fn the_record_of_an_earlier_version_is_taken_over_while_the_ward_goes_on() {
+async fn old_format_samples_stay_readable_throughout_migration() {
     let folder = Folder::new();
     with_wearable(&folder).await.close().await;
     let former = chain(1..2_001, 64);
@@ -147,7 +147,7 @@ async fn the_record_of_an_earlier_version_is_taken_over_while_the_ward_goes_on()
     let store = folder.open();
     let before = read(&store).await;
     assert_eq!((before.0.len(), before.1.len(), before.3), (2_000, 2_000, 2_000));
-    // Each step is followed by a crash.
+    // Simulate a crash after each migration step.
     let mut steps = 0;
     let mut store = store;
     while store.keep_up(NOW, false).await.unwrap() {
@@ -171,7 +171,7 @@ async fn the_record_of_an_earlier_version_is_taken_over_while_the_ward_goes_on()
 }
 
 #[tokio::test]
-async fn a_file_that_is_damaged_or_gone_is_told_and_keeps_no_device_from_sending() {
+async fn damaged_or_missing_file_fails_reads_but_not_writes() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let sent = chain(1..101, 10);
@@ -190,7 +190,7 @@ async fn a_file_that_is_damaged_or_gone_is_told_and_keeps_no_device_from_sending
 }
 
 #[tokio::test]
-async fn files_show_nothing_and_are_of_no_use_without_the_patients_key() {
+async fn sample_files_are_unreadable_without_the_patients_key() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     enrol(&store, &client(ClientId::Wearable(device(2)), 2), &patient("P002")).await;
@@ -211,7 +211,7 @@ async fn files_show_nothing_and_are_of_no_use_without_the_patients_key() {
 }
 
 #[tokio::test]
-async fn after_a_rotation_new_files_are_closed_to_the_old_key_and_all_are_read() {
+async fn key_rotation_protects_new_files_and_keeps_old_ones_readable() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let sent = chain(1..101, 10);
@@ -227,7 +227,7 @@ async fn after_a_rotation_new_files_are_closed_to_the_old_key_and_all_are_read()
 }
 
 #[tokio::test]
-async fn old_samples_are_thinned_then_deleted_but_not_those_on_hold() {
+async fn old_samples_are_thinned_then_deleted_unless_on_hold() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     enrol(&store, &client(ClientId::Wearable(device(2)), 2), &patient("P002")).await;
@@ -266,16 +266,16 @@ async fn old_samples_are_thinned_then_deleted_but_not_those_on_hold() {
     assert_eq!(append(&store, &chain(601..602, 1)[0], after(3)).await.stored.len(), 1);
     assert!(
         store.list(|view| view.outbox_after(0, 1)).await.unwrap()[0].cursor > 1_200,
-        "numbers are not used again"
+        "cursors must not be reused"
     );
 }
 
 #[tokio::test]
-async fn what_the_earlier_record_took_goes_back_to_the_disk_and_the_database_stays_whole() {
+async fn sample_migration_frees_disk_space_without_corruption() {
     let folder = Folder::new();
     with_wearable(&folder).await.close().await;
     let mut former = chain(1..6_001, 60);
-    // As many quantities as a wearable has: a page for each sample.
+    // With a real wearable's 17 quantities, each sample fills a database page.
     for sample in former.iter_mut().flat_map(|batch| &mut batch.samples) {
         sample.quantities = vec![sample.quantities[0].clone(); 17];
     }
@@ -285,7 +285,7 @@ async fn what_the_earlier_record_took_goes_back_to_the_disk_and_the_database_sta
     let store = folder.open();
     keep_up(&store, NOW, false).await;
     assert!(before > 20_000_000 && size() < before / 3, "{} of {before} bytes are left", size());
-    // Free pages are used again, holes or not.
+    // SQLite must be able to reuse free pages that are now holes in the file.
     append_all(&store, &chain(6_001..12_001, 60)).await;
     let all = read(&store).await;
     assert_eq!((all.0.len(), all.3), (12_000, 12_000));
@@ -298,7 +298,7 @@ async fn what_the_earlier_record_took_goes_back_to_the_disk_and_the_database_sta
 }
 
 #[tokio::test]
-async fn a_file_that_did_not_come_back_with_a_backup_is_missing_and_nothing_else() {
+async fn file_missing_after_a_restore_loses_only_its_own_samples() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     for numbers in [1..61, 61..121] {
@@ -313,7 +313,7 @@ async fn a_file_that_did_not_come_back_with_a_backup_is_missing_and_nothing_else
 }
 
 #[tokio::test]
-async fn samples_from_before_the_clock_was_set_are_not_taken_for_years_old() {
+async fn samples_received_before_the_clock_was_set_are_not_pruned() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     append(&store, &batch([0; 32], 1..=2), UnixMillis(5_000)).await;
@@ -325,19 +325,19 @@ async fn samples_from_before_the_clock_was_set_are_not_taken_for_years_old() {
 }
 
 #[tokio::test]
-async fn samples_that_come_while_the_store_is_at_work_wait_for_their_time() {
+async fn samples_arriving_during_maintenance_are_not_moved_early() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     append(&store, &batch([0; 32], 1..=2), UnixMillis(NOW.0 + 1)).await;
     keep_up(&store, NOW, false).await;
     assert!(!folder.path().join("samples").exists());
-    // After the clock was set back.
+    // If the clock is set back by over an hour, the samples are moved into a file.
     keep_up(&store, UnixMillis(NOW.0 - 61 * MINUTE), false).await;
     assert!(folder.path().join("samples/1").exists());
 }
 
 #[tokio::test]
-async fn a_damaged_file_keeps_no_other_from_being_thinned() {
+async fn damaged_file_does_not_block_thinning_of_others() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     for sent in chain(1..1_201, 60).chunks(10) {
@@ -354,7 +354,7 @@ async fn a_damaged_file_keeps_no_other_from_being_thinned() {
 }
 
 #[tokio::test]
-async fn what_was_sent_lately_is_known_without_reading_all_that_came() {
+async fn duplicate_check_does_not_read_older_samples() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let sent = chain(1..101, 1);
@@ -365,13 +365,13 @@ async fn what_was_sent_lately_is_known_without_reading_all_that_came() {
 }
 
 #[tokio::test]
-async fn batches_whose_acknowledgements_an_upgrade_cut_off_are_known() {
+async fn batches_resent_after_an_upgrade_keep_the_chain_valid() {
     let folder = Folder::new();
     with_wearable(&folder).await.close().await;
     let former = chain(1..41, 10);
     in_first_form(&folder, &former);
     folder.open().close().await;
-    // As the last version linked them.
+    // Link the batches as the previous release did.
     folder.by_hand().execute("UPDATE batches SET earlier = batch - 1 WHERE batch > 1", []).unwrap();
     let store = folder.open();
     for sent in &former[1..] {
@@ -381,7 +381,7 @@ async fn batches_whose_acknowledgements_an_upgrade_cut_off_are_known() {
 }
 
 #[tokio::test]
-async fn samples_of_many_hours_go_into_files_in_parts() {
+async fn samples_spanning_many_hours_are_split_across_files() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let mut wild = chain(1..10_001, 50);

@@ -1,4 +1,4 @@
-//! A sample is stored once, whatever the device sends.
+//! Tests that each sample is stored exactly once, even if a device repeats, reorders or renumbers samples.
 
 use gateway::store::{Store, StoreError, vitals::Appended};
 use protocol::{
@@ -22,7 +22,7 @@ async fn stored_numbers(store: &Store) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn samples_come_back_as_they_were_measured() {
+async fn samples_are_read_back_unchanged() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let mut sent = batch([0; 32], [1, 2]);
@@ -51,7 +51,7 @@ async fn a_repeated_sample_is_acknowledged_and_not_stored_twice() {
     let again = append(&store, &batch([0; 32], 1..=3)).await;
     assert_eq!((again.acknowledged, again.duplicates, again.counted_anew), (Seq(3), 3, 0));
     assert!(again.stored.is_empty() && again.chain_ok);
-    // The device had not heard the acknowledgement and packed anew, with what it measured meanwhile.
+    // The device missed the acknowledgement and sends a new batch with both old and new samples.
     let more = append(&store, &batch([0; 32], 2..=5)).await;
     assert_eq!((more.acknowledged, more.duplicates, more.stored.len()), (Seq(5), 2, 2));
     assert!(more.chain_ok);
@@ -59,7 +59,7 @@ async fn a_repeated_sample_is_acknowledged_and_not_stored_twice() {
 }
 
 #[tokio::test]
-async fn a_gap_is_reported_and_what_comes_late_is_stored() {
+async fn gaps_are_reported_and_late_samples_are_stored() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     assert_eq!(append(&store, &batch([0; 32], [10])).await.gaps, []);
@@ -76,7 +76,7 @@ async fn a_gap_is_reported_and_what_comes_late_is_stored() {
 }
 
 #[tokio::test]
-async fn the_chain_of_batches_is_followed() {
+async fn break_in_the_batch_chain_is_detected() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let first = batch([0; 32], [1]);
@@ -88,7 +88,7 @@ async fn the_chain_of_batches_is_followed() {
     assert!(append(&store, &batch(after_a_lost_one.hash(), [5])).await.chain_ok);
 }
 
-/// What a device sends of one run.
+/// Returns a batch whose samples all have the boot ID `boot`.
 fn run(boot: u64, numbers: impl IntoIterator<Item = u64>) -> VitalsBatch {
     let mut sent = batch([0; 32], numbers);
     sent.samples.iter_mut().for_each(|sample| sample.boot = BootId(boot));
@@ -96,28 +96,28 @@ fn run(boot: u64, numbers: impl IntoIterator<Item = u64>) -> VitalsBatch {
 }
 
 #[tokio::test]
-async fn a_device_that_begins_its_numbers_again_loses_nothing() {
+async fn restarted_sequence_numbers_lose_no_samples() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     append(&store, &run(1, 1..=9)).await;
-    // An older copy of its memory: what waited there is known, and the next numbers are taken.
+    // The device's storage is rolled back: it resends samples 4 and 5, and reuses numbers 6 and 7 for new ones.
     let mut restored = run(1, 4..=5);
     restored.samples.extend(run(2, 6..=7).samples);
     let first = append(&store, &restored).await;
     assert_eq!((first.acknowledged, first.duplicates, first.counted_anew), (Seq(7), 2, 2));
     assert_eq!(first.stored, [Seq(6), Seq(7)]);
     let next = append(&store, &run(3, 8..=9)).await;
-    assert_eq!((next.stored.len(), next.counted_anew, next.gaps), (2, 0, vec![]), "told once");
+    assert_eq!((next.stored.len(), next.counted_anew, next.gaps), (2, 0, vec![]), "renumbering must be reported only once");
     assert_eq!(append(&store, &run(3, [10, 13])).await.gaps, [(Seq(11), Seq(12))]);
-    // The same copy again.
+    // The device is rolled back to the same state again.
     assert_eq!(append(&store, &restored).await.stored, []);
-    assert_eq!(append(&store, &run(1, 5..=5)).await.stored, [], "packed anew");
+    assert_eq!(append(&store, &run(1, 5..=5)).await.stored, [], "a duplicate in a new batch must not be stored");
     assert_eq!(append(&store, &run(4, 6..=6)).await.stored.len(), 1);
     assert_eq!(stored_numbers(&store).await, (1..=9).chain(6..=10).chain([13, 6]).collect::<Vec<_>>());
 }
 
 #[tokio::test]
-async fn of_two_copies_of_a_device_that_come_in_turns_each_goes_on_where_it_was() {
+async fn alternating_device_clones_each_continue_their_sequence() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     append(&store, &run(1, 1..=50)).await;
@@ -133,12 +133,12 @@ async fn of_two_copies_of_a_device_that_come_in_turns_each_goes_on_where_it_was(
 }
 
 #[tokio::test]
-async fn a_device_that_begins_its_numbers_again_without_end_is_refused_in_the_end() {
+async fn too_many_sequence_restarts_are_refused() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     append(&store, &run(1, [1])).await;
     append(&store, &run(2, [1])).await;
-    // As if it had done so 32 767 times.
+    // Set the device's count of sequence restarts to 32,767.
     let db = folder.by_hand();
     let mut state: Vec<u8> = db.query_row("SELECT state FROM senders", [], |row| row.get(0)).unwrap();
     state.splice(1..2, [0xff, 0xff, 1]);
@@ -168,7 +168,7 @@ async fn hostile_numbers_are_refused_or_bounded() {
 }
 
 #[tokio::test]
-async fn only_an_active_device_brings_vitals_and_they_stay_with_their_patient() {
+async fn vitals_need_an_active_device_and_stay_with_their_patient() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     append(&store, &batch([0; 32], [1])).await;
@@ -185,10 +185,10 @@ async fn only_an_active_device_brings_vitals_and_they_stay_with_their_patient() 
 }
 
 #[tokio::test]
-async fn samples_that_come_late_are_those_of_who_wore_the_device_then() {
+async fn late_samples_go_to_the_patient_who_wore_the_device() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
-    // Handed on an hour later, with samples of P001 still on it.
+    // Reassign the device an hour later, while it still holds samples of P001.
     let (again, hours) = (client(ClientId::Wearable(device(1)), 2), after(60));
     let mut handed = offer("BCD-EFG-HJ3", ClientKind::Wearable, &patient("P002"));
     handed.replaces = true;
@@ -205,13 +205,13 @@ async fn samples_that_come_late_are_those_of_who_wore_the_device_then() {
     let mut sent = batch([0; 32], 1..=4);
     sent.samples[1].taken.wall = None;
     sent.samples[2].taken.wall = Some(after(61));
-    // The device was off and has no time, but its numbers only grow.
+    // This sample has no timestamp, as after a power-off, but its sequence number places it after the reassignment.
     sent.samples[3].taken.wall = None;
     let appended = append_at(after(62), sent).await;
     assert_eq!((appended.patient.as_str(), appended.nobodys), ("P002", 1));
     assert_eq!(appended.earlier, [(patient("P001"), 1)].into());
     assert_eq!((appended.acknowledged, appended.stored.len()), (Seq(4), 2));
-    // The clock ran an hour ahead when it was handed on, and was set since.
+    // The clock was an hour fast at the reassignment and has since been corrected.
     let mut early = batch([0; 32], [5]);
     early.samples[0].taken.wall = Some(after(30));
     assert_eq!(append_at(after(30), early).await.stored.len(), 1);
@@ -222,19 +222,19 @@ async fn samples_that_come_late_are_those_of_who_wore_the_device_then() {
 }
 
 #[tokio::test]
-async fn what_a_lost_device_measured_is_not_its_last_patients_when_another_gets_it() {
+async fn reassignment_discards_samples_taken_while_revoked() {
     assert_eq!(found_again("P002", false).await, (1, vec![2, 1]));
     assert_eq!(found_again("P001", false).await, (0, vec![4, 3, 2, 1]));
 }
 
 #[tokio::test]
-async fn what_a_device_that_was_revoked_as_lost_had_not_sent_is_in_no_record() {
+async fn unsent_samples_of_a_lost_device_are_discarded() {
     assert_eq!(found_again("P002", true).await, (2, vec![1]));
     assert_eq!(found_again("P001", true).await, (2, vec![4, 1]));
 }
 
-/// P001's device has sent a sample, is revoked at minute 10 and paired for `next` at minute 60. Then it sends those of the minutes 5, 30
-/// and 61. How many were nobody's, and which are P001's.
+/// P001's device sends a sample, is revoked at minute 10 and is paired for `next` at minute 60. It then sends samples
+/// from minutes 5, 30 and 61. Returns the number discarded and the sequence numbers in P001's record.
 async fn found_again(next: &str, is_lost: bool) -> (usize, Vec<u64>) {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;

@@ -1,4 +1,4 @@
-//! What wearables are told: kept, found by what fits, and forgotten in time.
+//! Tests the storage of wearable settings, firmware images and Wi-Fi credentials.
 
 use crypto::{Secret, identity::SigningKey};
 use gateway::store::{StoreError, offers::Offer};
@@ -14,7 +14,7 @@ use protocol::{
 use crate::support::*;
 
 #[tokio::test]
-async fn settings_are_there_after_a_restart_and_the_last_ones_count() {
+async fn latest_settings_survive_a_restart() {
     let folder = Folder::new();
     let store = folder.open();
     let later = Settings::new(Interval::SHORTEST, Interval::LONGEST).unwrap();
@@ -27,7 +27,7 @@ async fn settings_are_there_after_a_restart_and_the_last_ones_count() {
 }
 
 #[tokio::test]
-async fn a_device_is_offered_the_newest_image_of_its_hardware_above_what_it_runs() {
+async fn device_is_offered_the_newest_compatible_firmware() {
     let folder = Folder::new();
     let store = folder.open();
     let board: HardwareId = "board".parse().unwrap();
@@ -53,8 +53,8 @@ async fn a_device_is_offered_the_newest_image_of_its_hardware_above_what_it_runs
     };
     let piece = async |image, offset| piece_for(&board, 1, image, offset).await;
     assert_eq!(piece_for(&board, 3, 2, 0).await.len(), 1_024);
-    assert_eq!(piece_for(&board, 4, 2, 0).await, [0; 0], "it runs that already");
-    assert_eq!(piece_for(&"other".parse().unwrap(), 1, 2, 0).await, [0; 0], "it is other hardware");
+    assert_eq!(piece_for(&board, 4, 2, 0).await, [0; 0], "the device already runs this version");
+    assert_eq!(piece_for(&"other".parse().unwrap(), 1, 2, 0).await, [0; 0], "the image is for other hardware");
     assert_eq!((piece(2, 0).await, piece(2, 2_990).await), (vec![4; 1_024], vec![4; 10]));
     assert_eq!((piece(2, 3_000).await.len(), piece(77, 0).await.len()), (0, 0));
 
@@ -64,11 +64,11 @@ async fn a_device_is_offered_the_newest_image_of_its_hardware_above_what_it_runs
     let header = Header::sign(&body(5), &board, 5, &maker).unwrap();
     let next =
         store.write(move |ledger| ledger.publish_firmware(&header, &body(5), false, NOW)).await.unwrap();
-    assert_eq!(next.image, 5, "the number of a withdrawn image is never given again");
+    assert_eq!(next.image, 5, "the number of a withdrawn image must not be reused");
 }
 
 #[tokio::test]
-async fn a_networks_passphrase_is_forgotten_with_its_offer_and_never_shown() {
+async fn wifi_passphrase_is_redacted_and_deleted_with_its_offer() {
     let folder = Folder::new();
     let store = folder.open();
     let network = NetworkCredentials::new("Ward 7".into(), "correct horse".to_owned().into()).unwrap();
@@ -80,7 +80,7 @@ async fn a_networks_passphrase_is_forgotten_with_its_offer_and_never_shown() {
     let spent = store.write(move |ledger| ledger.spend_guess(selector, NOW)).await.unwrap().unwrap();
     assert_eq!(spent.network, offer.network);
     assert!(store.write(move |ledger| ledger.cancel_offer(selector, NOW)).await.unwrap().is_some());
-    // Nobody opens another one.
+    // An expired offer's secrets must be deleted even if no later offer is created.
     let expires = offer.expires;
     store.write(move |ledger| ledger.create_offer(&offer)).await.unwrap();
     store.write(move |ledger| ledger.close_expired_offers(expires)).await.unwrap();

@@ -1,4 +1,5 @@
-// node fhir.cjs FILE: judges a resource a line with both validators, and prints how many of each kind there were and what is wrong.
+// Usage: node fhir.cjs FILE. Checks one FHIR resource per line with two validators, and prints the errors and a count
+// per resource type.
 const { createReadStream } = require("node:fs");
 const { createInterface } = require("node:readline");
 const { indexStructureDefinitionBundle, validateResource } = require("@medplum/core");
@@ -13,8 +14,8 @@ indexStructureDefinitionBundle(readJson("fhir/r4/profiles-resources.json"));
 const profiles = new Map(readJson("fhir/r4/profiles-others.json").entry.map((/** @type {Json} */ { resource }) => [resource.url, resource]));
 const second = new Fhir();
 
-// HL7 tells the components of a blood pressure apart by a slice within a slice. Medplum cannot follow that, and finds no component in any
-// blood pressure. So the same codes are said as a pattern, as US Core does.
+// HL7's blood pressure profile distinguishes its components by nested slices, which Medplum cannot match. Express the
+// same codes as a pattern instead, as US Core does.
 const pressure = profiles.get("http://hl7.org/fhir/StructureDefinition/bp").snapshot;
 /** @param {string} id */
 const element = (id) => pressure.element.find((/** @type {Json} */ one) => one.id === `Observation.${id}`);
@@ -25,7 +26,10 @@ for (const [slice, coding] of [["SystolicBP", "SBPCode"], ["DiastolicBP", "DBPCo
   pressure.element = pressure.element.filter((/** @type {Json} */ one) => !one.id.startsWith(`Observation.${code}.`));
 }
 
-/** What Medplum finds, with the profile that the resource claims. @param {Json} resource @param {Json} profile @returns {string[]} */
+/**
+ * Returns Medplum's errors for a resource, validated against its declared profile. @param {Json} resource @param
+ * {Json} profile @returns {string[]}
+ */
 function medplum(resource, profile) {
   try {
     validateResource(resource, { profile });
@@ -36,7 +40,10 @@ function medplum(resource, profile) {
   }
 }
 
-/** Neither looks at the unit that a profile fixes. @param {Json} resource @param {Json} profile @returns {string[]} */
+/**
+ * Checks the unit that the profile requires, which neither validator does. @param {Json} resource @param {Json}
+ * profile @returns {string[]}
+ */
 function units(resource, profile) {
   const fixed = profile?.differential.element.find((/** @type {Json} */ one) => one.id.endsWith("valueQuantity.code"))?.fixedCode;
   const said = [resource, ...(resource.component ?? [])].flatMap((one) => one.valueQuantity?.code ?? []);
@@ -49,7 +56,7 @@ async function main() {
   /** The first resource with each error. @type {Map<string, string>} */
   const errors = new Map();
   /** @param {Json} resource */
-  const judge = (resource) => {
+  const validate = (resource) => {
     const url = resource.meta?.profile?.[0];
     const profile = profiles.get(url);
     const kind = url ? profile.id : resource.resourceType;
@@ -57,9 +64,9 @@ async function main() {
     const messages = second.validate(resource, { errorOnUnexpected: true }).messages.filter(({ severity }) => ["error", "fatal"].includes(`${severity}`));
     const found = [...medplum(resource, profile), ...units(resource, profile), ...messages.map((one) => `fhir: ${one.location}: ${one.message}`)];
     for (const error of found) if (errors.size < 50 && !errors.has(error)) errors.set(error, `${resource.resourceType}/${resource.id}: ${error}`);
-    for (const entry of resource.entry ?? []) judge(entry.resource);
+    for (const entry of resource.entry ?? []) validate(entry.resource);
   };
-  for await (const line of createInterface({ input: createReadStream(process.argv[2] ?? "") })) judge(JSON.parse(line));
+  for await (const line of createInterface({ input: createReadStream(process.argv[2] ?? "") })) validate(JSON.parse(line));
   console.log(JSON.stringify({ kinds, errors: [...errors.values()] }));
 }
 

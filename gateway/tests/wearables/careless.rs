@@ -1,4 +1,4 @@
-//! What `gateway check-device` must not pass: a careless device, and none.
+//! Tests that `gateway check-device` fails a non-conforming or absent device.
 
 use std::{process::Stdio, sync::Arc};
 
@@ -30,9 +30,10 @@ use tokio::{
 
 use crate::support::status;
 
-/// After so many connections it forgets what was not acknowledged: two with the good gateway, one with the bad one.
+/// The number of connections after which the device drops unacknowledged samples: two for the baseline case and one for
+/// the fault case.
 const CARELESS_AFTER: u32 = 3;
-/// So many samples after an offer it asks for the image, whoever signed it.
+/// The number of samples after a firmware offer at which the device requests the image, without validating the offer.
 const ASKS_AFTER: u64 = 12;
 
 fn batch(number: u64) -> VitalsBatch {
@@ -47,10 +48,10 @@ fn batch(number: u64) -> VitalsBatch {
 }
 
 async fn line(lines: &mut Lines<BufReader<ChildStdout>>) -> Value {
-    serde_json::from_str(&lines.next_line().await.unwrap().expect("another line")).unwrap()
+    serde_json::from_str(&lines.next_line().await.unwrap().expect("check-device must print another line")).unwrap()
 }
 
-/// Lives until nobody listens any more.
+/// Runs a deliberately non-conforming device until the checker stops listening.
 async fn careless_device(address: String, code: String) {
     let clock = Clock::start();
     let candidate = Candidate {
@@ -100,7 +101,7 @@ async fn careless_device(address: String, code: String) {
     }
 }
 
-/// `gateway check-device`, and what it prints.
+/// Starts `gateway check-device` and returns it with its output lines.
 fn check_device(more: &[&str]) -> (Child, Lines<BufReader<ChildStdout>>) {
     let mut check = Command::new(env!("CARGO_BIN_EXE_gateway"));
     check.args(["check-device", "--listen", "127.0.0.1:0", "--json"]).args(more);
@@ -109,7 +110,7 @@ fn check_device(more: &[&str]) -> (Child, Lines<BufReader<ChildStdout>>) {
     (check, lines)
 }
 
-/// The careless device with one bad gateway, which has to see this.
+/// Asserts that the non-conforming device fails `case` with a finding that contains `seen`.
 async fn fails(case: &str, seen: &str) {
     let (mut check, mut lines) = check_device(&["--only", case, "--wait", "20s"]);
     let listening = line(&mut lines).await;
@@ -126,23 +127,23 @@ async fn fails(case: &str, seen: &str) {
 }
 
 #[tokio::test]
-async fn a_device_that_forgets_what_was_not_acknowledged_fails_its_check() {
+async fn check_fails_a_device_that_drops_unacknowledged_samples() {
     fails("lost-ack", "is missing").await;
 }
 
-/// It answers each acknowledgement with what follows that number.
+/// The device answers every acknowledgement with the next sample, so a duplicate makes it resend.
 #[tokio::test]
-async fn a_device_that_repeats_for_a_repeated_acknowledgement_fails_its_check() {
-    fails("two-acks", "came again").await;
+async fn check_fails_a_device_that_resends_on_a_duplicate_ack() {
+    fails("two-acks", "was resent").await;
 }
 
 #[tokio::test]
-async fn a_device_that_says_much_before_it_asks_for_a_bad_image_fails_its_check() {
-    fails("old-image", "asked for the image").await;
+async fn check_fails_a_device_that_requests_an_invalid_image_late() {
+    fails("old-image", "requested the invalid image").await;
 }
 
 #[tokio::test]
-async fn a_check_without_a_device_has_a_verdict_too() {
+async fn check_fails_when_no_device_connects() {
     let (mut check, mut lines) = check_device(&["--wait", "1s"]);
     assert!(line(&mut lines).await.get("listening").is_some());
     let good = line(&mut lines).await;

@@ -1,10 +1,10 @@
-//! What a person asks of a wearable, what it tells of itself, and what comes of both: the verbs of the gateway's program
-//! against a running gateway and a device that follows a script.
+//! Tests the commands for wearable settings, status, waveforms, firmware and pairing, against a running gateway and a
+//! scripted device.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a test's helpers may stop it"
+    reason = "test helpers may panic"
 )]
 
 mod careless;
@@ -26,7 +26,7 @@ use tokio::process::Command;
 use crate::support::*;
 
 #[tokio::test]
-async fn a_wearable_is_told_its_intervals_at_once_and_after_each_login() {
+async fn intervals_are_sent_immediately_and_after_each_login() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     assert_eq!(device.standing, Some(Instruction::Settings(Settings::LIVE)), "the default");
@@ -35,9 +35,9 @@ async fn a_wearable_is_told_its_intervals_at_once_and_after_each_login() {
     let wanted = Settings::new(Interval::LIVE, 60_000.try_into().unwrap()).unwrap();
     assert_eq!(device.instruction().await, Instruction::Settings(wanted));
     let device = clinic.log_in_again(device).await;
-    assert_eq!(device.standing, Some(Instruction::Settings(wanted)), "it is kept");
+    assert_eq!(device.standing, Some(Instruction::Settings(wanted)), "the settings must persist");
     let slow = ["settings", "--wearable", "W001", "--sample", "5m", "--upload", "30s"];
-    assert_eq!(clinic.verb(&slow, "").await.0, 64, "no upload without a new sample");
+    assert_eq!(clinic.verb(&slow, "").await.0, 64, "uploads cannot be more frequent than samples");
     let odd = ["settings", "--wearable", "W001", "--sample", "2s", "--upload", "30s"];
     assert!(clinic.verb(&odd, "").await.2.contains("1s (live) or 30s to 5m"));
     let nobody = ["settings", "--wearable", "W009", "--sample", "1s", "--upload", "1s"];
@@ -45,7 +45,7 @@ async fn a_wearable_is_told_its_intervals_at_once_and_after_each_login() {
 }
 
 #[tokio::test]
-async fn what_a_wearable_tells_of_itself_is_shown() {
+async fn wearables_command_shows_the_reported_status() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     assert_eq!(clinic.json(&["wearables"]).await[0]["status"], json!(null));
@@ -81,7 +81,7 @@ async fn what_a_wearable_tells_of_itself_is_shown() {
 }
 
 #[tokio::test]
-async fn a_waveform_is_shown_as_it_comes_and_marked_as_simulated() {
+async fn waveform_is_streamed_and_marked_as_simulated() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ecg", "--seconds", "2", "--csv"];
@@ -95,7 +95,7 @@ async fn a_waveform_is_shown_as_it_comes_and_marked_as_simulated() {
 }
 
 #[tokio::test]
-async fn whoever_interrupts_a_waveform_stops_it_on_the_device() {
+async fn interrupting_a_waveform_stops_it_on_the_device() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     let watching = clinic.start(&["waveform", "--wearable", "W001", "--signal", "ecg", "--seconds", "600"]);
@@ -105,11 +105,11 @@ async fn whoever_interrupts_a_waveform_stops_it_on_the_device() {
     assert!(Command::new("kill").args(["-INT", &pid]).status().await.unwrap().success());
     assert_eq!(device.instruction().await, request(0));
     let (code, _, said) = ended(watching).await;
-    assert_eq!((code, said.contains("stopped; missing: everything: nothing came")), (3, true), "{said}");
+    assert_eq!((code, said.contains("stopped; missing: everything: no samples arrived")), (3, true), "{said}");
 }
 
 #[tokio::test]
-async fn a_waveform_with_a_gap_says_which_part_is_missing() {
+async fn waveform_with_a_gap_reports_the_missing_samples() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ppg-red", "--seconds", "2", "--json"];
@@ -127,7 +127,7 @@ async fn a_waveform_with_a_gap_says_which_part_is_missing() {
 }
 
 #[tokio::test]
-async fn a_signal_that_nobody_asked_for_is_dropped_and_told_of_once_in_a_session() {
+async fn unrequested_waveform_is_dropped_and_reported_once() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     let mut events = clinic.watch();
@@ -137,8 +137,8 @@ async fn a_signal_that_nobody_asked_for_is_dropped_and_told_of_once_in_a_session
     device.settle().await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ppg-red", "--seconds", "2"];
     let (_, said) = tokio::join!(device.instruction_then_waves(&[(0, 200)]), clinic.verb(&ask, ""));
-    assert_eq!(said.0, 0, "what was asked for is shown: {}", said.2);
-    // A second of ten was asked for; no more than five come ahead of it.
+    assert_eq!(said.0, 0, "the requested waveform must be shown: {}", said.2);
+    // Request one second but send ten; the gateway must forward no more than five.
     let asked = tokio::join!(device.instruction(), clinic.ask_waveform("ppg-infrared", 1)).0;
     assert!(matches!(asked, Instruction::Waveform(_)));
     for first in 0..10 {
@@ -155,11 +155,11 @@ async fn a_signal_that_nobody_asked_for_is_dropped_and_told_of_once_in_a_session
     assert_eq!(shown.iter().filter(|signal| *signal == "ppg-infrared").count(), 5);
     let refusals = clinic.json(&["refusals"]).await;
     assert_eq!(refusals.as_array().unwrap().len(), 1, "{refusals}");
-    assert!(refusals[0]["reason"].as_str().unwrap().contains("nobody asked"), "{refusals}");
+    assert!(refusals[0]["reason"].as_str().unwrap().contains("this signal was not requested"), "{refusals}");
 }
 
 #[tokio::test]
-async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
+async fn firmware_is_offered_and_served_to_compatible_devices() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     device.say(&FromClient::Status(&status(1)));
@@ -169,7 +169,7 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
     let published = clinic.json(&["firmware", "publish", &file, "--key", &clinic.maker()]).await;
     assert_eq!((&published["version"], &published["verified"]), (&json!(2), &json!(true)));
     assert_eq!((&published["offered"], &published["not_connected"]), (&json!(1), &json!(0)));
-    let Instruction::Offer(offer) = device.instruction().await else { panic!("no offer") };
+    let Instruction::Offer(offer) = device.instruction().await else { panic!("expected a firmware offer") };
     assert_eq!(Header::parse(&offer.header).unwrap().version(), 2);
     let mut fetched = Vec::new();
     while fetched.len() < body.len() {
@@ -179,7 +179,7 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
             offset,
             length: 1_024,
         }));
-        let Instruction::Chunk(chunk) = device.instruction().await else { panic!("no piece") };
+        let Instruction::Chunk(chunk) = device.instruction().await else { panic!("expected a firmware chunk") };
         assert_eq!((chunk.image, chunk.offset), (offer.image, offset));
         fetched.extend(chunk.bytes);
     }
@@ -198,7 +198,7 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
     assert_eq!(update["refusal"], json!(Unfit::OTHER_MAKER.to_string()));
     assert!(clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
 
-    // Told again and again, it is offered once in a session; one that runs it, or is other hardware, is offered nothing.
+    // An image is offered once per session, and never to a device that already runs it or has other hardware.
     device.say(&FromClient::Status(&status(1)));
     device.settle().await;
     let mut device = clinic.log_in_again(device).await;
@@ -214,8 +214,8 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
     assert!(clinic.verb(&["firmware", "withdraw", "2"], "").await.2.contains(&format!("is image {image}")));
     assert_eq!(clinic.verb(&["firmware", "withdraw", &image], "").await.0, 0);
     device.say(&FromClient::FirmwareRequest(FirmwareRequest { image: offer.image, offset: 0, length: 1 }));
-    let Instruction::Chunk(chunk) = device.instruction().await else { panic!("no answer") };
-    assert_eq!(chunk.bytes, [0; 0], "there is no such image any more");
+    let Instruction::Chunk(chunk) = device.instruction().await else { panic!("expected a firmware chunk") };
+    assert_eq!(chunk.bytes, [0; 0], "a withdrawn image must not be served");
     assert!(clinic.verb(&["firmware", "withdraw", &image], "").await.2.contains("no image"));
     device.say(&FromClient::Status(&status(1)));
     device.say(&FromClient::FirmwareStatus(refused));
@@ -223,11 +223,11 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
     assert_eq!(clinic.json(&["wearables"]).await[0]["update_withdrawn"], true);
     assert!(!clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
     clinic.json(&["firmware", "publish", &file, "--only", "W001"]).await;
-    assert_eq!(clinic.json(&["wearables"]).await[0].get("update_withdrawn"), None, "a trial is an offer");
+    assert_eq!(clinic.json(&["wearables"]).await[0].get("update_withdrawn"), None, "a trial counts as published");
 }
 
 #[tokio::test]
-async fn an_image_is_handed_only_to_a_device_that_it_may_be_offered_to() {
+async fn firmware_is_served_only_to_eligible_devices() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     let file = clinic.image(&[7; 99], BOARD, 2);
@@ -241,19 +241,19 @@ async fn an_image_is_handed_only_to_a_device_that_it_may_be_offered_to() {
             assert!(matches!(device.instruction().await, Instruction::Offer(_)));
         }
         device.say(&FromClient::FirmwareRequest(FirmwareRequest { image, offset: 0, length: 99 }));
-        let Instruction::Chunk(chunk) = device.instruction().await else { panic!("no answer") };
+        let Instruction::Chunk(chunk) = device.instruction().await else { panic!("expected a firmware chunk") };
         chunk.bytes.len()
     };
     let mut other = status(1);
     other.firmware.hardware = "other".parse().unwrap();
-    assert_eq!(fetch(None, false).await, 0, "nobody knows what it runs");
-    assert_eq!(fetch(Some(other), false).await, 0, "it is for other hardware");
-    assert_eq!(fetch(Some(status(2)), false).await, 0, "it runs that already");
+    assert_eq!(fetch(None, false).await, 0, "the device has not reported its firmware");
+    assert_eq!(fetch(Some(other), false).await, 0, "the image is for other hardware");
+    assert_eq!(fetch(Some(status(2)), false).await, 0, "the device already runs this version");
     assert_eq!(fetch(Some(status(1)), true).await, 99);
 }
 
 #[tokio::test]
-async fn no_image_is_published_that_is_none_or_that_the_key_did_not_sign() {
+async fn invalid_or_wrongly_signed_images_are_not_published() {
     let clinic = Clinic::open().await;
     let good = clinic.image(&[1, 2, 3], BOARD, 7);
     let publish = |file: &str| ["firmware", "publish", file].map(str::to_owned);
@@ -277,18 +277,18 @@ async fn no_image_is_published_that_is_none_or_that_the_key_did_not_sign() {
 }
 
 #[tokio::test]
-async fn the_same_image_published_again_with_the_key_is_checked_and_marked_so() {
+async fn republishing_with_a_key_marks_the_image_as_verified() {
     let clinic = Clinic::open().await;
     let (file, key) = (clinic.image(&[1, 2, 3], BOARD, 7), clinic.maker());
     let publish = ["firmware", "publish", &file];
     assert_eq!(clinic.json(&publish).await["verified"], false);
     assert_eq!(clinic.json(&["firmware", "publish", &file, "--key", &key]).await["verified"], true);
-    assert_eq!(clinic.json(&publish).await["verified"], true, "it was checked once");
+    assert_eq!(clinic.json(&publish).await["verified"], true, "the image must stay verified");
     assert_eq!(clinic.json(&["firmware", "list"]).await.as_array().unwrap().len(), 1);
 }
 
 #[tokio::test]
-async fn a_pairing_may_give_the_wearable_its_network() {
+async fn pairing_can_deliver_wifi_credentials() {
     let clinic = Clinic::open().await;
     let pair = ["pair", "--wearable", "--patient", PATIENT, "--network", "Ward 7", "--json"];
     let (code, text, _) = clinic.verb(&pair, "correct horse\n").await;
@@ -303,7 +303,7 @@ async fn a_pairing_may_give_the_wearable_its_network() {
 }
 
 #[tokio::test]
-async fn an_open_network_is_given_only_if_it_is_asked_for() {
+async fn open_network_requires_an_explicit_flag() {
     let clinic = Clinic::open().await;
     let pair = ["pair", "--wearable", "--patient", PATIENT, "--network", "Ward 7", "--json"];
     for nothing in ["", "\n", "\r\ncorrect horse\r\n"] {
@@ -323,7 +323,7 @@ async fn an_open_network_is_given_only_if_it_is_asked_for() {
 }
 
 #[tokio::test]
-async fn without_an_open_offer_no_wearable_is_paired() {
+async fn pairing_fails_without_an_open_offer() {
     let clinic = Clinic::open().await;
     let refused = clinic.try_pair("W001", "ABC-DEF-GH2").await.err();
     assert_eq!(refused, Some(Fault::Refused(Refusal::CodeUnknown)));
@@ -331,7 +331,7 @@ async fn without_an_open_offer_no_wearable_is_paired() {
 }
 
 #[tokio::test]
-async fn many_codes_for_a_load_test_are_all_different_and_good() {
+async fn bulk_pairing_codes_are_unique_and_valid() {
     let clinic = Clinic::open().await;
     let (_, text, _) =
         clinic.verb(&["pair", "--wearable", "--patient", PATIENT, "--count", "40", "--json"], "").await;

@@ -1,4 +1,4 @@
-//! A gateway with one patient, the program's verbs, and a wearable that does as the test says.
+//! Test fixtures: a gateway with one patient, a command runner and a scripted wearable.
 
 use std::{path::PathBuf, process::Stdio, sync::Arc, time::Duration};
 
@@ -47,14 +47,14 @@ use tokio::{
 pub(crate) const PATIENT: &str = "P001";
 pub(crate) const BOARD: &str = "board";
 
-/// Longest wait for anything.
+/// The timeout for every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) fn maker(seed: u8) -> SigningKey {
     SigningKey::from_secret(&Secret::new([seed; 32]))
 }
 
-/// What a device of [`BOARD`] tells that runs this version.
+/// Returns the status report of a [`BOARD`] device that runs firmware `version`.
 pub(crate) fn status(version: u32) -> DeviceStatus {
     DeviceStatus {
         cadence: Cadence::UNTOLD,
@@ -85,15 +85,15 @@ impl Clinic {
         Self { gateway: Gateway::start(&config, clock).await.unwrap(), folder, clock }
     }
 
-    /// Runs a verb to its end: exit code, standard output, standard error.
+    /// Runs a gateway command and returns its exit status, standard output and standard error.
     pub(crate) async fn verb(&self, arguments: &[&str], input: &str) -> (i32, String, String) {
         let mut child = self.start(arguments);
-        // A verb that reads nothing may be gone already.
+        // A command that reads no input may have exited already.
         child.stdin.take().unwrap().write_all(input.as_bytes()).await.ok();
         ended(child).await
     }
 
-    /// Starts a verb.
+    /// Starts a gateway command without waiting for it.
     pub(crate) fn start(&self, arguments: &[&str]) -> Child {
         let mut command = Command::new(env!("CARGO_BIN_EXE_gateway"));
         command.args(arguments).arg("--data-dir").arg(&self.gateway.facts().data_dir);
@@ -101,7 +101,7 @@ impl Clinic {
         command.spawn().unwrap()
     }
 
-    /// Runs a verb that must succeed, and gives its answer.
+    /// Runs a gateway command that must succeed, and returns its JSON output.
     pub(crate) async fn json(&self, arguments: &[&str]) -> Value {
         let (code, said, err) = self.verb(&[arguments, &["--json"]].concat(), "").await;
         assert_eq!(code, 0, "{arguments:?}: {err}");
@@ -114,19 +114,19 @@ impl Clinic {
         path.to_str().unwrap().to_owned()
     }
 
-    /// An image that maker 1 signed.
+    /// Writes a firmware image signed by the test manufacturer and returns its path.
     pub(crate) fn image(&self, body: &[u8], hardware: &str, version: u32) -> String {
         let header = Header::sign(body, &hardware.parse().unwrap(), version, &maker(1)).unwrap();
         self.file("image", &[header.bytes(), body].concat())
     }
 
-    /// The public key of maker 1.
+    /// Writes the test manufacturer's public key and returns its path.
     pub(crate) fn maker(&self) -> String {
         let key = hex::encode(maker(1).verifying_key().to_bytes());
         self.file("maker.pub", format!("{key}\n").as_bytes())
     }
 
-    /// Asks the only wearable for a signal.
+    /// Requests a waveform from wearable W001.
     pub(crate) async fn ask_waveform(&self, signal: &str, seconds: u16) {
         let signal = Signal::ALL.iter().find(|known| known.to_string() == signal).unwrap();
         self.gateway
@@ -137,7 +137,7 @@ impl Clinic {
             .unwrap();
     }
 
-    /// What happens from now on.
+    /// Subscribes to the ward's events.
     pub(crate) fn watch(&self) -> Receiver<WardEvent> {
         self.gateway.ward().subscribe()
     }
@@ -164,7 +164,7 @@ impl Clinic {
         self.pairing(name, code).await.1
     }
 
-    /// A wearable of the patient that is in session.
+    /// Pairs a wearable for the patient and logs it in.
     pub(crate) async fn pair(&self, name: &str, more: &[&str]) -> Device {
         let ask = [&["pair", "--wearable", "--patient", PATIENT][..], more].concat();
         let offer = self.json(&ask).await;
@@ -185,7 +185,7 @@ impl Clinic {
         let link = ClientLink::new(stream, endpoint.unwrap(), self.clock);
         let mut device = Device { link, identity, pinned, standing: None };
         while !matches!(device.next().await, Event::Ticket { .. }) {}
-        // What it is set to is the last thing that a login brings.
+        // The gateway sends the device's settings as the last step of a login.
         device.standing = Some(device.instruction().await);
         device
     }
@@ -195,7 +195,7 @@ impl Clinic {
         self.log_in(self.dial().await, identity, pinned).await
     }
 
-    /// Waits until no wearable is in session.
+    /// Waits until no wearable is connected.
     pub(crate) async fn wait_until_gone(&self) {
         let gone = async {
             while self.json(&["status"]).await["wearables_connected"] != 0 {
@@ -206,14 +206,14 @@ impl Clinic {
     }
 }
 
-/// How a verb ended: exit code, standard output, standard error.
+/// Waits for a command and returns its exit status, standard output and standard error.
 pub(crate) async fn ended(verb: Child) -> (i32, String, String) {
     let ended = tokio::time::timeout(PATIENCE, verb.wait_with_output()).await.unwrap().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (ended.status.code().unwrap(), text(ended.stdout), text(ended.stderr))
 }
 
-/// Pairs the patient's own client, as far as the store sees it; it never comes.
+/// Enrols a patient client directly in the store. The client never connects.
 async fn enrol_patient(home: &std::path::Path) {
     let data_dir = DataDir::open(home).unwrap();
     let key = keyfile::obtain(&data_dir).unwrap().key;
@@ -247,20 +247,20 @@ pub(crate) struct Device {
     link: ClientLink<TcpStream>,
     identity: Arc<ClientIdentity>,
     pinned: PinnedGateway,
-    /// What the gateway wanted as soon as it was in.
+    /// The instruction that the gateway sent immediately after login.
     pub(crate) standing: Option<Instruction>,
 }
 
 impl Device {
     async fn next(&mut self) -> Event {
-        tokio::time::timeout(PATIENCE, self.link.next_event()).await.expect("not in time").unwrap()
+        tokio::time::timeout(PATIENCE, self.link.next_event()).await.expect("timed out waiting for the gateway").unwrap()
     }
 
     pub(crate) fn say(&mut self, message: &FromClient<'_>) {
         self.link.say(message).unwrap();
     }
 
-    /// What the gateway wants next.
+    /// Waits for the gateway's next instruction.
     pub(crate) async fn instruction(&mut self) -> Instruction {
         loop {
             match self.next().await {
@@ -271,16 +271,16 @@ impl Device {
         }
     }
 
-    /// Everything said so far is dealt with, and the gateway wanted nothing: a request for a piece of no image is
-    /// answered after what was said before.
+    /// Waits until the gateway has processed all earlier messages, and asserts that it sent no instruction. A dummy
+    /// firmware request acts as the barrier, because messages are handled in order.
     pub(crate) async fn settle(&mut self) {
         let request = protocol::firmware::FirmwareRequest { image: 0, offset: 0, length: 1 };
         self.say(&FromClient::FirmwareRequest(request));
-        let Instruction::Chunk(chunk) = self.instruction().await else { panic!("something else is wanted") };
+        let Instruction::Chunk(chunk) = self.instruction().await else { panic!("unexpected instruction from the gateway") };
         assert_eq!(chunk.image, 0);
     }
 
-    /// Sends samples of a signal, the first of this number.
+    /// Sends `count` waveform samples, numbered from `first`.
     pub(crate) fn wave(&mut self, signal: Signal, first: u64, count: usize) {
         let samples: Vec<i32> = (0..count).map(|n| i32::try_from(n).unwrap()).collect();
         let wave = Waveform {
@@ -297,7 +297,8 @@ impl Device {
         self.say(&FromClient::Waveform(&wave));
     }
 
-    /// Takes an instruction, and sends batches of its signal: first number and count of each.
+    /// Receives an instruction and, if it requests a waveform, sends `batches`, each given as (first sample number,
+    /// count).
     pub(crate) async fn instruction_then_waves(&mut self, batches: &[(u64, usize)]) -> Instruction {
         let asked = self.instruction().await;
         let Instruction::Waveform(request) = &asked else { return asked };
