@@ -285,7 +285,7 @@ mod tests {
 
         let stop = report.verdict().unwrap_err();
         assert_eq!(Stop::exit_of(&stop), Exit::Failed);
-        let failure = "SHA-256 (NIST CAVP), vector 1: another digest";
+        let failure = "SHA-256 (NIST CAVP), vector 1: digest mismatch";
         assert!(stop.to_string().ends_with(failure), "{stop}");
         assert_eq!(report.suites[0].failure.as_deref(), Some(failure));
         assert!(!report.passed && report.suites[1].run > 0 && report.run == report.suites[1].run);
@@ -300,6 +300,6 @@ mod tests {
         let none = r#"{"numberOfTests": 0, "testGroups": []}"#;
         let gcm = SUITES.iter().find(|suite| suite.name == "AES-256-GCM").unwrap();
         let report = check(&[gcm.with_vectors(none)], false, &mut io::sink()).unwrap();
-        assert!(report.verdict().unwrap_err().to_string().ends_with("none was run"));
+        assert!(report.verdict().unwrap_err().to_string().ends_with("no vector was run"));
     }
 }

@@ -91,7 +91,7 @@ fn signed_image_verifies_only_if_unaltered() {
     refused(at, verify, Exit::Usage, "is longer than");
 
     type_in(at, "wearable firmware keygen --out @second").unwrap();
-    refused(at, "wearable firmware verify @v7.img --key @second.pub", Exit::Failed, "another maker's key");
+    refused(at, "wearable firmware verify @v7.img --key @second.pub", Exit::Failed, "another manufacturer's key");
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn wrong_keys_and_overwrites_are_rejected() {
     fs::write(at.join("built.bin"), b"body").unwrap();
     type_in(at, "wearable firmware keygen --out @maker").unwrap();
     let secret = fs::read(at.join("maker")).unwrap();
-    refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "is not written over");
+    refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "will not be overwritten");
     fs::remove_file(at.join("maker")).unwrap();
     refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "maker.pub exists");
     assert!(!at.join("maker").exists(), "no private key may remain without its public key");
@@ -131,7 +131,7 @@ fn wrong_keys_and_overwrites_are_rejected() {
         Exit::Usage,
         "a.img is signed already: version 1 for b",
     );
-    refused(at, "wearable firmware verify @a.img --key @built.bin", Exit::Usage, "is no maker's public key");
+    refused(at, "wearable firmware verify @a.img --key @built.bin", Exit::Usage, "is not a public key");
     refused(at, "wearable firmware verify @a.img --key @none", Exit::Usage, "cannot read");
     for wrong in ["--version 0", "--version x", "--hardware ../x"] {
         let (option, _) = wrong.split_once(' ').unwrap();
@@ -234,7 +234,7 @@ fn factory_creates_a_device_with_manifest_and_label() {
 
     refused(at, make, Exit::Usage, "exists");
     let again = make.replace("out.svg", "2.svg").replace("out.json", "2.json");
-    refused(at, &again, Exit::Usage, "is a device already");
+    refused(at, &again, Exit::Usage, "already contains a device");
     assert!(!at.join("2.svg").exists());
     let other =
         json(at, &format!("{again} --json").replace("@device", "@device2").replace("000042", "000043"));
@@ -274,7 +274,7 @@ fn data_dir_needs_a_name_and_allows_a_trailing_slash() {
     type_in(at, "wearable firmware keygen --out @maker").unwrap();
     let make = "wearable factory --serial SN-7 --key @maker --label @out.svg --data-dir";
     for nameless in [".", "..", "@..", "/"] {
-        refused(at, &format!("{make} {nameless}"), Exit::Usage, "has no name of its own");
+        refused(at, &format!("{make} {nameless}"), Exit::Usage, "does not end in a directory name");
     }
     type_in(at, &format!("{make} @dev1/")).unwrap();
     assert!(at.join("dev1/storage-key").exists() && !at.join("dev1/.making").exists());
@@ -309,15 +309,15 @@ fn altered_or_foreign_manifest_is_rejected() {
     .unwrap();
     let check = "wearable factory --check @bad.json --key @maker.pub";
     let good = fs::read_to_string(at.join("good.json")).unwrap();
-    refused(at, "wearable factory --check @good.json --key @second.pub", Exit::Failed, "another maker");
+    refused(at, "wearable factory --check @good.json --key @second.pub", Exit::Failed, "another manufacturer");
     for (from, to, part) in [
         ("SN-1", "SN-2", "altered"),
         ("vitalward-sim", "lm3s6965", "altered"),
         ("\"simulated\": true", "\"simulated\": false", "altered"),
-        ("\"format\": 1", "\"format\": 2", "another format"),
-        ("{", "{\"price\": 1,", "is no manifest"),
-        ("SN-1", "<script>", "is no manifest"),
-        ("}", "", "is no manifest"),
+        ("\"format\": 1", "\"format\": 2", "unsupported manifest format"),
+        ("{", "{\"price\": 1,", "is not a manifest"),
+        ("SN-1", "<script>", "is not a manifest"),
+        ("}", "", "is not a manifest"),
         ("\"signature\": \"", "\"signature\": \"00", "altered"),
     ] {
         let bad = good.replacen(from, to, 1);

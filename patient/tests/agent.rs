@@ -416,7 +416,7 @@ async fn reconnects_after_shutdown_but_not_after_doctor_disconnect() {
     Patient::paired(&ward, &folder).await.stop().await;
     let reasons = &[Farewell::Shutdown, Farewell::Spent, Farewell::EndedByDoctor, Farewell::Displaced];
     let mut patient = Patient::start(config(None), &folder, ending(&ward, reasons).await);
-    for reason in ["the other side shuts down", "the session has lived its time"] {
+    for reason in ["the other side shuts down", "the session has expired"] {
         assert_eq!(patient.next_disconnect().await, (reason.to_owned(), false));
     }
     assert_eq!(patient.next_disconnect().await, ("ended by the doctor".to_owned(), true));

@@ -176,8 +176,8 @@ mod tests {
         let parse = |from, to| Settings::parse(&good.replace(from, to), Path::new("central.toml"));
         assert_eq!(parse("", "").unwrap().postgres.get_ssl_mode(), SslMode::Require);
         for (from, to, mend) in [
-            ("allow_plain = true", "", "write tls://"),
-            ("//a", "//me:hunter2@a", "no password"),
+            ("allow_plain = true", "", "use tls://"),
+            ("//a", "//me:hunter2@a", "must not contain a user or password"),
             ("host=db", "host=db password=hunter2", "postgres_password_file"),
             ("host=db'", "host=db password=hunter2", "line 3"),
             ("'off'", "'127.0.0.1:1'", "token_file"),

@@ -152,7 +152,7 @@ mod tests {
         fs::write(path("empty.txt"), "").unwrap();
         File::create(path("large.pdf")).unwrap().set_len(u64::from(MAX_FILE) + 1).unwrap();
         for (name, why) in [
-            ("run.png", "no picture"),
+            ("run.png", "unsupported file type"),
             ("empty.txt", "is empty"),
             ("large.pdf", "larger than 20 MB"),
             ("none.png", "no such file"),

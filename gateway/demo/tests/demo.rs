@@ -90,10 +90,10 @@ fn second_nurse_accepts_the_escalated_asystole_alarm() {
     assert!(output.status.success(), "{:?}\n{said}", output.status);
     let steps = [
         "ALARM: NO HEARTBEAT",
-        "Nurse A is asked",
-        "Nurse A passes it on",
-        "Nurse B is asked",
-        "Nurse B takes it",
+        "Nurse A was called to the alarm",
+        "Nurse A escalated the alarm",
+        "Nurse B was called to the alarm",
+        "Nurse B accepted the alarm",
     ];
     let mut rest = &*said;
     for step in steps {

@@ -205,7 +205,7 @@ mod tests {
         let (beds, samples) = ([old_bed()], [old_sample(true)]);
         let devices = |is_wide| wearables(&[old_device()], &beds, protocol::time::UnixMillis(0), is_wide);
         for (said, part) in [
-            (patients(&beds, false), "not heart, oxygen or breathing\n~ insecure link: P001"),
+            (patients(&beds, false), "not ECG, SpO2 or respiration\n~ insecure link: P001"),
             (patients(&beds, true), "body temperature 36.6 °C (insecure link)"),
             (vitals(&samples, &mut None), "36.6~  insecure link, replayed"),
             (every_quantity(&samples, &mut None), "insecure link, replayed: body temperature 36.6 °C"),

@@ -145,7 +145,7 @@ fn wide(patients: &[PatientView]) -> String {
     let rows = patients.iter().map(|patient| {
         let since = patient.since.as_deref().map_or_else(|| "never".into(), time::exactly);
         let clock = patient.clock_ahead_ms.map(|ahead| format!(", clock {}", how_far(ahead)));
-        let question = if patient.question_since.is_some() { ", question waits" } else { "" };
+        let question = if patient.question_since.is_some() { ", awaiting reply" } else { "" };
         let state = format!("{}{}{question}", computer(patient), clock.unwrap_or_default());
         let name = or_dash(&patient.name);
         let bed = bed(patient);
@@ -201,10 +201,10 @@ mod tests {
         let beds = [PatientView { question_since, ..gateway_model::fixtures::patient("P001") }];
         let said = patients(&beds, false);
         assert!(
-            said.contains("P001: question waits for") && said.contains("gateway messages P001"),
+            said.contains("P001: awaiting reply for") && said.contains("gateway messages P001"),
             "{said}"
         );
-        assert!(patients(&beds, true).contains("question waits"));
+        assert!(patients(&beds, true).contains("awaiting reply"));
     }
 
     #[test]

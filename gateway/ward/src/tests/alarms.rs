@@ -298,12 +298,12 @@ async fn alarm_escalates_until_accepted_and_survives_restart() {
         who,
         [
             "ALARM: NO HEARTBEAT",
-            "Ann is asked to take it (NO HEARTBEAT)",
-            "Ann passes it on (NO HEARTBEAT)",
-            "Bob is asked to take it (NO HEARTBEAT)",
-            "Bob takes it (NO HEARTBEAT)",
-            "Bob is off duty, and has it no more (NO HEARTBEAT)",
-            "Ann is asked to take it (NO HEARTBEAT)",
+            "Ann was called to the alarm (NO HEARTBEAT)",
+            "Ann escalated the alarm (NO HEARTBEAT)",
+            "Bob was called to the alarm (NO HEARTBEAT)",
+            "Bob accepted the alarm (NO HEARTBEAT)",
+            "escalated because Bob went off duty (NO HEARTBEAT)",
+            "Ann was called to the alarm (NO HEARTBEAT)",
         ]
     );
 }
@@ -499,7 +499,7 @@ async fn heart_rate_alarm_is_marked_outdated_during_asystole() {
         .unwrap();
     let needs = bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await.needs;
     let texts: Vec<&str> = needs.iter().take(2).map(|need| &*need.text).collect();
-    assert_eq!(texts, ["NO HEARTBEAT", "HR 130 > 120 (last value, none now)"]);
+    assert_eq!(texts, ["NO HEARTBEAT", "HR 130 > 120 (last value, no current reading)"]);
 }
 
 #[tokio::test]
@@ -565,8 +565,8 @@ async fn handover_lists_unread_emergencies_and_discharged_patients() {
     };
     let written = page(true).await;
     let (here, left) = written.split_once("Discharged during this time").unwrap();
-    assert!(here.contains(": Fire</h2>") && here.contains("<li>B: has no computer</li>"), "{here}");
-    assert!(here.contains("Own limits: SpO₂ % below 82 (urgent below 77)"), "{here}");
+    assert!(here.contains(": Fire</h2>") && here.contains("<li>B: no patient app</li>"), "{here}");
+    assert!(here.contains("Custom limits: SpO₂ % below 82 (urgent below 77)"), "{here}");
     assert!(left.contains("<td>NO HEARTBEAT, discharged by a test</td>"), "{left}");
     assert!(!page(false).await.contains("<section>"), "hidden patients are omitted");
     bed.wait(61);

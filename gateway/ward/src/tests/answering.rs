@@ -21,7 +21,7 @@ async fn off_duty_nurse_needs_a_pin_when_all_staff_are_called() {
     bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap();
     bed.ward.personnel().set_duty("Ann", false, None, &by()).await.unwrap();
     bed.ward.monitoring().pass_alarm(1, &by(), Some("Bob")).await.unwrap();
-    assert_eq!(bed.ward.monitoring().alarms()[0].with().unwrap(), "asking everybody");
+    assert_eq!(bed.ward.monitoring().alarms()[0].with().unwrap(), "asking all staff");
     assert_eq!(
         bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(),
         "pin_needed"

@@ -216,5 +216,5 @@ async fn status_warns_of_a_question_no_on_duty_staff_can_read() {
     asks(&bed.ward).await;
     assert_eq!(worries().await, "");
     bed.ward.personnel().set_duty("Ann", false, None, &by()).await.unwrap();
-    assert!(worries().await.starts_with("P001: a question or an alarm waits"));
+    assert!(worries().await.starts_with("P001: a question or alarm is open"));
 }

@@ -103,7 +103,7 @@ async fn brief_news2_dip_ends_the_alarm_only_if_observed() {
     for _dip in 0..2 {
         assert!(has_alarm_after(&mut bed, &ILL, 10).await);
         assert!(has_alarm_after(&mut bed, &WELL, 40).await);
-        assert_eq!(bed.hear(BODY, &WELL).await.needs[0].text, "NEWS2 0, was 6: over if this lasts a minute");
+        assert_eq!(bed.hear(BODY, &WELL).await.needs[0].text, "NEWS2 0, was 6: clears if stable for 1 min");
     }
     observe(&bed.ward, at_the_bed()).await;
     assert!(!has_alarm_after(&mut bed, &WELL, 0).await);
@@ -155,7 +155,7 @@ async fn spo2_scale_2_records_who_ordered_it() {
     bed.ward = restarted(&bed.ward).await;
     assert_eq!(bed.ward.observations().news2(Some(&patient)).unwrap()[0].scale, 2);
     let said = noted(&bed.ward, |happening| matches!(happening, JournalEvent::OxygenScale { .. })).await;
-    assert_eq!(said, ["P001's oxygen is judged by scale 2 of NEWS2, by order of Doctor B"]);
+    assert_eq!(said, ["Doctor B prescribed NEWS2 SpO2 scale 2 for P001"]);
     assert_eq!(oxygen(bed.ward.observations().order_scale(&patient, false, &by).await.unwrap()).0, 1);
 }
 
@@ -234,9 +234,9 @@ async fn handover_shows_each_signs_latest_observation() {
         (UnixMillis(bed.ward.now().wall.0 - 3_600_000), gateway_reports::handover::Style::Linked);
     let page = handover::page(&bed.ward, |_| true, since, Language::English, style).await.unwrap();
     for said in [
-        "NEWS2: 4 by what is known",
-        "OVERDUE, and counted as last observed: air or oxygen, systolic blood pressure, consciousness, body temperature.",
-        "It still needs: breaths, SpO₂.",
+        "NEWS2 at least 4 (incomplete)",
+        "OVERDUE, scored with the last recorded value: air or oxygen, systolic blood pressure, consciousness, body temperature.",
+        "Missing: respiratory rate, SpO₂.",
         "<td>blood pressure 105/70, A: alert, on oxygen, 38.4 °C</td>",
         "<td>pulse 80</td>",
     ] {
@@ -276,7 +276,7 @@ async fn high_news2_alarms_again_when_standby_ends() {
     let (since, style) = (UnixMillis(until.0 - 3_600_000), gateway_reports::handover::Style::Linked);
     bed.ward.write_journal().await.unwrap();
     let page = handover::page(&bed.ward, |_| true, since, Language::English, style).await.unwrap();
-    assert_eq!(page.matches(", ended by a standby</td>").count(), 1, "{page}");
+    assert_eq!(page.matches(", ended by standby</td>").count(), 1, "{page}");
 }
 
 #[tokio::test]
@@ -327,7 +327,7 @@ async fn observed_fever_alarms_until_remeasured_or_due() {
     observe(&bed.ward, fever.clone()).await;
     assert_eq!(
         said(bed.hear(BODY, &WELL).await.needs),
-        [(Urgency::Medium, "observed TEMP 39.6: beyond its limit".into())]
+        [(Urgency::Medium, "observed TEMP 39.6: outside limits".into())]
     );
     observe(&bed.ward, at_the_bed()).await;
     assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
@@ -398,9 +398,9 @@ async fn observed_value_alarms_regardless_of_device_readings() {
     assert_eq!(
         texts[1..],
         [
-            "observed SpO2 85: beyond its limit",
-            "observed SYS 70: beyond its limit",
-            "observed MAP 50: beyond its limit"
+            "observed SpO2 85: outside limits",
+            "observed SYS 70: outside limits",
+            "observed MAP 50: outside limits"
         ]
     );
 }

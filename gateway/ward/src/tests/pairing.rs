@@ -67,8 +67,8 @@ async fn pairing_again_resets_intervals_to_the_default() {
     assert_eq!(
         noted(&ward, |h| matches!(h, JournalEvent::Settings { .. })).await,
         [
-            "W1 measures every 300 s and sends every 300 s, by a test",
-            "W1 measures every 1 s and sends every 1 s, after a new pairing"
+            "W1 was set to measure every 300 s and upload every 300 s by a test",
+            "W1 was set to measure every 1 s and upload every 1 s, after a new pairing"
         ]
     );
 }
@@ -146,7 +146,7 @@ async fn offer_is_logged_without_passphrase_and_cancelled_once() {
         by: Actor::program("a test"),
     };
     ward.pairing().invite(invitation).await.unwrap();
-    let said = "a code for P001's device is open, with the network Ward 7, by a test";
+    let said = "a pairing code for P001's device was issued with the network Ward 7 by a test";
     assert_eq!(
         noted(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Offered { .. }, .. })).await,
         [said]
@@ -156,5 +156,5 @@ async fn offer_is_logged_without_passphrase_and_cancelled_once() {
     assert!(!ward.pairing().cancel_offer(selector, &Actor::program("a test")).await.unwrap());
     let cancelled =
         |h: &JournalEvent| matches!(h, JournalEvent::Pairing { step: Step::Cancelled { .. }, .. });
-    assert_eq!(noted(&ward, cancelled).await, ["the code for P001's device was taken back, by a test"]);
+    assert_eq!(noted(&ward, cancelled).await, ["the pairing code for P001's device was cancelled by a test"]);
 }

@@ -44,7 +44,7 @@ async fn the_handover_has_every_alarm_that_called_whether_stored_or_pending() {
         for _ in ["pending", "stored"] {
             let page = handover(&clinic.ward).await;
             assert!(page.contains("<td>NO HEARTBEAT"), "{page}");
-            assert_eq!(page.matches("<td>Ann, took it after 7.0 s").count(), rows);
+            assert_eq!(page.matches("<td>Ann, accepted after 7.0 s").count(), rows);
             clinic.ward.write_journal().await.unwrap();
         }
     }

@@ -163,9 +163,9 @@ async fn late_and_discarded_samples_are_logged_once_per_batch() {
     assert_eq!(
         said,
         [
-            "1 sample of W1 NOT stored: without a time, and worn by others than P002; reset it before it changes hands",
+            "1 sample of W1 NOT stored: undated, and possibly from a wearer other than P002; reset the device between patients",
             "1 late sample of W1 stored for P001, who wore it then",
-            "P002: W1 began its sample numbers again (its memory is an older copy, or was wiped); nothing is lost",
+            "P002: W1 restarted its sample numbering (its memory was rolled back or wiped); nothing is lost",
             "1 late sample of W1 stored for P001, who wore it then",
         ]
     );

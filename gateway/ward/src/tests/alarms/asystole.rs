@@ -26,11 +26,11 @@ async fn asystole_needs_absent_pulse_and_lasts_until_stable_beats() {
         bed.wait(wait);
         let seen = bed.hear(BODY, &[(HEART, Ok(60))]).await;
         assert_eq!(alarms(&seen).len(), left, "{wait}");
-        assert_eq!(seen.needs[0].text == "NO HEARTBEAT (beats again, not sure yet)", left == 1);
+        assert_eq!(seen.needs[0].text == "NO HEARTBEAT (heartbeat detected, unconfirmed)", left == 1);
     }
     let over =
         bed.ward.monitoring().alarms().into_iter().find(|alarm| alarm.state == State::Latched).unwrap();
-    assert_eq!((&*over.text, over.plain_text()), ("the heart beats again: go soon", "NO HEARTBEAT"));
+    assert_eq!((&*over.text, over.plain_text()), ("heartbeat returned: check soon", "NO HEARTBEAT"));
     assert_eq!(
         noted(&bed.ward, |happening| {
             matches!(happening, JournalEvent::Alarm { condition: Condition::NoHeartbeat, .. })
@@ -38,9 +38,9 @@ async fn asystole_needs_absent_pulse_and_lasts_until_stable_beats() {
         .await,
         [
             "P001: ALARM: NO HEARTBEAT",
-            "P001: everybody is asked to take it (NO HEARTBEAT)",
-            "P001: NOBODY ANSWERS the alarm (NO HEARTBEAT)",
-            "P001: NO HEARTBEAT: over now, and nobody has seen it yet"
+            "P001: alarm escalated to all staff (NO HEARTBEAT)",
+            "P001: alarm UNANSWERED (NO HEARTBEAT)",
+            "P001: NO HEARTBEAT: condition ended, not yet accepted"
         ]
     );
 }

@@ -376,7 +376,7 @@ async fn worse_reading_calls_without_cancelling_the_earlier_call() {
     }
     assert_eq!(scene.ward.notifications().calls().unwrap().len(), 2);
     let accepted = scene.ward.monitoring().take_alarm(2, &by(), Some("A")).await.unwrap();
-    assert!(accepted.text.ends_with("; TEMP 40 > 38.5 (last value, none now)"), "{accepted:?}");
+    assert!(accepted.text.ends_with("; TEMP 40 > 38.5 (last value, no current reading)"), "{accepted:?}");
     scene.assert_quiet();
     scene.ward.monitoring().pass_alarm(2, &by(), Some("A")).await.unwrap();
     assert!(scene.alarms().iter().all(|alarm| alarm["owner"].is_null()));
